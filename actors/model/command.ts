@@ -66,7 +66,7 @@ export interface MessageCommand extends ParsedEnvelope {
   /** See sort-key.ts. Set where the parent sets timers later in the same step. */
   readonly place?: TimerSortKey
   /** Set by another actor's ask: the result of `selector` after the event is sent to `replyTo`. */
-  readonly ask?: { readonly selector: string; readonly replyTo: InvocationToken }
+  readonly ask?: { readonly selector: string; readonly replyTo: InvocationToken; readonly argument?: unknown }
   /** The sender waits for the `reply` of a workflow, which keeps it under the id of this command. */
   readonly isCall?: true
 }

@@ -26,7 +26,8 @@
  * 5: rows of a workflow's state that name their rules (machines/workflow/recorded-steps.ts), the events that it holds, and
  *    the steps whose actors it has asked to end. It waits for the clean-up of the items of an `each`.
  *    `cleansUp` of the operation `stop`; `Failure.isOfCleanUp`; `ActorRecord.successor`.
- *    `isCall` of a message, and the calls in a workflow's state; `cancel` with a reason; `isDetached` of a start; `Invocation.isStopping`.
+ *    `isCall` of a message, and the calls in a workflow's state; `cancel` with a reason; `isDetached` of a start; `Invocation.isStopping`;
+ *    `argument` of an ask.
  *    `JournalEntry.error` of a step that ends its actor in an error.
  *    A store applies events that have a handler but no entry in its `schemas.events` (machines/store/store-logic.ts).
  *    A misspelled name in the input of `starts` or `asks` fails the invocation (runtime/engine/step/linked-actors.ts).

@@ -183,8 +183,15 @@ function askOf({ body }: PublicMessage, { subject, fields, options, deps }: Part
   }
 }
 
-function untilOf({ kind, target }: Command, { until }: Options): string | undefined {
+function untilOf(command: Command, { until }: Options): string | undefined {
+  const { kind, target } = command
   if (until === undefined) return undefined
+  if (kind === 'message' && command.isCall === true)
+    throw new InvalidEventError(
+      target,
+      "no Perdure-Until with '$call', which waits for the reply",
+      `'${until}'`,
+    )
   if (kind !== 'message' && kind !== 'start')
     throw new InvalidEventError(target, `no Perdure-Until with a '${kind}' command`, `'${until}'`)
   const text = textOf(until)

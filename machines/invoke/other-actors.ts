@@ -31,7 +31,16 @@ import { tagged } from './source-tag.js'
 export interface Question<Event> {
   key: string
   event: Event
+  /** For a selector that takes an argument. */
+  argument?: unknown
 }
+
+/** Requires the argument if the selector has a third parameter. */
+type QuestionFor<Event, Selector> = Selector extends (snapshot: never, nowMs: never) => unknown
+  ? Question<Event>
+  : Selector extends (snapshot: never, nowMs: never, argument: infer Argument) => unknown
+    ? Question<Event> & { argument: Argument }
+    : never
 
 export interface AskOptions {
   /** How long to wait for the reply before it fails with `Timeout`. Default: 30 s. */
@@ -49,7 +58,10 @@ export function asks<Asked extends AnyDefinition, Selector extends keyof Asked['
   definition: Asked,
   selector: Selector,
   options?: AskOptions,
-): PromiseActorLogic<ReturnType<Asked['selectors'][Selector]>, Question<EventFromLogic<Asked['machine']>>>
+): PromiseActorLogic<
+  ReturnType<Asked['selectors'][Selector]>,
+  QuestionFor<EventFromLogic<Asked['machine']>, Asked['selectors'][Selector]>
+>
 export function asks<Event extends EventObject, Result>(
   type: string,
   selector: string,
@@ -59,7 +71,7 @@ export function asks(
   asked: AnyDefinition | string,
   selector: string,
   options: AskOptions = {},
-): PromiseActorLogic<unknown, Question<EventObject>> {
+): AnyActorLogic {
   ASK_OPTIONS.assertForSetup(options)
   const actorType = typeof asked === 'string' ? asked : asked.type
   if (typeof asked !== 'string' && !Object.hasOwn(asked.selectors, selector))

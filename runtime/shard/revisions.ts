@@ -75,7 +75,7 @@ export class OwnerRevisions implements Revisions {
     for await (const { seq, position, command, outcome } of this.#deps.service.entries(address, toSeq)) {
       if (position < now.incarnation || command.kind !== 'operator' || outcome !== 'applied') continue
       const { order } = command
-      if (order.type === 'cancel') cancelledAt = seq
+      if (order.type === 'cancel' && 'token' in order) cancelledAt = seq
       else if (order.type === 'reset' && order.toSeq < (cancelledAt ?? 0)) cancelledAt = undefined
     }
     if (cancelledAt !== undefined) throw cancellationInProgress(now, toSeq)

@@ -5,7 +5,7 @@
  * Invariant: it returns either a new instance with its entry, or leaves everything as it was.
  */
 
-import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
+import { normalize, toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
 import { digest } from '../../../actors/codec/digest.js'
 import { stackOf } from '../../../actors/codec/error-value.js'
 import {
@@ -332,10 +332,10 @@ function performMessage(draft: Draft, command: MessageCommand): void {
     ])
   const { ask } = command
   if (ask !== undefined)
-    sendResult(draft, ask.replyTo, { status: 'done', output: select(draft, ask.selector) })
+    sendResult(draft, ask.replyTo, { status: 'done', output: select(draft, ask.selector, ask.argument) })
 }
 
-function select(draft: Draft, name: string): unknown {
+function select(draft: Draft, name: string, argument: unknown): unknown {
   const { selectors } = draft.binding.behavior
   const selector = Object.hasOwn(selectors, name) ? selectors[name] : undefined
   if (selector === undefined)
@@ -345,7 +345,7 @@ function select(draft: Draft, name: string): unknown {
   const snapshot = logic.snapshot(logic.decode(draft.bytes))
   return draft.stored(
     `what '${name}' selects`,
-    runDeterministically(draft.context, () => selector(snapshot, draft.at)),
+    runDeterministically(draft.context, () => selector(snapshot, draft.at, normalize(argument))),
   )
 }
 

@@ -192,6 +192,8 @@ export function beginTask(draft: Draft, invocation: Invocation, index: number, s
   try {
     const { key, event } = question(task.input)
     assertNames(draft, QUESTION_NAMES, task.input)
+    const { argument } = task.input as Question<ActorEvent>
+    const hasArgument = argument !== undefined && draft.mayUse(5)
     draft.send({
       kind: 'message',
       commandId: draft.mintCommandId(),
@@ -199,7 +201,7 @@ export function beginTask(draft: Draft, invocation: Invocation, index: number, s
       target: addressOf(source.actorType, key),
       at: draft.at,
       event,
-      ask: { selector: source.selector, replyTo: token },
+      ask: { selector: source.selector, replyTo: token, ...(hasArgument && { argument }) },
     })
   } catch (error) {
     sendResult(draft, token, { status: 'error', error: toErrorValue(error), retry: false })
@@ -209,7 +211,7 @@ export function beginTask(draft: Draft, invocation: Invocation, index: number, s
 const IN_ASKS = "set 'timeoutMs' in the options of asks()"
 const QUESTION_NAMES = new OptionNames<Question<ActorEvent>>(
   'the input of asks',
-  { key: true, event: true },
+  { key: true, event: true, argument: true },
   { refused: { timeout: IN_ASKS }, ignored: { timeoutMs: IN_ASKS } },
 )
 

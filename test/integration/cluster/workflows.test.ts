@@ -1,8 +1,14 @@
-/** Runs the contract tests of workflows in a cluster. */
-import { after, before } from 'node:test'
+/** Runs the contract tests of workflows in a cluster, and calls a workflow through the wire protocol. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { connect } from '@nats-io/transport-node'
+import { createRuntime, workflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { workflowContract } from '../../contracts/workflow.contract.js'
 import { clusterWorld } from '../../support/cluster-world.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { requested } from '../../support/public-wire.js'
+import { testLimits } from '../../support/timeouts.js'
 
 let server: NatsServer
 before(async () => {
@@ -14,3 +20,34 @@ workflowContract(
   'in a cluster',
   clusterWorld(() => server.url),
 )
+
+test('a client of the wire protocol calls and cancels a workflow', async t => {
+  const adder = workflow({
+    type: 'adder',
+    version: '1',
+    types: { events: {} as { type: 'ADD'; n: number } },
+    *run({ receive, reply, sleep }, base: number) {
+      for (;;) {
+        const event = yield* receive('ADD')
+        yield* sleep(1)
+        reply(event, base + event.n)
+      }
+    },
+  })
+  const { path, remove } = temporaryDirectory()
+  const cluster = { servers: server.url, name: 'calls', shards: 1 }
+  const runtime = await createRuntime({ actors: [adder], path, cluster, limits: testLimits, control: false })
+  const nc = await connect({ servers: server.url })
+  t.after(() => Promise.all([nc.close(), runtime.stop()]).finally(remove))
+  const ask = async (body: object, headers = {}) =>
+    (await requested(nc, 'calls.ask.adder.a', body, headers)).body
+  const call = { type: '$call', event: { type: 'ADD', n: 2 }, start: { input: 40 } }
+  for (const duplicate of [false, true]) {
+    const response = await ask(call, { 'Perdure-Command-Id': 'c' })
+    assert.deepEqual([response.reply, response.duplicate], [42, duplicate])
+  }
+  assert.match(JSON.stringify(await ask(call, { 'Perdure-Until': 'done' })), /no Perdure-Until/)
+  assert.match(JSON.stringify(await ask({ ...call, start: 40 })), /expected \{ input \}/)
+  assert.equal((await ask({ type: '$cancel', reason: 'a test' })).ok, true)
+  assert.match(JSON.stringify(await ask(call)), /has ended without replying/)
+})

@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { type AnyDefinition, defineActor, ref, workflow } from '../../../runtime/index.js'
+import { type AnyDefinition, asks, defineActor, ref, workflow } from '../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineWorld, entriesAt } from '../../support/engine-world.js'
 import { ask } from '../../support/http-world.js'
 
@@ -160,6 +160,23 @@ test('accepts stores nothing that it refuses, keeps the events of actors as dead
   assert.equal(entriesAt(rt, 'desk/d').length, entries)
   assert.match(deadLetters(rt)[0]!.error.message, /the desk is closed/)
   assert.equal(await handle.select('holds', 1), true)
+  assertRefolds(rt)
+})
+
+test('asks passes its argument to the selector', async t => {
+  const asker = workflow({
+    type: 'asker',
+    actors: { holds: asks(desk, 'holds') },
+    *run({ holds }) {
+      const question = { key: 'd', event: { type: 'HOLD' } } as const
+      // @ts-expect-error: the selector needs its argument
+      const without = yield* holds(question)
+      return [without, yield* holds({ ...question, argument: 2 })]
+    },
+  })
+  const { rt } = await world(t, [desk, asker])
+  await rt.actor(asker, 'a').start()
+  assert.deepEqual(await rt.actor(asker, 'a').output(), [false, true])
   assertRefolds(rt)
 })
 
