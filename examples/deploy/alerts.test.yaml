@@ -1,0 +1,142 @@
+# For `promtool test rules`: each alert fires for its cause, and none for a healthy member.
+rule_files: [alerts.yaml]
+tests:
+  - name: PerdureStorageFailing
+    interval: 1m
+    input_series:
+      - { series: 'perdure_storage_failing{place="journal"}', values: 1x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureStorageFailing"}', value: 1 }],
+        }
+  - name: PerdureReplayDiffers
+    interval: 1m
+    input_series:
+      - { series: 'perdure_verify_differences_total{type="order"}', values: _x10 1x20 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureReplayDiffers"}', value: 1 }],
+        }
+  - name: PerdureDeadLetters
+    interval: 1m
+    input_series:
+      - { series: "perdure_dead_letters", values: 2x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureDeadLetters"}', value: 1 }],
+        }
+  - name: PerdureActivitiesFailing
+    interval: 1m
+    input_series:
+      - {
+          series: 'perdure_activity_attempts_total{type="order",src="charge",outcome="error"}',
+          values: 0+30x30,
+        }
+      - {
+          series: 'perdure_activity_attempts_total{type="order",src="charge",outcome="done"}',
+          values: 0+10x30,
+        }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureActivitiesFailing"}', value: 1 }],
+        }
+  - name: PerdureCommandsHeld
+    interval: 1m
+    input_series:
+      - { series: "perdure_held_commands", values: 3x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureCommandsHeld"}', value: 1 }],
+        }
+  - name: PerdureOverloaded
+    interval: 1m
+    input_series:
+      - { series: "perdure_inbox_refused_total", values: 0+5x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureOverloaded"}', value: 1 }],
+        }
+  - name: PerdureCommitsSlow
+    interval: 1m
+    input_series:
+      - { series: 'perdure_commit_seconds_bucket{le="0.25"}', values: 0+1x30 }
+      - { series: 'perdure_commit_seconds_bucket{le="1"}', values: 0+9x30 }
+      - { series: 'perdure_commit_seconds_bucket{le="+Inf"}', values: 0+9x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureCommitsSlow"}', value: 1 }],
+        }
+  - name: PerdureQueueStalled
+    interval: 1m
+    input_series:
+      - { series: 'perdure_queue_oldest_seconds{queue="mail"}', values: 0+60x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureQueueStalled"}', value: 1 }],
+        }
+  - name: PerdureShardBroken
+    interval: 1m
+    input_series:
+      - { series: 'perdure_cluster_shards{role="broken"}', values: 1x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureShardBroken"}', value: 1 }],
+        }
+  - name: PerdureMemberCutOff
+    interval: 1m
+    input_series:
+      - { series: "perdure_cluster_connected", values: 0x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureMemberCutOff"}', value: 1 }],
+        }
+  - name: PerdureLeasesLost
+    interval: 1m
+    input_series:
+      - { series: "perdure_cluster_lease_losses_total", values: 0+1x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureLeasesLost"}', value: 1 }],
+        }
+  - name: healthy
+    interval: 1m
+    input_series:
+      - { series: 'perdure_storage_failing{place="journal"}', values: 0x30 }
+      - { series: "perdure_dead_letters", values: 0x30 }
+      - {
+          series: 'perdure_activity_attempts_total{type="order",src="charge",outcome="error"}',
+          values: 0+1x30,
+        }
+      - {
+          series: 'perdure_activity_attempts_total{type="order",src="charge",outcome="done"}',
+          values: 0+10x30,
+        }
+      - { series: "perdure_held_commands", values: 3x5 0x25 }
+      - { series: 'perdure_cluster_shards{role="owner"}', values: 21x30 }
+      - { series: "perdure_cluster_connected", values: 1x30 }
+      - { series: "perdure_cluster_lease_valid", values: 1x30 }
+      - { series: "perdure_cluster_lease_losses_total", values: 0x20 1x10 }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 25m, exp_samples: [] }

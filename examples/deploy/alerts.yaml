@@ -1,0 +1,68 @@
+# Alert rules for Prometheus. docs/operate/monitoring.md explains the metrics.
+groups:
+  - name: perdure
+    rules:
+      - alert: PerdureStorageFailing
+        expr: perdure_storage_failing > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Commits cannot be stored ({{ $labels.place }}). Free disk space."
+      - alert: PerdureReplayDiffers
+        expr: increase(perdure_verify_differences_total[1h]) > 0 or (perdure_verify_differences_total > 0 unless perdure_verify_differences_total offset 1h)
+        labels: { severity: critical }
+        annotations:
+          summary: "A replay gave another state than was committed. The log names the actor."
+      - alert: PerdureDeadLetters
+        expr: perdure_dead_letters > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Commands could not be applied. Run 'perdure dead list'."
+      - alert: PerdureActivitiesFailing
+        expr: sum by (job, type, src) (rate(perdure_activity_attempts_total{outcome=~"error|timeout"}[5m])) / sum by (job, type, src) (rate(perdure_activity_attempts_total[5m])) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "More than half of the attempts of an activity fail."
+      - alert: PerdureCommandsHeld
+        expr: perdure_held_commands > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Commands wait for a type or version that is not deployed."
+      - alert: PerdureOverloaded
+        expr: rate(perdure_inbox_refused_total[5m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Callers are refused with Overloaded."
+      - alert: PerdureCommitsSlow
+        expr: histogram_quantile(0.99, rate(perdure_commit_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Commits take more than 250 ms. Check the disk and NATS."
+      - alert: PerdureQueueStalled
+        expr: perdure_queue_oldest_seconds > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An activity has waited in its queue for five minutes. Check the workers."
+      - alert: PerdureShardBroken
+        expr: perdure_cluster_shards{role="broken"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A shard cannot start on this member. Run 'perdure doctor'."
+      - alert: PerdureMemberCutOff
+        expr: perdure_cluster_connected == 0 or perdure_cluster_lease_valid == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The member has no connection to NATS, or no valid lease."
+      - alert: PerdureLeasesLost
+        expr: increase(perdure_cluster_lease_losses_total[15m]) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: "The member keeps losing its shards. Check its CPU and its connection to NATS."

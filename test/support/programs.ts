@@ -1,0 +1,21 @@
+/** Finds the programs that test/install-programs.mjs installs. */
+import { existsSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { delimiter, join } from 'node:path'
+import { chromium } from 'playwright-core'
+
+export function findChromium(): string | undefined {
+  return process.env.CHROMIUM ?? [...onPath('chromium'), chromium.executablePath()].find(existsSync)
+}
+
+export function findPromtool(): string | undefined {
+  return [...onPath('promtool'), cachedProgram('promtool')].find(existsSync)
+}
+
+export function cachedProgram(name: string): string {
+  return join(homedir(), '.cache', 'perdure', name)
+}
+
+function onPath(name: string): string[] {
+  return (process.env.PATH ?? '').split(delimiter).map(folder => join(folder, name))
+}
