@@ -1,0 +1,58 @@
+/** The shop's web API. */
+import { Hono } from 'hono'
+import { type Client, PerdureError } from 'perdure'
+import { order } from './order.ts'
+import { shipment } from './shipment.ts'
+
+const STATUS: Record<string, 400 | 404 | 409> = {
+  InvalidEvent: 400,
+  InvalidKey: 400,
+  NotFound: 404,
+  IdConflict: 409,
+}
+
+export function shopApp(runtime: Pick<Client, 'actor'>): Hono {
+  const app = new Hono()
+
+  // The customer's page chooses the key, so a second click places no second order.
+  app.put('/orders/:key', async c => {
+    const key = c.req.param('key')
+    const handle = runtime.actor(order, key)
+    const { created } = await handle.start({ ...(await c.req.json()), key })
+    const { value, context } = await handle.waitFor(({ value }) => value !== 'reserving')
+    return c.json({ state: value, dueCents: context.dueCents }, created ? 201 : 200)
+  })
+
+  app.get('/orders/:key', async c => {
+    const snapshot = await runtime.actor(order, c.req.param('key')).getSnapshot()
+    return snapshot ? c.json({ state: snapshot.value, ...snapshot.context }) : c.notFound()
+  })
+
+  app.delete('/orders/:key', async c => {
+    const { handled, snapshot } = await runtime.actor(order, c.req.param('key')).ask({ type: 'CANCEL' })
+    return c.json({ state: snapshot.value }, handled ? 200 : 409)
+  })
+
+  // Providers send a webhook again when they miss the response. Under its id, it gets the first response again.
+  // A real shop verifies the provider's signature first.
+  app.post('/webhooks/payment', async c => {
+    const { id, orderKey, cents } = await c.req.json()
+    const { duplicate, handled } = await runtime
+      .actor(order, orderKey)
+      .ask({ type: 'PAYMENT', cents }, { id })
+    // Not handled: the order is paid or cancelled, or the amount is wrong, so the provider must return the money.
+    return c.json({ duplicate }, handled ? 200 : 409)
+  })
+
+  app.post('/webhooks/delivery', async c => {
+    const { id, orderKey } = await c.req.json()
+    const { duplicate } = await runtime.actor(shipment, orderKey).send({ type: 'DELIVERED' }, { id })
+    return c.json({ duplicate })
+  })
+
+  return app.onError((error, c) => {
+    if (error instanceof SyntaxError) return c.json({ error: 'the body is not JSON' }, 400)
+    if (!(error instanceof PerdureError)) throw error
+    return c.json({ error: error.message }, STATUS[error.code] ?? (error.retryable ? 503 : 500))
+  })
+}

@@ -1,0 +1,59 @@
+/** The shop from its web API, with a real database and journal, and a virtual clock. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { createTestRuntime } from 'perdure/testing'
+import { shopApp } from './app.ts'
+import { actors } from './order.ts'
+import { Stock } from './services.ts'
+
+const TEAPOT = { sku: 'teapot', address: '1 High Street' }
+
+async function openShop(t: TestContext) {
+  const stock = new Stock(':memory:')
+  const runtime = await createTestRuntime({
+    actors,
+    services: { stock, carrier: { book: async () => 'TRACK-1' } },
+  })
+  t.after(() => runtime.stop())
+  const app = shopApp(runtime)
+  const request = async (method: string, path: string, body?: object) => {
+    const response = await app.request(path, { method, body: JSON.stringify(body) })
+    await runtime.advance(0)
+    return { status: response.status, ...(await response.json()) }
+  }
+  return { stock, runtime, request }
+}
+
+test('a webhook that comes twice pays once, also after a crash', async t => {
+  const { runtime, request } = await openShop(t)
+  await request('PUT', '/orders/o-1', TEAPOT)
+  const payment = { id: 'payment-1', orderKey: 'o-1', cents: 4500 }
+  await request('POST', '/webhooks/payment', payment)
+  await runtime.crash()
+  assert.deepEqual(await request('POST', '/webhooks/payment', payment), { status: 200, duplicate: true })
+  assert.equal((await request('POST', '/webhooks/payment', { ...payment, id: 'payment-2' })).status, 409)
+  assert.equal((await request('DELETE', '/orders/o-1')).status, 409)
+  await request('POST', '/webhooks/delivery', { id: 'scan-1', orderKey: 'o-1' })
+  const { state, tracking } = await request('GET', '/orders/o-1')
+  assert.deepEqual([state, tracking], ['delivered', 'TRACK-1'])
+})
+
+test('the last teapot is sold once, and offered again if it is not paid in 30 minutes', async t => {
+  const { stock, runtime, request } = await openShop(t)
+  assert.equal((await request('PUT', '/orders/o-1', TEAPOT)).state, 'unpaid')
+  assert.equal((await request('PUT', '/orders/o-2', TEAPOT)).state, 'soldOut')
+  await runtime.advance('30m')
+  assert.equal((await request('GET', '/orders/o-1')).state, 'cancelled')
+  assert.equal(stock.available('teapot'), 1)
+  assert.equal(
+    (await request('POST', '/webhooks/payment', { id: 'late', orderKey: 'o-1', cents: 4500 })).status,
+    409,
+  )
+})
+
+test('a wrong order is refused with the field that is wrong', async t => {
+  const { request } = await openShop(t)
+  const { status, error } = await request('PUT', '/orders/o-1', { ...TEAPOT, quantity: 0 })
+  assert.equal(status, 400)
+  assert.match(error, /quantity/)
+})
