@@ -22,7 +22,7 @@ import { HOOK_NAMES, type Hooks, hooksOf } from './engine/shared/hooks.js'
 import type { VerifyOptions } from './engine/shared/shard-host-options.js'
 import { warnOfUnusedQueues } from './engine/step/activity-names.js'
 import { Bindings } from './engine/step/bindings.js'
-import { assertVersioned, editedVersions } from './engine/verify/versions.js'
+import { assertVersioned, checkDefinitions } from './engine/verify/versions.js'
 import { builtInDefinitions } from './features/built-in.js'
 import type { RunningInspector } from './inspector/inspect-server.js'
 import {
@@ -214,7 +214,7 @@ function assertAcceptedAt(path: string, bindings: Bindings): void {
   let journal: Journal | undefined
   try {
     journal = openJournal({ path, readOnly: true })
-    editedVersions(bindings, journal)
+    checkDefinitions(bindings, journal)
   } catch (error) {
     if (error instanceof SetupError && error.code === 'InvalidDefinition') throw error
   } finally {
