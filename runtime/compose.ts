@@ -9,11 +9,13 @@ import { SetupError } from '../actors/errors/errors.js'
 import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { Journal } from '../actors/ports/journal.js'
+import type { ClusterOptions } from '../cluster/index.js'
 import { journalFiles, openJournal } from '../journal/index.js'
 import type { AnyDefinition } from '../machines/index.js'
 import { type ControlOptions, type ControlSocket, openControlSocket } from './api/control/control-socket.js'
 import { httpHandler } from './api/http/handler.js'
 import { CONNECTION_NAMES } from './client/connection-options.js'
+import type { LocalClient } from './client/local-client.js'
 import type { EventTimeRuntime, Runtime } from './client/types.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runtime.js'
 import { EventTimeEmbedded } from './embedded/event-time.js'
@@ -179,7 +181,7 @@ async function createSharedRuntime(given: RuntimeOptions, ifHeld: 'take' | 'shar
   const { actors, cluster, logger = quietLogger() } = given
   const path = resolve(given.path ?? DEFAULT_PATH)
   const options = { ...given, path, logger, limits: { ...SHARED_LIMITS, ...given.limits } }
-  const bindings = new Bindings(actors, { builtIn: builtInDefinitions() })
+  const bindings = new Bindings(actors, { builtIn: builtInDefinitions(), readsAnyVersion: true })
   if (process.env.NODE_ENV === 'production') assertVersioned(bindings)
   const limits = limitsWith(options.limits, logger)
   const deps = {
@@ -192,7 +194,7 @@ async function createSharedRuntime(given: RuntimeOptions, ifHeld: 'take' | 'shar
     activeTrace: options.tracing ? (await import('./observe/tracing.js')).activeTrace : undefined,
   }
   const { startSharedRuntime } = await import('./embedded/shared-runtime.js')
-  return startSharedRuntime({
+  const runtime = await startSharedRuntime({
     ...deps,
     ifHeld,
     path,
@@ -201,12 +203,14 @@ async function createSharedRuntime(given: RuntimeOptions, ifHeld: 'take' | 'shar
       cluster === undefined
         ? createEmbeddedRuntime(options, { ownThread: true }, onHandover)
         : createMemberRuntime(options, cluster, onHandover),
-    assertAccepted: () => assertAcceptedAt(path, bindings),
+    assertAccepted: () => assertAcceptedAt(path, new Bindings(actors, { builtIn: builtInDefinitions() })),
     ...(cluster && {
       connectToCluster: async () =>
         (await import('./client/cluster/connect-cluster.js')).clusterService({ ...deps, cluster }),
     }),
   })
+  if (cluster !== undefined) runtime.backupCluster = clusterBackup(cluster, deps)
+  return runtime
 }
 
 /** Spares the owner a handover to code that the journal refuses. A journal that cannot be read now is checked at the start. */
@@ -282,6 +286,7 @@ async function createMemberRuntime(
     ...(await metricsFor(options)),
     ...(await tracingFor(options, logger)),
   })
+  member.backupCluster = clusterBackup(cluster, { clock, limits })
   if (inspect !== undefined) {
     const inspecting = await beginInspection(inspect, member, member.actors, { clock, limits, logger })
     member.addEndpoint({ retire: () => {}, close: async () => inspecting.close() })
@@ -289,6 +294,16 @@ async function createMemberRuntime(
   if (options.control !== false)
     member.addEndpoint(await openControl(member, { clock, limits, logger }, options, onHandover))
   return member
+}
+
+export function clusterBackup(
+  cluster: ClusterOptions,
+  { clock, limits }: Pick<EmbeddedOptions, 'clock' | 'limits'>,
+): LocalClient['backupCluster'] {
+  return async (to, signal) => {
+    const { backupFromClient } = await import('./backup/client-backup.js')
+    return backupFromClient(to, { cluster, clock, limits, holder: thisProcess(), signal })
+  }
 }
 
 /** Grants full access to any process that can write to the data directory. */

@@ -7,6 +7,7 @@ import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
 import { CONNECTION_NAMES } from './client/connection-options.js'
 import type { Client } from './client/types.js'
+import { clusterBackup } from './compose.js'
 import { Bindings } from './engine/step/bindings.js'
 import { builtInDefinitions } from './features/built-in.js'
 import { mintCommandId } from './util/command-id.js'
@@ -65,7 +66,9 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   if (options.servers !== undefined) {
     // Imported lazily, so that embedded programs do not load NATS.
     const { connectToCluster } = await import('./client/cluster/connect-cluster.js')
-    return connectToCluster({ ...deps, cluster: options })
+    const client = await connectToCluster({ ...deps, cluster: options })
+    client.backupCluster = clusterBackup(options, deps)
+    return client
   }
   // Imported lazily too, for programs that never connect.
   const [{ controlApi }, { assertCompatibleDefinitions, RemoteClient }, { RemoteService }] =

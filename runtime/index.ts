@@ -38,7 +38,7 @@ export type {
   Receipt,
   Wait,
 } from './client/handle/types.js'
-export type { AttemptHandle, DeadLetter, DeadLetters } from './client/operations.js'
+export type { AttemptHandle, Backup, DeadLetter, DeadLetters } from './client/operations.js'
 export type { Client, EventTimeRuntime, Runtime } from './client/types.js'
 export { createRuntime, type RuntimeOptions } from './compose.js'
 export { type ConnectOptions, connect } from './connect.js'

@@ -3,7 +3,7 @@
 import { resolve } from 'node:path'
 import type { AnyActorLogic } from 'xstate'
 import type { Api } from '../../actors/contract/contract.js'
-import type { BackupReply, Stats } from '../../actors/contract/views.js'
+import type { Stats } from '../../actors/contract/views.js'
 import { InvalidEventError, UnknownTypeError } from '../../actors/errors/errors.js'
 import { type Address, addressOf, idOf } from '../../actors/model/address.js'
 import type { Where } from '../../actors/model/attributes.js'
@@ -33,13 +33,22 @@ import { LocalActorHandle } from './handle/actor-handle.js'
 import { callOptions } from './handle/call-options.js'
 import type { ActorService } from './handle/service.js'
 import type { ActorHandle, Listed, ListOptions, Query } from './handle/types.js'
-import { type AttemptHandle, attemptOf, type DeadLetters, deadLettersOf, nonEmpty } from './operations.js'
+import {
+  type AttemptHandle,
+  attemptOf,
+  type Backup,
+  type DeadLetters,
+  deadLettersOf,
+  nonEmpty,
+} from './operations.js'
 
 export class LocalClient {
   readonly #service: ActorService
   readonly #logger: HostLogger | undefined
   #handler: HttpHandler | undefined
   readonly groups: ConsumerGroups
+  /** Set for the members and clients of a cluster. */
+  backupCluster: ((to: string, signal: AbortSignal) => Promise<Backup>) | undefined
   readonly handler: HttpHandler = (request, response) => {
     this.#handler ??= httpHandler(this.api, this.handlerDeps)
     this.#handler(request, response)
@@ -151,8 +160,13 @@ export class LocalClient {
     return this.api.stats()
   }
 
-  async backup(directory: string): Promise<BackupReply> {
-    return this.api.backup({ to: resolve(nonEmpty('backup', 'a directory', directory)) })
+  async backup(directory: string): Promise<Backup> {
+    const to = resolve(nonEmpty('backup', 'a directory', directory))
+    if (this.backupCluster === undefined)
+      return { to, bytes: (await this.api.backup({ to })).bytes, warnings: [] }
+    const closing = new AbortController()
+    const stopListening = this.#service.onEnd(error => closing.abort(error))
+    return this.backupCluster(to, closing.signal).finally(stopListening)
   }
 
   get deadLetters(): DeadLetters {

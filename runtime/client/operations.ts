@@ -12,6 +12,16 @@ import { admitPayload } from './handle/admission.js'
 import type { ActorService } from './handle/service.js'
 import type { Receipt } from './handle/types.js'
 
+/** A backup that was made. */
+export interface Backup {
+  /** The absolute path of its directory. */
+  readonly to: string
+  /** The size of its journals. */
+  readonly bytes: number
+  /** What the backup of a cluster lacks, such as history that no running member has. */
+  readonly warnings: readonly string[]
+}
+
 /** A command that could not be applied. */
 export interface DeadLetter {
   readonly id: string

@@ -2,14 +2,14 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AnyActorLogic, EmittedFrom, EventFromLogic } from 'xstate'
-import type { BackupReply, CompactReply, Stats } from '../../actors/contract/views.js'
+import type { CompactReply, Stats } from '../../actors/contract/views.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
 import type { StopOptions } from '../engine/shared/grace.js'
 import type { BatchHandle, BatchOperationFor } from '../features/batches/client.js'
 import type { ConsumerGroup, ConsumerGroupOptions } from '../features/consumer-groups/types.js'
 import type { ListedSchedule, Schedule, ScheduleOptions } from '../features/schedules/client.js'
 import type { ActorHandle, Listed, Query, Receipt, Sendable } from './handle/types.js'
-import type { AttemptHandle, DeadLetters } from './operations.js'
+import type { AttemptHandle, Backup, DeadLetters } from './operations.js'
 
 export interface Client extends AsyncDisposable {
   /**
@@ -60,10 +60,10 @@ export interface Client extends AsyncDisposable {
   /** The numbers of actors by type, version and status, of dead letters, and of bytes in the journal. */
   stats(): Promise<Stats>
   /**
-   * Copies the journal to a new or empty directory, while work continues.
+   * Copies the journal, or a whole cluster, to a new or empty directory on this machine, while work continues.
    * @throws SetupError `DirectoryNotEmpty`, `DirectoryUnwritable`
    */
-  backup(directory: string): Promise<BackupReply>
+  backup(directory: string): Promise<Backup>
   /** The commands that could not be applied. */
   readonly deadLetters: DeadLetters
   /** A handle on the attempt that an activity has handed off with that token. @throws PerdureError `InvalidEvent` for a malformed token */

@@ -36,7 +36,7 @@ export interface SharedDeps extends Omit<RemoteDeps, 'api'>, Omit<OwnershipDeps<
 }
 
 /** @throws SetupError as `createRuntime` does */
-export async function startSharedRuntime(deps: SharedDeps): Promise<Runtime> {
+export async function startSharedRuntime(deps: SharedDeps): Promise<Runtime & LocalClient> {
   const control = controlApi(deps)
   const ownership = new Ownership({ ...deps, control })
   try {

@@ -101,7 +101,7 @@ test("no request fails in a deploy with ifHeld: 'take', nor when the new process
   await load.goesOn()
   assert.equal(await owner(), old.service.process.pid)
 
-  const next = await start('take', '1')
+  const next = await start('take', '2')
   await load.goesOn()
   load.port = next.address
   await load.goesOn()

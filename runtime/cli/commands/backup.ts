@@ -96,7 +96,7 @@ async function backup(dir: string, flags: Flags & SourceFlags): Promise<void> {
     return printCopied({ ...(await withApi(flags, api => api.backup({ to }))), to }, flags)
   const [{ withCluster }, { copiesOf }, { backupCluster }] = await Promise.all([
     import('../sources/cluster.js'),
-    import('../sources/member-replies.js'),
+    import('../../member/api/member-replies.js'),
     import('../../backup/cluster-backup.js'),
   ])
   const report = await run('backup', flags, deps =>

@@ -35,7 +35,7 @@ export function drainCommand(): Command {
 async function drain(named: string | undefined, flags: Flags): Promise<void> {
   const [{ withCluster }, { drainMember }] = await Promise.all([
     import('../sources/cluster.js'),
-    import('../sources/member-replies.js'),
+    import('../../member/api/member-replies.js'),
   ])
   const { member, isDrained } = await withCluster(flags, async cluster => {
     const { members } = await cluster.tables()

@@ -15,9 +15,9 @@ import {
   type ServerRow,
   type StreamRow,
 } from '../../../cluster/index.js'
+import { copiesOf, type MemberCopies } from '../../member/api/member-replies.js'
 import type { ClusterFlags } from '../input/cluster-flags.js'
 import { type ConnectedCluster, clusterOf } from '../sources/cluster.js'
-import { copiesOf, type MemberCopies } from '../sources/member-replies.js'
 import type { Finding } from '../sources/shard-reports.js'
 import { checkpointFindings, copyFindings } from './copy-findings.js'
 

@@ -5,9 +5,9 @@
 import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type CheckpointRow, readCheckpoints } from '../../../cluster/index.js'
+import { type MemberCopies, requestMember } from '../../member/api/member-replies.js'
 import type { CopyDigest, DigestRequest } from '../../member/shards/copy-digest.js'
 import type { ConnectedCluster } from '../sources/cluster.js'
-import { type MemberCopies, requestMember } from '../sources/member-replies.js'
 import type { Finding } from '../sources/shard-reports.js'
 
 /** Number of entries in each shard that are compared. */

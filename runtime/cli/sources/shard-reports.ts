@@ -4,9 +4,9 @@
 
 import { limits } from '../../../actors/limits/limits.js'
 import { type CheckpointRow, readCheckpoints, readTail, type ShardRow } from '../../../cluster/index.js'
+import { copiesOf } from '../../member/api/member-replies.js'
 import type { LocalShard } from '../../member/api/member-views.js'
 import type { ConnectedCluster } from './cluster.js'
-import { copiesOf } from './member-replies.js'
 
 export interface Finding {
   readonly about: string

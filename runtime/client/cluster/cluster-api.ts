@@ -252,7 +252,7 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
     compact: () => compactAll(requests),
     backup: async () => {
       throw new UnavailableError(
-        "a cluster is backed up from the command line: run 'perdure backup DIR --nats URL'",
+        "a cluster is not backed up through a control socket: run 'perdure backup DIR --nats URL', or call backup() of a member",
         undefined,
         false,
       )

@@ -22,7 +22,6 @@ import {
 import { Reconnecting } from '../remote/reconnecting.js'
 import { assertCompatibleDefinitions, RemoteClient } from '../remote/remote-client.js'
 import type { RemoteDeps } from '../remote/remote-service.js'
-import type { Client } from '../types.js'
 import { clientOf } from './cluster-api.js'
 
 export type ConnectClusterParts = Omit<RemoteDeps, 'api'> & { readonly cluster: ClusterOptions }
@@ -31,7 +30,7 @@ export type ConnectClusterParts = Omit<RemoteDeps, 'api'> & { readonly cluster: 
  * @throws what `openCluster` throws; UnavailableError when no member responds within `remoteAwayMsMax`, or client and cluster have no
  * version of a type in common; UnknownTypeError; SetupError for a definition whose structure differs there.
  */
-export async function connectToCluster(parts: ConnectClusterParts): Promise<Client> {
+export async function connectToCluster(parts: ConnectClusterParts): Promise<RemoteClient> {
   const { clock, limits, bindings } = parts
   const { api, service, close } = await clusterService(parts)
   try {

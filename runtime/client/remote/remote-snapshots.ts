@@ -71,7 +71,7 @@ class RemoteStates implements CommittedState {
       if (snapshot.status === status) return snapshot
       return Object.create(snapshot, { status: { value: status, enumerable: true } })
     } catch (error) {
-      if (status === 'active') throw error
+      if (status === 'active' && !this.#bindings.readsAnyVersion) throw error
       // The client lacks its version, or the version has had another structure since the actor ended.
       return endedSnapshot(this.state, this.#outline)
     }
@@ -79,7 +79,8 @@ class RemoteStates implements CommittedState {
 
   #assertHeld(): void {
     const { type } = idOf(this.address)
-    if (this.#outline.status !== 'active' || this.#bindings.hasVersion(type, this.version)) return
+    if (this.#outline.status !== 'active' || this.#bindings.readsAnyVersion) return
+    if (this.#bindings.hasVersion(type, this.version)) return
     throw new UnavailableError(
       `it runs ${type}@${this.version}, which this client was not given, so its state cannot be decoded ` +
         `(a command sent to it is still applied); pass that version to connect, or list it under 'previous' of '${type}'`,

@@ -35,6 +35,8 @@ export class Bindings {
   readonly #isFrozen: boolean
   /** The types that the user defined. */
   readonly types: readonly string[]
+  /** For a client that may be older than its runtime: whether it reads active actors of other versions without their code. */
+  readonly readsAnyVersion: boolean
 
   /**
    * @param isFrozen whether a step fails when it changes its arguments in place.
@@ -47,10 +49,16 @@ export class Bindings {
     {
       isFrozen = false,
       builtIn = [],
-    }: { readonly isFrozen?: boolean; readonly builtIn?: readonly Definition[] } = {},
+      readsAnyVersion = false,
+    }: {
+      readonly isFrozen?: boolean
+      readonly readsAnyVersion?: boolean
+      readonly builtIn?: readonly Definition[]
+    } = {},
   ) {
     this.#given = [definitions, { isFrozen, builtIn }]
     this.#isFrozen = isFrozen
+    this.readsAnyVersion = readsAnyVersion
     if (definitions.length === 0)
       throw new SetupError('InvalidDefinition', "expected at least one definition in 'actors', found none")
     for (const definition of [...definitions, ...builtIn]) {

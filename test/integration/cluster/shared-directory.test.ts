@@ -35,6 +35,10 @@ test('a member hands its directory over and goes on as a client; one that shares
   await old.actor(greeter, 'a').send({ type: 'GREET' })
   assert.equal(await output, 'new')
 
+  const backup = await old.backup(join(path, 'backup'))
+  assert.deepEqual([backup.warnings, backup.bytes > 0], [[], true])
+  await assert.rejects(next.backup(backup.to), { code: 'DirectoryNotEmpty' })
+
   await using standby = await start('standby', 'share')
   await next.stop()
   await standby.actor(greeter, 'b').send({ type: 'GREET' })

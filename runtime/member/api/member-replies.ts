@@ -4,8 +4,10 @@
 import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
-import { type LocalShard, type MemberReply, readMemberReply } from '../../member/api/member-views.js'
-import type { ConnectedCluster } from './cluster.js'
+import type { ClusterAccess } from '../../client/cluster/connect-cluster.js'
+import { type LocalShard, type MemberReply, readMemberReply } from './member-views.js'
+
+type ConnectedCluster = Pick<ClusterAccess, 'client' | 'layout'>
 
 /** The shard copies of one member, or the reason why it did not reply. */
 export interface MemberCopies {

@@ -1,0 +1,44 @@
+/** `backup` of a cluster's clients and members. It has a connection of its own, so that it delays no command. */
+
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { type ClusterOptions, readTables } from '../../cluster/index.js'
+import type { Holder } from '../../journal/index.js'
+import { openCluster } from '../client/cluster/connect-cluster.js'
+import type { Backup } from '../client/operations.js'
+import { copiesOf } from '../member/api/member-replies.js'
+import { mintCommandId } from '../util/command-id.js'
+import { backupCluster } from './cluster-backup.js'
+
+interface ClientBackupDeps {
+  readonly cluster: ClusterOptions
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly holder: Omit<Holder, 'since'>
+  readonly signal: AbortSignal
+}
+
+/** @throws as `backupCluster` */
+export async function backupFromClient(to: string, deps: ClientBackupDeps): Promise<Backup> {
+  const { clock, holder } = deps
+  const access = await openCluster({ ...deps, mintId: mintCommandId })
+  const copies = async () => {
+    const { members } = await readTables(access.connection, access.layout, () => clock.now())
+    return copiesOf(
+      access,
+      members.map(({ id }) => id),
+    )
+  }
+  try {
+    const { bytes, warnings } = await backupCluster(to, {
+      ...access,
+      ...deps,
+      holder: { ...holder, since: clock.now() },
+      onProgress: () => {},
+      copies,
+    })
+    return { to, bytes, warnings }
+  } finally {
+    await access.close()
+  }
+}
