@@ -46,6 +46,7 @@
  *    Keys and priorities in the messages between shards and the queue coordinator. An older coordinator ignores them and applies
  *    the limits of a key to its whole activity, so they are sent at once.
  *    Journals that a restore has rebuilt (journal/rebuild/), `PublishedEvent.originalId` and `moved` in a group's `SYNC`: only in a new directory or cluster.
+ *    `readAt` and `missed` in the state of a consumer group.
  *    The request `transfer` to a member, and the keys `backup` and `restore` of the bucket of shards, which older members refuse or ignore.
  *    Baggage in trace contexts (trace-context.ts).
  *    `JournalEntry.policies`; `generation` of entries and records; outlines in the table `fingerprint` and under the keys `outline.*`

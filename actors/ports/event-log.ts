@@ -44,7 +44,13 @@ export const EventPage = named(
   'EventPage',
   object(
     { events: array(LoggedEvent), offset: described(string, 'How far the log was read.') },
-    { gap: described(boolean, 'Events before this page may have expired unread.') },
+    {
+      gap: described(boolean, 'Events before this page may have expired unread.'),
+      lostUntil: described(
+        number,
+        'With `gap`: the event log was lost, and began anew at this time, in ms since 1970.',
+      ),
+    },
   ),
 )
 export type EventPage = Described<typeof EventPage>
@@ -72,6 +78,12 @@ function secondOf(offset: string): number {
 /** The part of an offset that identifies its event. */
 export function eventIdOf(offset: string): string {
   return offset.split('.', 2).join('.')
+}
+
+/** The offset before all events of the log that an offset belongs to. In a cluster it still names the stream, so that its loss is noticed. */
+export function startOfLog(offset: string): string {
+  const stream = parseOffset(offset)[3]
+  return stream === undefined ? START_OFFSET : `${START_OFFSET}.0.${stream}`
 }
 
 /** The offset after which reading begins with that event. */

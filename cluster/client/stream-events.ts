@@ -14,6 +14,7 @@ import {
   isAfter,
   type LoggedEvent,
   parseOffset,
+  START_OFFSET,
 } from '../../actors/ports/event-log.js'
 import { defined } from '../../actors/util/defined.js'
 import { onAbort } from '../../actors/util/on-abort.js'
@@ -21,7 +22,7 @@ import { Wakeup } from '../../actors/util/wakeup.js'
 import { asUnavailable, messagesAtOnce } from '../connection/connection.js'
 import { HEADER } from '../log/log-message.js'
 import type { LogDeps } from '../log/stream-reads.js'
-import { streamGone, streamInfo } from '../streams/check-streams.js'
+import { isRestored, streamGone, streamInfo } from '../streams/check-streams.js'
 import { eventIn, sourceOf } from './events.js'
 
 /** What may wait for a slow reader. Beyond it the subscription is closed, and opened again when the reader has caught up. */
@@ -48,8 +49,12 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
       const info = await infoOf(deps, stream)
       const created = createdOf(info)
       const [incarnation, , stored = 0, of] = parseOffset(offset)
-      const sequence = of === created && stored <= info.state.last_seq ? stored : 0
-      if (incarnation > 0 && info.state.first_seq > sequence + 1) yield { events: [], offset, gap: true }
+      const isContinued = (of === created || isRestored(info)) && stored <= info.state.last_seq
+      const sequence = of === created && isContinued ? stored : 0
+      if (!isContinued && (await mayBeLost(offset, info, deps)))
+        yield { events: [], offset, gap: true, lostUntil: Date.parse(info.created) }
+      else if (incarnation > 0 && isContinued && info.state.first_seq > stored + 1)
+        yield { events: [], offset, gap: true }
       for await (const messages of messagesAfter(sequence, request, deps)) {
         const page = pageOf(messages, offset, created)
         offset = page.offset
@@ -59,6 +64,21 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
   } catch (error) {
     throw asUnavailable(`stream ${stream}`, error)
   }
+}
+
+/** For an offset of another stream. No event after it is lost if this stream has copied the log again from before the offset. */
+async function mayBeLost(
+  offset: string,
+  { config, state }: StreamInfo,
+  { connection }: Deps,
+): Promise<boolean> {
+  if (offset === START_OFFSET) return false
+  const first =
+    state.messages === 0
+      ? null
+      : await connection.jsm.streams.getMessage(config.name, { seq: state.first_seq })
+  const source = first && sourceOf(first.header)
+  return !source || isAfter(`${source.incarnation}.${source.sequence}`, offset)
 }
 
 /** `EVENTS` lags behind the commit log, so the log says which events are old. */

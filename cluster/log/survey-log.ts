@@ -12,9 +12,9 @@ import { followCommits, type ReaderDeps } from './commit-reader.js'
 import { logState } from './stream-reads.js'
 
 export interface LogSurvey {
-  /** Position of the first entry in the log; undefined: there is none. Above 1: earlier ones were purged. */
+  /** Position at which the log begins; undefined: it has nothing. Above 1: earlier entries were purged, or are only in journals. */
   readonly first: number | undefined
-  /** Position of the last entry in the log; 0: there is none. */
+  /** Position at which the log ends; below `first` if it has no entry. */
   readonly last: number
   /** Position of the last entry that log and journal have in common. */
   readonly agreed: number
@@ -43,7 +43,7 @@ export async function surveyLog(
     )
   const comparison = new Comparison(own)
   const reader = followCommits(deps, shard, 'anything', ({ commit }) => {
-    if (commit !== undefined && commit.entries.length > 0) comparison.add(commit)
+    if (commit !== undefined) comparison.add(commit)
   })
   try {
     await reader.caughtUp()
@@ -68,13 +68,15 @@ class Comparison implements LogSurvey {
   }
 
   add({ first, at, entries }: KeptCommit): void {
+    // A commit without entries shows only where the log begins, as after it was continued from a journal.
+    if (entries.length === 0 && (first === 1 || this.first !== undefined)) return
     if (this.first === undefined) {
       this.first = first
       // There is nothing to compare purged commits with.
       while (this.#next !== undefined && this.#next.first < first) this.#step()
     }
     this.last = first + entries.length - 1
-    if (!this.#agrees || this.#next === undefined) return
+    if (entries.length === 0 || !this.#agrees || this.#next === undefined) return
     // Nor those that the journal has pruned.
     if (this.#next.first > this.last) return
     this.#agrees =

@@ -76,3 +76,8 @@ interface StoreRefusal {
   readonly err_code: number
   readonly description: string
 }
+
+/** Whether the stream was restored from a snapshot of NATS: that keeps the times of its messages, but not the time of its creation. */
+export function isRestored({ created, state }: StreamInfo): boolean {
+  return state.messages > 0 && Date.parse(state.first_ts) < Date.parse(created)
+}

@@ -27,7 +27,7 @@ import {
   shardsWithin,
   sizesWithin,
 } from './account-limits.js'
-import { streamGone } from './check-streams.js'
+import { isRestored, streamGone } from './check-streams.js'
 import {
   type ClusterLayout,
   differenceOf,
@@ -107,10 +107,13 @@ export async function prepareStreams(
     shards: wanted.shards,
     serverVersion: connection.serverVersion,
     maxPayload: connection.maxPayload,
-    incarnation: await incarnationOf(connection, names, journal, shape.recreatedAbove),
+    incarnation: await incarnationOf(connection, names, journal, shape),
     commandsCreated: commands.created,
     journalCreated: journal.created,
-    journalAgeMs: journal.ts === undefined ? 0 : Date.parse(journal.ts) - Date.parse(journal.created),
+    journalAgeMs:
+      journal.ts === undefined
+        ? 0
+        : Date.parse(journal.ts) - Date.parse(isRestored(journal) ? journal.state.first_ts : journal.created),
     eventsCreated: events.created,
     durability: {
       replicas: journal.config.num_replicas,
@@ -296,7 +299,7 @@ async function incarnationOf(
   connection: ClusterConnection,
   names: Names,
   journal: StreamInfo,
-  recreatedAbove: number | undefined,
+  { recreatedAbove, mustExist }: ClusterShape,
 ): Promise<number> {
   const bucket = await new Kvm(connection.js).open(names.shardsBucket)
   for (let tries = 0; tries < TRIES_MAX; tries++) {
@@ -305,6 +308,16 @@ async function incarnationOf(
     if (known?.created === journal.created) {
       const isCurrent = recreatedAbove === undefined || recreatedAbove < known.incarnation
       if (isCurrent || (await lastIn(connection, names)) > 0) return known.incarnation
+    }
+    if (
+      known !== undefined &&
+      isRestored(journal) &&
+      (await lastIn(connection, names)) === known.incarnation
+    ) {
+      // The same log with a new time of creation. Whether it has lost its end shows when journals are compared with it.
+      const restored = { ...known, created: journal.created }
+      if (mustExist === true || (await wrote(bucket, restored, entry!.revision))) return known.incarnation
+      continue
     }
     if (known !== undefined && recreatedAbove === undefined) throw recreatedError(names, known, journal)
     const last = known?.incarnation ?? (await lastIn(connection, names))
@@ -342,7 +355,7 @@ async function wrote(bucket: KV, next: LogIncarnation, revision: number): Promis
 /** The newest incarnation found in the log itself, for a bucket that was lost. 0 for an empty log. */
 async function lastIn(connection: ClusterConnection, names: Names): Promise<number> {
   const last = await connection.jsm.streams.getMessage(names.journalStream, {
-    last_by_subj: `${names.name}.j.>`,
+    last_by_subj: `${names.name}.j.*.*.>`,
   })
   return last === null ? 0 : (journalSubject(last.subject)?.incarnation ?? 0)
 }

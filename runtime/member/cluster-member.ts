@@ -322,7 +322,10 @@ export class ClusterMember extends RemoteClient implements Runtime {
       const end = await lookup
       const { isOfEarlierLog } = shard
       if ((end?.epoch ?? 0) < epoch && (await shard.own(epoch, left, end))) {
-        if (isOfEarlierLog) this.#deps.repair.continued(number)
+        if (isOfEarlierLog) {
+          this.#deps.repair.continued(number)
+          this.#deps.keeper.keepSoon(shard)
+        }
         this.counts.taken(left.wasKilled)
         this.#shardEndpoints.open(number, shard)
         return true

@@ -5,7 +5,7 @@ import { InvalidEventError, PerdureError, UnavailableError } from '../../../acto
 import { type Address, addressOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
-import { START_OFFSET } from '../../../actors/ports/event-log.js'
+import { startOfLog } from '../../../actors/ports/event-log.js'
 import { activityPolicy, integer, RETRY_OPTIONS } from '../../../machines/index.js'
 import type { ActorService } from '../../client/handle/service.js'
 import type { HostLogger } from '../../util/default-logger.js'
@@ -50,7 +50,8 @@ export class ConsumerGroups {
     if (name.length > NAME_CHARS_MAX)
       throw new InvalidEventError(address, `a name of at most ${NAME_CHARS_MAX} characters`, `${name.length}`)
     const source = sourceOf(address, type, options)
-    const offset = options.from === 'start' ? START_OFFSET : await this.#endOffset(type)
+    const end = await this.#endOffset(type)
+    const offset = options.from === 'start' ? startOfLog(end) : end
     const { snapshot } = await sendToGroup(service, address, { type: 'CREATE', source, offset })
     const { generation, source: stored } = snapshot.context as GroupState
     if (!isDeepStrictEqual([stored?.type, stored?.events], [type, source.events]))
@@ -64,9 +65,12 @@ export class ConsumerGroups {
       name,
       consume: (handler, options = {}) => this.#consume(group, handler, options),
       async status() {
-        const { handled, deadLettered, pending } = groupStateIn(await service.getState(address), group)
+        const { handled, deadLettered, pending, missed } = groupStateIn(
+          await service.getState(address),
+          group,
+        )
         const retrying = pending.filter(event => event.failures !== undefined).length
-        return { handled, deadLettered, pending: pending.length, retrying }
+        return { handled, deadLettered, pending: pending.length, retrying, ...(missed && { missed }) }
       },
       remove: async () => void (await sendToGroup(service, address, { type: 'REMOVE' })),
     }

@@ -61,6 +61,8 @@ export class GroupConsumer implements Consumer {
   readonly #leases = new Map<number, AbortController | undefined>()
   /** Results that the group has not confirmed. */
   readonly #results: EventResult[] = []
+  /** The same for a loss of the event log. */
+  #lostUntil: number | undefined
   #phase: 'running' | 'stopping' | 'ended' = 'running'
   /** Steady clock. */
   #renewAt = 0
@@ -161,14 +163,27 @@ export class GroupConsumer implements Consumer {
     const buffer = new EventBuffer(groupStateIn(newest, this.#deps), {
       service,
       source,
-      onPage: ({ gap }) => {
-        if (gap) logger?.warn({ group: name }, 'events may have expired before a consumer group read them')
+      onPage: ({ gap, lostUntil }) => {
+        if (lostUntil !== undefined) this.#reportLoss(groupStateIn(session.newest, this.#deps), lostUntil)
+        else if (gap)
+          logger?.warn({ group: name }, 'events may have expired before a consumer group read them')
         this.#wakeup.notify()
       },
       onFailed: error => this.#fail(session, error),
     })
     const session: Session = { buffer, newest, receivedAt: service.clock.elapsed() }
     return session
+  }
+
+  #reportLoss({ readAt, missed = [] }: GroupState, until: number): void {
+    if (missed.some(({ to }) => to === until)) return
+    const { logger, name, source } = this.#deps
+    const [from, to] = [readAt, until].map(time => time && new Date(time).toISOString())
+    logger?.warn(
+      { group: name, type: source.type, from, to },
+      "the event log was lost, and a consumer group may have missed the events of this period: they are still in the actors' histories ('perdure export TYPE --format audit')",
+    )
+    this.#lostUntil = until
   }
 
   #receive(session: Session, committed: CommittedState): void {
@@ -202,7 +217,7 @@ export class GroupConsumer implements Consumer {
     const waitsMs = this.#leases.size > 0 ? [this.#renewAt - elapsed] : []
     if (this.#leases.size < concurrency)
       waitsMs.push(...(reports ? [0] : dueInMs), ...state.leases.map(({ expiresAt }) => expiresAt - now))
-    const waitMs = this.#results.length > 0 ? 0 : Math.min(...waitsMs)
+    const waitMs = this.#results.length > 0 || this.#lostUntil !== undefined ? 0 : Math.min(...waitsMs)
     if (waitMs > 0) await this.#wait(waitMs)
     else this.#receive(session, await this.#sync(concurrency, reports ? buffer : undefined))
     return true
@@ -211,6 +226,7 @@ export class GroupConsumer implements Consumer {
   async #sync(concurrency: number, buffer?: EventBuffer): Promise<CommittedState> {
     const { service, address, generation, leaseMs } = this.#deps
     const results = this.#results.slice(0, PENDING_MAX)
+    const lostUntil = this.#lostUntil
     const committed = await sendToGroup(service, address, {
       type: 'SYNC',
       at: service.clock.now(),
@@ -219,9 +235,11 @@ export class GroupConsumer implements Consumer {
       concurrency,
       leaseMs,
       results,
-      ...(buffer && { read: buffer.range() }),
+      ...buffer?.range(),
+      ...(lostUntil !== undefined && { lostUntil }),
     })
     this.#results.splice(0, results.length)
+    if (this.#lostUntil === lostUntil) this.#lostUntil = undefined
     if (results.some(({ outcome }) => outcome !== 'released')) this.#failures = 0
     this.#renewAt = service.clock.elapsed() + leaseMs / RENEWALS_PER_LEASE
     this.#cancelExpiry()

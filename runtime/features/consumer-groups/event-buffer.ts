@@ -13,7 +13,7 @@ import {
 } from '../../../actors/ports/event-log.js'
 import { Wakeup } from '../../../actors/util/wakeup.js'
 import type { ActorService } from '../../client/handle/service.js'
-import { type GroupSource, type GroupState, isWanted, type LogRange, oldestPending } from './group-actor.js'
+import { type GroupSource, type GroupState, isWanted, oldestPending, type Sync } from './group-actor.js'
 
 /** Events in one report to the group. No further page is read while as many wait. */
 const RANGE_EVENTS_MAX = 128
@@ -81,13 +81,16 @@ export class EventBuffer {
     )
   }
 
-  range(): LogRange {
+  range(): Pick<Sync, 'read' | 'readAt'> {
     const events = this.#ahead.slice(0, RANGE_EVENTS_MAX).map(({ logged: { offset, address } }) => ({
       offset,
       actor: Number.parseInt(hash('sha1', address).slice(0, 8), 16),
     }))
     const to = events.length < this.#ahead.length ? events.at(-1)!.offset : this.#offset
-    return { after: this.#state.offset, to, events }
+    const last = this.#ahead[events.length - 1]?.logged
+    // Only the event log of a cluster, whose offsets name their stream, can be lost apart from the group.
+    const mayBeLost = last !== undefined && parseOffset(last.offset).length > 2
+    return { read: { after: this.#state.offset, to, events }, ...(mayBeLost && { readAt: last.at }) }
   }
 
   /** A pending event; undefined if the log no longer has it. @throws UnavailableError when the log cannot be read */

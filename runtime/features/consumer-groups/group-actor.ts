@@ -7,12 +7,14 @@
  * lease, which begins with its oldest pending event; applying a `SYNC` twice acknowledges nothing twice.
  */
 import { encodedLength } from '../../../actors/codec/codec.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
 import { behavior } from '../../../actors/model/definition.js'
 import { mayUse } from '../../../actors/model/formats.js'
-import type { ActorLogic } from '../../../actors/model/logic.js'
+import type { ActorLogic, StepContext } from '../../../actors/model/logic.js'
 import { isAfter, type LoggedEvent, START_OFFSET } from '../../../actors/ports/event-log.js'
 import type { AnyDefinition } from '../../../machines/common/definition-types.js'
 import { defineActor } from '../../../machines/define/define-actor.js'
+import type { ConsumerGroupStatus } from './types.js'
 
 export const GROUP_TYPE = 'perdure:group'
 
@@ -66,16 +68,21 @@ export function groupActor(): AnyDefinition {
     if (!mayUse(context, 4)) throw new Error('consumer groups need all members of the cluster to be upgraded')
     return logic.initial(input, context)
   }
-  // The entry's time replaces the consumer's. In event time the entry has none, and all consumers are on one machine.
   const step: ActorLogic['step'] = (state, stimulus, context) =>
     logic.step(
       state,
-      stimulus.type === 'event' && context.at > 0
-        ? { ...stimulus, event: { ...stimulus.event, at: context.at } }
-        : stimulus,
+      stimulus.type === 'event' ? { ...stimulus, event: eventInStep(stimulus.event, context) } : stimulus,
       context,
     )
   return { ...definition, [behavior]: { ...definition[behavior], logic: { ...logic, initial, step } } }
+}
+
+function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
+  // The entry's time replaces the consumer's. In event time the entry has none, and all consumers are on one machine.
+  const event: ActorEvent = context.at > 0 ? { ...given, at: context.at } : given
+  const { readAt, lostUntil, ...older } = event
+  // Members that read an older format ignore these fields, and a replay must do the same.
+  return (readAt === undefined && lostUntil === undefined) || mayUse(context, 5) ? event : older
 }
 
 function redeliver(state: GroupState, { generation, offset, actor, reason, copy }: Redeliver): GroupState {
@@ -91,6 +98,7 @@ function redeliver(state: GroupState, { generation, offset, actor, reason, copy 
 
 /** Pending events of a group. These bounds are part of its steps, so they cannot be configured. */
 export const PENDING_MAX = 1_000
+const MISSED_MAX = 10
 const LEASE_EVENTS_MAX = 64
 /** An event that was lost with this many consumers may be what ends them. A consumer gets one such event at a time. */
 const SUSPECT_LOSSES = 2
@@ -115,6 +123,9 @@ export interface GroupState {
   readonly syncedAt?: number
   readonly handled: number
   readonly deadLettered: number
+  /** Time of the last event that it has read from a cluster's event log. */
+  readonly readAt?: number
+  readonly missed?: ConsumerGroupStatus['missed']
 }
 
 export interface EventReference {
@@ -162,6 +173,10 @@ export interface Sync {
   readonly leaseMs: number
   readonly results: readonly EventResult[]
   readonly read?: LogRange
+  /** Time of the last event in `read`. */
+  readonly readAt?: number
+  /** The consumer has found that the event log was lost, and began anew at this time. */
+  readonly lostUntil?: number
 }
 
 /** A restore gives the group the offsets of another event log. This is a form of `SYNC` because the event types are in the fingerprint. */
@@ -184,7 +199,14 @@ function applyMove(state: GroupState, { generation, moved }: Move): GroupState {
 export function applySync(state: GroupState, sync: Sync, now: number): GroupState {
   if (state.source === undefined || sync.generation !== state.generation) return state
   const renewed = withRenewal(withResults(state, sync.results, now), sync, now)
-  return { ...withNewLeases(withRange(renewed, sync.read), sync, now), syncedAt: now }
+  return { ...withNewLeases(withRange(withLoss(renewed, sync), sync), sync, now), syncedAt: now }
+}
+
+/** Every consumer reports a loss, until the group has read an event of the new log. */
+function withLoss(state: GroupState, { lostUntil: to }: Sync): GroupState {
+  const { missed = [], readAt: from } = state
+  if (to === undefined || missed.some(period => period.to === to)) return state
+  return { ...state, missed: [...missed, from === undefined ? { to } : { from, to }].slice(-MISSED_MAX) }
 }
 
 function withResults(state: GroupState, results: readonly EventResult[], now: number): GroupState {
@@ -226,13 +248,14 @@ function withRenewal(state: GroupState, { consumer, leaseMs }: Sync, now: number
 }
 
 /** Several consumers may report overlapping ranges. */
-function withRange(state: GroupState, range: LogRange | undefined): GroupState {
+function withRange(state: GroupState, { read: range, readAt }: Sync): GroupState {
   if (range === undefined || isAfter(range.after, state.offset) || !isAfter(range.to, state.offset))
     return state
   const unknown = range.events.filter(event => isAfter(event.offset, state.offset))
   const added = unknown.slice(0, Math.max(0, PENDING_MAX - state.pending.length))
   const offset = added.length === unknown.length ? range.to : (added.at(-1)?.offset ?? state.offset)
-  return { ...state, offset, pending: [...state.pending, ...added] }
+  const isAllRead = readAt !== undefined && added.length === unknown.length
+  return { ...state, offset, pending: [...state.pending, ...added], ...(isAllRead && { readAt }) }
 }
 
 function withNewLeases(state: GroupState, { consumer, concurrency, leaseMs }: Sync, now: number): GroupState {

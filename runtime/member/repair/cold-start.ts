@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import { LogMismatchError, SetupError } from '../../../actors/errors/errors.js'
+import { LogMismatchError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { LogPosition } from '../../../actors/ports/journal.js'
 import { type CheckpointStore, ImageDamagedError, type StoredCheckpoint } from '../../../cluster/index.js'
 import type { CheckpointFiles } from '../../../journal/index.js'
@@ -31,6 +31,14 @@ export interface ColdStartDeps {
   readonly logger: HostLogger
   /** @throws LogMismatchError when the log does not hold that commit. */
   verify(shard: number, at: LogPosition): Promise<unknown>
+}
+
+class CheckpointAwaitedError extends UnavailableError {
+  constructor(shard: number) {
+    super(
+      `shard ${shard} was continued from another member's journal after the log was lost: waiting for that member to make a checkpoint of it`,
+    )
+  }
 }
 
 export class ColdStart {
@@ -56,7 +64,7 @@ export class ColdStart {
         )
     } catch (error) {
       // The log may have everything. If not, reading it will show that, and `begin` is called again.
-      if (!(error instanceof LogMismatchError)) throw error
+      if (!(error instanceof LogMismatchError || error instanceof CheckpointAwaitedError)) throw error
     }
   }
 
@@ -64,11 +72,12 @@ export class ColdStart {
    * Makes the shard's journal from the newest usable checkpoint. Returns that checkpoint.
    * @param log what is known about the log, for the error message.
    * @param makeSpace called when the new journal is complete, to move away the old one.
-   * @throws LogMismatchError when no checkpoint is usable.
+   * @throws LogMismatchError when no checkpoint is usable; UnavailableError while a recreated log has none yet.
    */
   async begin(shard: number, log: string, makeSpace: () => void): Promise<StoredCheckpoint> {
     const { checkpoints, stream, incarnation } = this.#deps
     const refused = new Map<string, string>()
+    let isAwaited = incarnation > 1
     for (let tries = 0; tries < CLAIM_ATTEMPTS_MAX; tries++) {
       // Checkpoints may have been replaced by newer ones meanwhile.
       const checkpoint = (await checkpoints.kept(shard)).find(one => !refused.has(one.id))
@@ -80,10 +89,12 @@ export class ColdStart {
         )
         continue
       }
+      isAwaited = false
       const reason = await this.#try(shard, checkpoint, makeSpace)
       if (reason === undefined) return checkpoint
       refused.set(checkpoint.id, reason)
     }
+    if (isAwaited) throw new CheckpointAwaitedError(shard)
     const found =
       refused.size === 0 ? 'no checkpoint' : `no usable checkpoint: ${[...refused.values()].join('; ')}`
     throw new LogMismatchError(

@@ -110,7 +110,8 @@ export class ShardRepair {
         `a shard that was started empty (${mismatch.message}); ${OF_ANOTHER_HISTORY}`,
       )
     // An empty log is not this shard's log, so nothing is given up for it.
-    const mayGiveUp = acceptLogLoss && first !== undefined
+    const hasEntries = first !== undefined && last >= first
+    const mayGiveUp = acceptLogLoss && hasEntries
     const isLonger = last < position || (mismatch.kind === 'gone backwards' && agreed === position)
     if (isLonger && !mayGiveUp) {
       await lostTails.note(shard, { member: this.#deps.member, position, logPosition: last })
@@ -118,7 +119,7 @@ export class ShardRepair {
         'gone backwards',
         { stream, shard },
         `all of the journal here, up to position ${position}`,
-        `entries up to ${last} (${mismatch.message}); the journal was left unchanged: ${first === undefined ? OF_AN_EMPTY_LOG : WHAT_TO_DO}`,
+        `entries up to ${last} (${mismatch.message}); the journal was left unchanged: ${hasEntries ? WHAT_TO_DO : OF_AN_EMPTY_LOG}`,
       )
     }
     if (first !== undefined && first !== 1)

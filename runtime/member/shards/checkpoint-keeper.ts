@@ -2,7 +2,8 @@
  * Makes checkpoints of shards on this member, and purges from the log what the checkpoints make unnecessary.
  *
  * The standby of a shard makes its checkpoints, in a thread of its own. The owner does it when there is no other member, or when a checkpoint is
- * long overdue. Then the owner raises the floor of the log to the oldest checkpoint kept. Conditions: there are as many complete checkpoints as are
+ * long overdue, or when the log was recreated and has none: no other member could start the shard.
+ * Then the owner raises the floor of the log to the oldest checkpoint kept. Conditions: there are as many complete checkpoints as are
  * kept, and a member other than the owner has made one of them, if there is another; so the purged history is in two journals.
  */
 
@@ -100,6 +101,11 @@ export class CheckpointKeeper {
     })
   }
 
+  /** Checks a shard now, without waiting for the next round. */
+  keepSoon(shard: KeptShard): void {
+    void this.#loggingFailure(shard.number, () => this.inTurn(() => this.#keep(shard)))
+  }
+
   #schedule(): void {
     if (this.#stopped.signal.aborted) return
     this.#cancel = this.#deps.clock.after(this.#deps.limits.imageLookMs, () => {
@@ -132,6 +138,7 @@ export class CheckpointKeeper {
 
   async #keep(shard: KeptShard): Promise<void> {
     const { journal, number } = shard
+    this.#stopped.signal.throwIfAborted()
     if (journal?.logPosition?.incarnation !== this.#deps.incarnation) return
     // Read before the first await, since the journal may be closed later.
     const reached = { position: journal.position, bytes: journal.bytes() }
@@ -139,7 +146,8 @@ export class CheckpointKeeper {
     const kept = await checkpoints.kept(number)
     const good = await this.#usable(number, kept)
     const times = this.#timesDue(number, reached, good[0])
-    const isDue = times >= this.#overdueFactor(shard) && this.#isReadableByAll()
+    const isFirstAfterLoss = shard.isOwned && this.#deps.incarnation > 1 && good.length === 0
+    const isDue = (isFirstAfterLoss || times >= this.#overdueFactor(shard)) && this.#isReadableByAll()
     if (isDue) {
       shard.journal?.flush()
       await this.#make(number, kept[0]?.sequence ?? 0)

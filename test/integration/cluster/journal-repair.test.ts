@@ -270,7 +270,8 @@ for (const [what, streams] of [
     await world.stopAll()
     const again = await world.start('m1')
     assert.equal(await add(again, 's-1', 1), 12)
-    // The lagging member cannot catch up: the commits that it lacks are not in the new log.
-    const { kind } = await brokenIn(await world.start('m2'))
-    assert.equal(kind, 'purged')
+    // The commits that the lagging member lacks are not in the new log, but in its first checkpoint.
+    const lagging = await world.start('m2')
+    await until(() => lagging.shard(0)?.journal?.position === again.shard(0)?.journal?.position || undefined)
+    assert.deepEqual([...lagging.broken], [])
   })

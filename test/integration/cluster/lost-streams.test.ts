@@ -1,0 +1,123 @@
+/** A cluster whose streams were lost: restored from NATS's own snapshots, or continued from a member's journals. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import type { Runtime } from '../../../runtime/index.js'
+import { account, all, OPENING } from '../../support/bank.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { RepairWorld } from '../../support/repair-world.js'
+import { NEVER_MS, REQUEST_TIMEOUT_MS } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const book = (member: Runtime, transfer: string) =>
+  member.actor(account, 'ann').send({ type: 'book', transfer, cents: 1 })
+
+/** Consumes until the group has handled that many events in all. */
+async function consume(member: Runtime, count: number) {
+  const group = await member.consumerGroup('audit', account, { from: 'start' })
+  const events: { transfer: string; at: number }[] = []
+  const consumer = group.consume(({ event: { transfer }, at }) => void events.push({ transfer, at }))
+  await until(async () => (await group.status()).handled >= count || undefined)
+  await consumer.stop()
+  return { events, status: await group.status() }
+}
+
+/** Deletes all streams. Returns a function that restores them, by the requests of `nats stream backup` and `nats stream restore`. */
+async function removeStreams(t: TestContext, url: string): Promise<() => Promise<void>> {
+  const nats = await connectionTo(t, url)
+  const { streams } = await managerOf(nats)
+  const request = (subject: string, body: string | Uint8Array) =>
+    nats.request(subject, body, { timeout: REQUEST_TIMEOUT_MS })
+  const snapshots: { name: string; description: string; chunks: Uint8Array[] }[] = []
+  for (const name of await all(streams.names())) {
+    const subject = `snapshot.${name}`
+    const pieces = nats.subscribe(subject)
+    const reply = await request(
+      `$JS.API.STREAM.SNAPSHOT.${name}`,
+      JSON.stringify({ deliver_subject: subject, no_consumers: true }),
+    )
+    const { config, state } = reply.json<{ config: object; state: object }>()
+    const chunks: Uint8Array[] = []
+    for await (const piece of pieces) {
+      if (piece.data.length === 0) break
+      chunks.push(Uint8Array.from(piece.data))
+      piece.respond()
+    }
+    snapshots.push({ name, description: JSON.stringify({ config, state }), chunks })
+  }
+  for (const { name } of snapshots) await streams.delete(name)
+  return async () => {
+    for (const { name, description, chunks } of snapshots) {
+      const reply = await request(`$JS.API.STREAM.RESTORE.${name}`, description)
+      for (const chunk of [...chunks, new Uint8Array()])
+        await request(reply.json<{ deliver_subject: string }>().deliver_subject, chunk)
+    }
+  }
+}
+
+test('streams restored from snapshots of NATS start as they were, more than once', async t => {
+  const world = await RepairWorld.open(t, [account])
+  let member = await world.start('m1')
+  await book(member, 'read')
+  await consume(member, 1)
+  for (const [round, id] of ['m1', 'm2'].entries()) {
+    await book(member, `unread ${round}`)
+    await world.stopAll()
+    await (await removeStreams(t, world.server.url))()
+    member = await world.start(id)
+    await book(member, `new ${round}`)
+    const { events, status } = await consume(member, 3 + 2 * round)
+    assert.deepEqual(
+      events.map(({ transfer }) => transfer),
+      [`unread ${round}`, `new ${round}`],
+    )
+    assert.equal(status.missed, undefined)
+  }
+  assert.equal(await member.actor(account, 'ann').select('balance'), OPENING + 5)
+  assert.deepEqual(world.errors, [])
+})
+
+test('after an accepted loss, members with a shorter journal or none join, and a group learns what it missed', async t => {
+  const world = await RepairWorld.open(t, [account])
+  const first = await world.start('m1')
+  await book(first, 'read')
+  const {
+    events: [read],
+  } = await consume(first, 1)
+  const standby = await world.start('short')
+  await until(() => standby.shard(0)?.journal?.logPosition)
+  await world.stop('short')
+  await book(first, 'missed')
+  const { at } = (await all(first.actor(account, 'ann').history())).at(-1)!
+  await world.stopAll()
+  await removeStreams(t, world.server.url)
+
+  // No periodic checkpoint comes to help, and nothing is committed until the others have joined.
+  const limits = { logRemadeWaitMs: 1, imageLookMs: NEVER_MS }
+  const continued = await world.start('m1', { acceptLogLoss: true }, limits)
+  await until(() => continued.owned.length > 0 || undefined)
+  for (const [leaving, id] of [
+    ['m1', 'short'],
+    ['short', 'empty'],
+  ] as const) {
+    const member = await world.start(id, {}, limits)
+    await until(() =>
+      member.shard(0)?.journal?.logPosition?.incarnation === 1
+        ? undefined
+        : member.shard(0)?.journal?.logPosition,
+    )
+    await world.stop(leaving)
+    assert.equal(await member.actor(account, 'ann').select('balance'), OPENING + 2)
+    assert.deepEqual([...member.broken], [])
+    if (id === 'short') continue
+    await book(member, 'new')
+    const { events, status } = await consume(member, 2)
+    assert.deepEqual(
+      events.map(({ transfer }) => transfer),
+      ['new'],
+    )
+    const [period, ...others] = status.missed ?? []
+    assert.deepEqual([period?.from, others], [read!.at, []])
+    assert.ok(at <= period!.to && period!.to <= events[0]!.at)
+    assert.equal(world.warnings.filter(({ message }) => message.includes('the event log was lost')).length, 1)
+  }
+})
