@@ -18,7 +18,12 @@ import { HighWaterFile, type HighWaterMark } from '../files/high-water.js'
 import type { EntryHead } from '../segment/rows.js'
 import { joinEntries, sealSegment } from '../segment/segment.js'
 import { endOf, materializedFact } from '../sqlite/memtable/load.js'
-import { FingerprintTable, writeCheckpointBase, writeRebuiltEnd } from '../sqlite/tables/facts.js'
+import {
+  DetachedEvents,
+  FingerprintTable,
+  writeCheckpointBase,
+  writeRebuiltEnd,
+} from '../sqlite/tables/facts.js'
 import { migrate } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import { HistoryJson } from '../sqlite/writer/history-json.js'
@@ -62,6 +67,7 @@ export class JournalBuilder {
   readonly #segments: SegmentTable
   readonly #kinds: KindRows
   readonly #letters: LetterRows
+  readonly #detachedEvents: DetachedEvents
   readonly #at: number
   #end: HighWaterMark = endOf(undefined)
   /** The segment that is being filled. An empty buffer stands for a location without an entry. */
@@ -87,6 +93,7 @@ export class JournalBuilder {
     this.#segments = new SegmentTable(db, this.#files.journal)
     this.#kinds = new KindRows(db)
     this.#letters = new LetterRows(db)
+    this.#detachedEvents = new DetachedEvents(db)
     this.#at = at
     if (after > 0) this.#segments.empty(this.#writeSegment(after, NO_BYTES))
   }
@@ -128,13 +135,15 @@ export class JournalBuilder {
   }
 
   /**
-   * Adds an event that the entry added last has published; without `hasEntry`, one whose entry was removed. Those get segments of their
-   * own, since the removal of a neighbor would drop them. Returns the event's offset.
+   * Adds an event that the entry added last has published; without `hasEntry`, one whose entry was removed. Those get a segment for each
+   * actor, since the removal of a neighbor would drop them. Returns the event's offset.
    */
   addEvent({ address, seq, at, event, originalId }: PublishedEvent, hasEntry: boolean): string {
-    if (!hasEntry && (this.#entries[0] !== NO_BYTES || this.#events.length >= SEGMENT_ENTRIES_MAX)) {
+    const continues = this.#entries[0] === NO_BYTES && this.#events[0]?.address === address
+    if (!hasEntry && (!continues || this.#events.length >= SEGMENT_ENTRIES_MAX)) {
       this.#endSegment()
       this.#entries.push(NO_BYTES)
+      this.#detachedEvents.add(address, this.position)
     }
     const { position } = this
     this.#events.push({ address, seq, position, at, event, originalId })

@@ -64,7 +64,8 @@ export interface Materialized {
 
 export function readMaterialized(db: Connection): Materialized {
   const values = new Map<string, unknown>()
-  for (const { name, value } of db.prepare('SELECT name, value FROM fact').all() as FactRow[])
+  const select = db.prepare('SELECT name, value FROM fact WHERE name IN (?, ?, ?)')
+  for (const { name, value } of select.all(Object.values(materializedFact)) as FactRow[])
     values.set(name, value)
   const pending = values.get(materializedFact.pending) as Buffer | undefined
   if (pending !== undefined && crc32(pending) !== values.get(materializedFact.pendingCrc))

@@ -3,9 +3,10 @@
  * checkpoint and the progress of backfills; `fingerprint` has a row for each version of a type.
  */
 
+import type { Address } from '../../../actors/model/address.js'
 import type { AttributeIndexProgress } from '../../../actors/ports/journal.js'
 import { emptyMetadata, type JournalMetadata } from '../../common/journal-metadata.js'
-import type { Connection, Statement } from '../../files/database.js'
+import { type Connection, type Statement, statementCache } from '../../files/database.js'
 
 const METADATA_FACT = 'place'
 
@@ -59,6 +60,26 @@ function readNumber(db: Connection, name: string): number {
 
 function writeNumber(db: Connection, name: string, value: number): void {
   db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)').run(name, value)
+}
+
+/** Where a rebuilt journal has events of a root that are in no history, so that an erasure finds them. One `fact` row for each segment. */
+export class DetachedEvents {
+  readonly #prepare: (sql: string) => Statement
+
+  constructor(db: Connection) {
+    this.#prepare = statementCache(db)
+  }
+
+  add(root: Address, position: number): void {
+    this.#prepare('INSERT INTO fact (name, value) VALUES (?, ?)').run(`events ${root} ${position}`, position)
+  }
+
+  /** Deletes the rows of a root, and returns their positions. '!' follows the space in ASCII. */
+  take(root: Address): number[] {
+    return this.#prepare('DELETE FROM fact WHERE name > ? AND name < ? RETURNING value')
+      .pluck()
+      .all(`events ${root} `, `events ${root}!`) as number[]
+  }
 }
 
 /** Progress of the attribute backfill, stored as one `fact` row per type and version. */

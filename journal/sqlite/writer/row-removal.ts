@@ -14,6 +14,7 @@ import { deadLetterRow } from '../../segment/rows.js'
 import type { KeptRecord, MemTable, MemTableActor } from '../memtable/memtable.js'
 import type { PageEntry, PageRow } from '../query/history.js'
 import { inFamilies } from '../tables/actor-table.js'
+import { DetachedEvents } from '../tables/facts.js'
 
 /** Limits of one call. */
 const ROOTS_MAX = 32
@@ -32,6 +33,7 @@ const IN_LIST = 'IN (SELECT value FROM json_each(?))'
 
 export class RowRemoval {
   readonly #letters: LetterRows
+  readonly #detachedEvents: DetachedEvents
   readonly #number: Statement
   readonly #families: Statement
   readonly #pages: Statement
@@ -45,6 +47,7 @@ export class RowRemoval {
 
   constructor(db: Connection, letters: LetterRows) {
     this.#letters = letters
+    this.#detachedEvents = new DetachedEvents(db)
     this.#number = db.prepare('SELECT no FROM actor WHERE address = ?').pluck()
     this.#families = db.prepare(`SELECT no FROM ${inFamilies('actor')} LIMIT ${ACTORS_MAX}`).pluck()
     this.#pages = db.prepare(
@@ -75,6 +78,7 @@ export class RowRemoval {
     const steps: RemovalStep[] = memTable.removedActors().map(actor => () => this.#queueFromMemTable(actor))
     for (let at = 0; at < roots.length; at += ROOTS_MAX)
       steps.push(() => this.#remove(roots.slice(at, at + ROOTS_MAX), memTable.segments[0]!.first))
+    if (memTable.erasure > 0) steps.push(() => this.#queueDetachedEvents(roots))
     return steps
   }
 
@@ -84,6 +88,12 @@ export class RowRemoval {
       const base = memTable.baseOf(address)
       return base === undefined ? [] : () => this.#prune(address, base)
     })
+  }
+
+  #queueDetachedEvents(roots: readonly Address[]): ReturnType<RemovalStep> {
+    const positions = roots.flatMap(root => this.#detachedEvents.take(root))
+    this.#queue.run(JSON.stringify(positions))
+    return { rows: positions.length, isDone: true }
   }
 
   #queueFromMemTable(actor: MemTableActor): ReturnType<RemovalStep> {
