@@ -108,6 +108,32 @@ describe('perdure run', () => {
     assert.match(other.stderr, new RegExp(`^perdure: .*${one.process.pid}.*\n$`))
     await one.stop('SIGTERM')
   })
+
+  it("passes the module's services to activities, and lets them finish after SIGTERM with --grace", async () => {
+    const module = userPackage('grace', { type: 'module' }, 'payout.js')
+    writeFileSync(
+      module,
+      `import { once } from 'node:events'
+      import { activity, workflow } from 'perdure'
+      export const services = async () => ({ bank: 'paid' })
+      const pay = activity(async ({ services, signal }) => {
+        const signaled = once(process, 'SIGTERM')
+        console.log('paying')
+        await signaled
+        await new Promise(setImmediate)
+        console.log(signal.aborted ? 'aborted' : services.bank)
+      })
+      export const payout = workflow({ type: 'payout', version: '1', actors: { pay }, *run({ pay }) { yield* pay() } })`,
+    )
+    const data = join(directory, 'data-grace')
+    const one = new Running(data, ['run', module, '--grace', '1h'])
+    runs.push(one)
+    await one.printed(/runs payout@1/)
+    await perdure(data, 'start', 'payout/p')
+    await one.printed(/paying/)
+    const { code, stdout } = await one.stop('SIGTERM')
+    assert.deepEqual([code, stdout.split('\n').at(-2)], [0, 'paid'])
+  })
 })
 
 describe('perdure start', () => {
