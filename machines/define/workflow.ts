@@ -217,24 +217,7 @@ export function workflow<
     run,
   } = options as UncheckedOptions
   checkOptions(type, options, 'workflow')
-  const problems = new Problems(`workflow '${type}'`)
-  if (typeof run !== 'function') problems.add('run', `expected a generator function, found ${typeof run}`)
-  if (types.isAsyncFunction(run))
-    problems.add(
-      'run',
-      'expected a generator function, found an async function: write *run, and yield* in place of await',
-    )
-  for (const name of addedActors)
-    if (!Object.hasOwn(actors, name))
-      problems.add('addedActors', `expected names under actors, found '${name}'`)
-  for (const name of Object.keys(actors))
-    if (Object.hasOwn(TOOLS, name))
-      problems.add(`actors.${name}`, 'this is the name of a function that run gets: choose another name')
-  const { events, types: declared = {} } = options as UncheckedOptions
-  for (const name of events === undefined || 'events' in declared ? [] : Object.keys(replies ?? {}))
-    if (!Object.hasOwn(events!, name))
-      problems.add(`replies.${name}`, `expected a type under events${suggestion(name, Object.keys(events!))}`)
-  problems.assertNone()
+  checkWorkflow(options as UncheckedOptions)
   const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
   const sourceNames = [...sources.keys()]
   const logic = Object.assign(new WorkflowActorLogic({ run, sources, context, accepts, replies }), {
@@ -279,6 +262,27 @@ type UncheckedOptions = DefinitionOptions<never, EventObject> &
     readonly attributes?: AnyDefinition['attributes']
     readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
   }
+
+function checkWorkflow(options: UncheckedOptions): void {
+  const { type, run, actors = {}, addedActors = [], events, replies, types: declared = {} } = options
+  const problems = new Problems(`workflow '${type}'`)
+  if (typeof run !== 'function') problems.add('run', `expected a generator function, found ${typeof run}`)
+  if (types.isAsyncFunction(run))
+    problems.add(
+      'run',
+      'expected a generator function, found an async function: write *run, and yield* in place of await',
+    )
+  for (const name of addedActors)
+    if (!Object.hasOwn(actors, name))
+      problems.add('addedActors', `expected names under actors, found '${name}'`)
+  for (const name of Object.keys(actors))
+    if (Object.hasOwn(TOOLS, name))
+      problems.add(`actors.${name}`, 'this is the name of a function that run gets: choose another name')
+  for (const name of events === undefined || 'events' in declared ? [] : Object.keys(replies ?? {}))
+    if (!Object.hasOwn(events!, name))
+      problems.add(`replies.${name}`, `expected a type under events${suggestion(name, Object.keys(events!))}`)
+  problems.assertNone()
+}
 
 /** A workflow keeps an event until it receives it, so one that `events` does not list is refused, unless `types` declares more. */
 function workflowParser(options: UncheckedOptions): Parser | undefined {

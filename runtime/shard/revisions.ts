@@ -152,7 +152,9 @@ export class OwnerRevisions implements Revisions {
         for (const stop of stops) stop()
         resolve()
       }
-      const stops = [service.follow(address, end), service.onEnd(end), service.clock.after(withinMs, end)]
+      const { clock } = service
+      const cancel = clock.timeout?.(withinMs, end, false) ?? clock.after(withinMs, end)
+      const stops = [service.follow(address, end), service.onEnd(end), cancel]
     })
   }
 

@@ -119,6 +119,8 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
   readonly #calls: (TestCall & { readonly src: string })[] = []
   readonly #givenUp = new Set<string>()
+  /** The journal's position at which workers have exceeded the wait for activities. */
+  #workersGivenUpAt: number | undefined
   readonly #activityWaitMs: number
   readonly #activityNames: ReadonlySet<string>
   readonly #logger: HostLogger
@@ -141,7 +143,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       throw new InvalidEventError('createTestRuntime', "'now' as an ISO 8601 time", `'${options.now}'`)
     this.clock =
       options.skipTime === true
-        ? new SkippingClock(startMs, () => this.#untilIdle(options.patienceMs ?? SKIP_ACTIVITY_WAIT_MS))
+        ? new SkippingClock(startMs, () => this.#untilSkippable(options.patienceMs ?? SKIP_ACTIVITY_WAIT_MS))
         : new VirtualClock(startMs, realTime)
     this.#activityWaitMs = options.patienceMs ?? ACTIVITY_WAIT_MS
     const { logger = quietLogger() } = options
@@ -258,6 +260,17 @@ export class VirtualTimeRuntime implements TestRuntime {
     if ([SCHEDULE_TYPE, BATCH_TYPE].includes(typeOf(token.actor))) return
     const input = decode(encode(task.input))
     this.#calls.push({ src, input, idempotencyKey: idempotencyKeyOf(token), attempt: token.attempt })
+  }
+
+  /** As `#untilIdle`, and waits for workers as for running activities. */
+  async #untilSkippable(activityWaitMs: number): Promise<void> {
+    for (let position = -1, since = 0; ; await realTime.pause()) {
+      await this.#untilIdle(activityWaitMs)
+      const { host, journal } = this.engine.shard
+      if (host.isOver || !host.queues.awaitsWorkers || journal.position === this.#workersGivenUpAt) return
+      if (journal.position !== position) [position, since] = [journal.position, realTime.elapsed()]
+      else if (realTime.elapsed() - since >= activityWaitMs) this.#workersGivenUpAt = position
+    }
   }
 
   /** Waits until nothing is left to step, and running activities have ended or exceeded `patienceMs`. */

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { createStore } from '@xstate/store'
-import { asks, createRuntime, defineActor, each, ref, starts, workflow } from 'perdure'
-import { createTestRuntime } from 'perdure/testing'
 import { assign, sendTo, setup } from 'xstate'
 import { z } from 'zod'
+import { asks, createRuntime, defineActor, each, ref, starts, workflow } from '../../runtime/index.js'
+import { createTestRuntime } from '../../runtime/testing/index.js'
 
 /** Compiles only if the two types are the same. */
 function same<One, Other>(

@@ -114,6 +114,8 @@ export interface QueueHost {
 export interface Queues {
   /** Whether records are being read, after which attempts may begin. */
   readonly isScanning: boolean
+  /** Whether workers run attempts of this shard, or may be about to take some. */
+  readonly awaitsWorkers: boolean
   backlogs(): readonly Backlog[]
   /** Whether only workers may run the activity with that input. */
   isElsewhere(policy: ActivityPolicy, input: unknown): boolean

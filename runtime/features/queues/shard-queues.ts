@@ -46,6 +46,7 @@ export class ShardQueues implements Queues {
   /** Whether the coordinator may lack running attempts of this shard. */
   #isReportPartial = true
   #isScanning = false
+  #wasPolled = false
   #cancelReminder: (() => void) | undefined
 
   constructor(options: ShardHostOptions, host: QueueHost) {
@@ -56,6 +57,15 @@ export class ShardQueues implements Queues {
   /** Whether records are being read, after which attempts may begin. */
   get isScanning(): boolean {
     return this.#isScanning
+  }
+
+  get awaitsWorkers(): boolean {
+    return (
+      this.#wasPolled &&
+      this.backlogs().some(
+        ({ activity, waiting, leased }) => activity.queue !== undefined && waiting + leased > 0,
+      )
+    )
   }
 
   backlogs(): readonly Backlog[] {
@@ -97,6 +107,7 @@ export class ShardQueues implements Queues {
     this.#assertOwned()
     if (!this.#isSupported)
       throw new UnavailableError('queues are unavailable until all members of the cluster are upgraded')
+    this.#wasPolled = true
     return this.#coordinating().poll(request)
   }
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Decimal } from 'decimal.js'
-import { activity, defineActor, defineClass, workflow } from 'perdure'
-import { createTestRuntime } from 'perdure/testing'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
 import { decode, encode, normalize, toJson, toReplyJson } from '../../../actors/codec/codec.js'
 import { digest } from '../../../actors/codec/digest.js'
+import { activity, defineActor, defineClass, workflow } from '../../../runtime/index.js'
+import { createTestRuntime } from '../../../runtime/testing/index.js'
 
 defineClass('Decimal', { is: Decimal.isDecimal, encode: String, decode: (text: string) => new Decimal(text) })
 

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { Decimal } from 'decimal.js'
+import { z } from 'zod'
 import {
   activity,
   type Client,
@@ -14,9 +15,8 @@ import {
   defineClass,
   type Runtime,
   workflow,
-} from 'perdure'
-import { startNatsServer } from 'perdure/testing'
-import { z } from 'zod'
+} from '../../../runtime/index.js'
+import { startNatsServer } from '../../../runtime/testing/index.js'
 import { listeningLogger } from '../../support/engine-world.js'
 import { RawNats } from '../../support/raw-nats.js'
 import { testLimits } from '../../support/timeouts.js'

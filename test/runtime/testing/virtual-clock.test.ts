@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { activity, defineActor, workflow } from 'perdure'
-import { createTestRuntime } from 'perdure/testing'
 import { createMachine } from 'xstate'
+import { activity, createWorker, defineActor, workflow } from '../../../runtime/index.js'
+import { createTestRuntime } from '../../../runtime/testing/index.js'
 
 const DAY = 86_400_000
 const logger = { warn() {}, error() {} }
@@ -90,6 +93,31 @@ test('a wait that nothing can end fails and says so', async () => {
     code: 'Timeout',
     message: /only an event could end it/,
   })
+})
+
+test('time stands still while a worker takes and runs an attempt', async t => {
+  const remote = activity(() => delay(20, 'done'), { queue: 'remote', retry: { attempts: 1 } })
+  const job = workflow({
+    type: 'job',
+    actors: { remote },
+    *run({ remote, sleep }) {
+      yield* sleep('1s')
+      return [yield* remote(), yield* remote()]
+    },
+  })
+  await using runtime = await createTestRuntime({
+    actors: [job],
+    skipTime: true,
+    queues: 'elsewhere',
+    logger,
+  })
+  const server = createServer(runtime.handler).listen(0, '127.0.0.1')
+  t.after(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  await using _worker = await createWorker({ url, queue: 'remote', activities: { remote }, logger })
+  await runtime.actor(job, 'a').start()
+  assert.deepEqual(await runtime.actor(job, 'a').output(), ['done', 'done'])
 })
 
 const WITH_FAKE_TIMERS = `
