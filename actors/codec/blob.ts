@@ -77,7 +77,7 @@ export async function* readBlob(hash: string, source?: BlobSource): AsyncGenerat
   const found = createHash('sha256')
   for await (const chunk of (source ?? (await sourceOf(hash))).read(hash)) {
     found.update(chunk)
-    yield chunk
+    if (chunk.length > 0) yield chunk
   }
   if (found.digest('hex') !== hash)
     throw new UnavailableError(`blob ${hash} is damaged: its bytes do not match its hash`, undefined, false)

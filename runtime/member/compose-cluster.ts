@@ -170,15 +170,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const { clock, limits, logger, bindings, connection, layout } = parts
   const storage = new StorageHealth(logger)
   const membership = membershipOf(id, parts)
-  // Unique for each start, so that replies to a previous process with the same member id are not taken for its own.
-  const client = new ClusterClient({
-    connection,
-    layout,
-    id: `${id}-${parts.mintId()}`,
-    clock,
-    limits,
-    noSpace: () => storage.problemAt('cluster'),
-  })
+  const client = clientFor(id, parts, storage)
   const histories = await shareVersions({ ...parts, client }).catch((error: unknown) => {
     client.close()
     throw error
@@ -243,6 +235,20 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   member.addEndpoint({ retire: checkpointing.blobCollector.start(), close: async () => {} })
   member.addEndpoint(parts.directory.follow(member, parts))
   return member
+}
+
+function clientFor(member: string, parts: ConnectedParts, storage: StorageHealth): ClusterClient {
+  const { connection, layout, clock, limits } = parts
+  // Unique for each start, so that replies to a previous process with the same member id are not taken for its own.
+  const id = `${member}-${parts.mintId()}`
+  return new ClusterClient({
+    connection,
+    layout,
+    id,
+    clock,
+    limits,
+    noSpace: () => storage.problemAt('cluster'),
+  })
 }
 
 /** If the log was recreated, tells the other members what this member's directory holds. */

@@ -44,7 +44,7 @@ function hashesInPoint(command: Command): readonly string[] {
   return command.kind === 'operator' && 'point' in command.order ? blobHashesIn(command.order.point) : []
 }
 
-export function hasBlobs(command: Command): boolean {
+function hasBlobs(command: Command): boolean {
   return blobsIn(command).length > 0 || (command.kind === 'operator' && hashesInPoint(command).length > 0)
 }
 
