@@ -22,6 +22,7 @@ import { bytesOf, gone, report, sha256, shelf, shelfWith } from '../support/blob
 import { isFull } from '../support/effort.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 import { filesWith } from '../support/note-taker.js'
+import { testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 const MB = 1_000_000
@@ -55,7 +56,7 @@ test('a 50 MB file passes three steps, a crash and a backup, is stored once, and
   const expected = await sha256(bytesOf('secret-', size))
   const [path, copy] = [directory(t), join(directory(t), 'backup')]
   {
-    await using runtime = await createRuntime({ actors: [report], path })
+    await using runtime = await createRuntime({ actors: [report], path, limits: testLimits })
     await runtime
       .actor(report, 'r')
       .start({ text: 'secret-', size }, { until: state => state.context.file !== undefined })
@@ -63,7 +64,11 @@ test('a 50 MB file passes three steps, a crash and a backup, is stored once, and
     await runtime.backup(copy)
   }
   for (const from of [path, copy]) {
-    await using runtime = (await createRuntime({ actors: [report], path: from })) as EmbeddedRuntime
+    await using runtime = (await createRuntime({
+      actors: [report],
+      path: from,
+      limits: testLimits,
+    })) as EmbeddedRuntime
     const actor = runtime.actor(report, 'r')
     await actor.send({ type: 'GO' })
     const { hash, copy } = (await actor.output())!
@@ -223,6 +228,17 @@ test('a blob of another runtime is copied, and a stored one behaves as a Blob', 
     code: 'Unavailable',
     message: /before its runtime or client is closed/,
   })
+})
+
+test('a runtime that shares a directory stores and reads blobs, also once it is the owner', async t => {
+  const options = { actors: [shelf], path: directory(t), ifHeld: 'share', limits: testLimits } as const
+  await using first = await createRuntime(options)
+  await using second = await createRuntime(options)
+  await second.actor(shelf, 'a').start({ item: new Blob(['as a client']) })
+  await first.stop()
+  await second.actor(shelf, 'b').start({ item: new Blob(['as the owner']) })
+  const textOf = async (key: string) => (await second.actor(shelf, key).getSnapshot())!.context.item!.text()
+  assert.deepEqual([await textOf('a'), await textOf('b')], ['as a client', 'as the owner'])
 })
 
 test('damaged bytes are an error, never a result', async t => {
