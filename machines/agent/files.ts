@@ -9,7 +9,7 @@ import { encodedLength } from '../../actors/codec/codec.js'
 type Packed =
   /** `prefix` is that of a data URL. */
   | { readonly $packed: 'base64'; readonly value: Blob; readonly prefix?: string }
-  | { readonly $packed: 'bytes' | 'string'; readonly value: Blob }
+  | { readonly $packed: 'bytes' | 'string' | 'json'; readonly value: Blob }
   | { readonly $packed: 'URL'; readonly value: string | Packed }
 
 /** Smaller files stay in the message. */
@@ -38,7 +38,13 @@ function pack(value: unknown): unknown {
   return prefix !== '' && value.isWellFormed() ? { $packed: 'string', value: new Blob([value]) } : value
 }
 
-/** The inverse of `packFiles`. A Blob that was given as a `url` becomes a data URL; other Blobs stay. */
+/** Makes a large value of a provider's metadata that is large, such as log probabilities or the signature of an image. */
+export function packJson<Value>(value: Value): Value {
+  const json = JSON.stringify(value) ?? ''
+  return json.length > INLINE_BYTES_MAX ? ({ $packed: 'json', value: new Blob([json]) } as Value) : value
+}
+
+/** The inverse of `packFiles` and `packJson`. A Blob that was given as a `url` becomes a data URL; other Blobs stay. */
 export function unpackFiles<Value>(value: Value): Promise<Value> {
   return mapValuesAsync(value, (one, key) => {
     if (isPacked(one)) return unpack(one)
@@ -50,7 +56,9 @@ async function unpack(packed: Packed): Promise<unknown> {
   if (packed.$packed === 'URL') return new URL((await unpackFiles(packed.value)) as string)
   const bytes = await packed.value.arrayBuffer()
   if (packed.$packed === 'base64') return (packed.prefix ?? '') + Buffer.from(bytes).toString('base64')
-  return packed.$packed === 'bytes' ? new Uint8Array(bytes) : Buffer.from(bytes).toString()
+  if (packed.$packed === 'bytes') return new Uint8Array(bytes)
+  const text = Buffer.from(bytes).toString()
+  return packed.$packed === 'json' ? JSON.parse(text) : text
 }
 
 async function dataUrlOf(blob: Blob): Promise<string> {

@@ -96,7 +96,7 @@ async function generated(
     one =>
       one.type === 'tool-call' && !resolved.has(one.toolCallId) && isDeferred(settings.tools?.[one.toolName]),
   )
-  const awaitsApproval = step.content.some(one => one.type === 'tool-approval-request')
+  const awaitsApproval = step.content.some(one => one.type === 'tool-approval-request' && !one.isAutomatic)
   if (ownCalls.length > 0 || awaitsProvider || awaitsApproval) return { step, isLast: false }
   const hasOutput =
     settings.output !== undefined &&

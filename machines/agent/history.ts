@@ -20,6 +20,7 @@ import {
 } from './messages.js'
 import { modelMessages } from './model-messages.js'
 import { type AgentData, type Answer, actorOf, type Rewound } from './state.js'
+import { summaryMessages } from './summary.js'
 import { BYTES_PER_TOKEN, type Cost, costOf } from './tokens.js'
 
 /** The files of a window are all in memory during a call. */
@@ -27,6 +28,7 @@ const FILE_BYTES_MAX = 128 * 1024 * 1024
 /** Without a stored window, this many times the bytes of a full one are read: the model gets less than is stored. */
 const READ_AHEAD = 8
 
+const MESSAGE_TOO_LONG = "(This message is too long for the model's context window.)"
 const RESULT_TOO_LONG = "The result is too long for the model's context window."
 
 /** A piece in the window. */
@@ -131,7 +133,9 @@ export class History {
 
   #sentParts(number: number, { role, parts }: UIMessage, next: UIMessage | undefined): Part[] {
     const exception = this.window.exceptions?.[number]
-    if (exception === 'omitted') return []
+    // An answer needs a question before it.
+    if (exception === 'omitted')
+      return role === 'user' && next?.role === 'assistant' ? [{ type: 'text', text: MESSAGE_TOO_LONG }] : []
     if (exception === 'without-results') return parts.map(withoutResult)
     // A file that the provider refuses would make all later answers fail too.
     const wasRefused = role === 'user' && next?.role === 'user' && exception !== 'with-files'
@@ -150,9 +154,7 @@ export class History {
   }
 
   get summary(): ModelMessage[] {
-    const { summary } = this.window
-    if (summary === undefined) return []
-    return [{ role: 'user', content: `Summary of the earlier conversation:\n\n${summary}` }]
+    return summaryMessages(this.window.summary)
   }
 
   /** The steps of the answer that are in the window. The last one always is. */

@@ -115,8 +115,8 @@ class ModelCall {
     const { onStepEnd, stopWhen = isStepCount(STEPS_MAX), historyTokens } = settings
     this.#settings = settings
     this.#replacement = messages
-    // Format 4 cannot store a window.
-    if (!isFormat5(this.#call)) history.slide(historyTokens)
+    // Format 4 stores no window. What it has dropped stays dropped.
+    if (history.data.window === undefined) history.slide(historyTokens)
     this.#restore()
     const steps = this.#steps
     if (steps.length > 0 && history.answer.repeat === undefined) {
@@ -157,12 +157,16 @@ class ModelCall {
 
   async #moveWindow(start: number): Promise<Window> {
     const history = this.#history
-    const { summary, entries } = history
+    const {
+      window: { summary },
+      entries,
+    } = history
     const left = history.moveTo(start)
     if (!this.#settings.summarize || left.length === 0) return history.window
     // The steps that leave make no sense without their question, even if that stays.
-    const messages = [...summary, ...entries.filter(one => one.number < start).flatMap(one => one.messages)]
-    const options = { ...scopeOf(this.#call, history), messages, abortSignal: this.#call.signal }
+    const messages = entries.filter(one => one.number < start).flatMap(one => one.messages)
+    if (messages.length === 0) return history.window
+    const options = { ...scopeOf(this.#call, history), summary, messages, abortSignal: this.#call.signal }
     return {
       ...history.window,
       summary: await summaryOf(this.#settings, options, usage => this.#count(usage)),

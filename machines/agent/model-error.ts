@@ -11,6 +11,7 @@ import {
   ToolChoiceViolationError,
   TypeValidationError,
 } from 'ai'
+import { UnserialisableError } from '../../actors/errors/errors.js'
 
 /** The code of a failure that is not retried. */
 export const REJECTED = 'ModelCallRejected'
@@ -70,6 +71,7 @@ function isTransient(thrown: unknown, call: APICallError | undefined): boolean {
     return isRetryable || (statusCode !== undefined && statusCode < 300)
   }
   if (StreamProviderError.isInstance(thrown)) return thrown.isRetryable || thrown.statusCode === undefined
+  if (thrown instanceof UnserialisableError) return false
   return !AISDKError.isInstance(thrown) || RESPONSE_ERRORS.some(one => one.isInstance(thrown))
 }
 

@@ -8,7 +8,7 @@ import {
   type ToolSet,
   toUIMessageChunk,
 } from 'ai'
-import { packFiles } from './files.js'
+import { packFiles, packJson } from './files.js'
 import {
   asJson,
   type Part,
@@ -77,13 +77,14 @@ export function recordFullStep(
     ...(results.length > 0 && { results }),
   }) as StepRecord
   const parts = recorded.parts.map(part => {
-    if (part.type === 'file' || part.type === 'reasoning-file') return packFiles(part)
-    if (!isToolUIPart(part)) return part
-    if (part.providerExecuted === true) return packFiles(part)
-    return { ...part, providerCallId: providerIds.get(part.toolCallId) ?? part.toolCallId }
+    if (!isToolUIPart(part) || part.providerExecuted === true) return packFiles(part)
+    const { toolCallId, callProviderMetadata: metadata } = part
+    const providerCallId = providerIds.get(toolCallId) ?? toolCallId
+    return { ...part, providerCallId, ...(metadata && { callProviderMetadata: packJson(metadata) }) }
   })
   const calls = recorded.calls.map(one => (one.runner === 'event' ? { ...one, isDelivered: false } : one))
-  return { ...recorded, parts, calls, updates: [], record: packFiles(record) }
+  const metadata = providerMetadata && { providerMetadata: packJson(record.providerMetadata) }
+  return { ...recorded, parts, calls, updates: [], record: packFiles({ ...record, ...metadata }) }
 }
 
 function partOf(content: Content, tools: ToolSet | undefined): Part | undefined {

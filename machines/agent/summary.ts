@@ -11,44 +11,73 @@ const INSTRUCTIONS =
 /** A transcript that is refused at this length is not split further. */
 const SPLIT_CHARS_MIN = 2_000
 
+type Options = AgentScope & { readonly abortSignal: AbortSignal }
+type Count = (usage: LanguageModelUsage) => void
+
+export function summaryMessages(summary: string | undefined): ModelMessage[] {
+  return summary === undefined
+    ? []
+    : [{ role: 'user', content: `Summary of the earlier conversation:\n\n${summary}` }]
+}
+
 /**
- * @param messages those that leave the window, after the summary so far
+ * Adds messages to the summary so far. What a provider refuses as too long is added in halves, or no later answer could succeed.
  * @param count gets the tokens of each model call
  */
 export async function summaryOf(
   settings: Settings,
-  options: AgentScope & { readonly messages: ModelMessage[]; readonly abortSignal: AbortSignal },
-  count: (usage: LanguageModelUsage) => void,
+  {
+    summary,
+    messages,
+    ...options
+  }: Options & { readonly summary: string | undefined; readonly messages: ModelMessage[] },
+  count: Count,
 ): Promise<string> {
-  const { summarize, model, headers, messageBytesMax } = settings
-  const { messages, abortSignal } = options
-  const ask = async (prompt: string): Promise<string> => {
-    try {
-      const result = await generateText({
-        model,
-        headers,
-        instructions: INSTRUCTIONS,
-        prompt,
-        abortSignal,
-        maxRetries: 0,
-      })
-      count(result.usage)
-      if (result.text === '' || result.finishReason === 'interrupted')
-        throw new Error('the model returned no complete summary')
-      return result.text
-    } catch (error) {
-      if (!isPromptTooLong(error) || prompt.length < SPLIT_CHARS_MIN) throw error
-      const half = Math.floor(prompt.length / 2)
-      const halves = [prompt.slice(0, half), prompt.slice(half)].map(one => one.toWellFormed())
-      return `${await ask(halves[0]!)}\n\n${await ask(halves[1]!)}`
-    }
+  try {
+    return await summarizeOnce(settings, [...summaryMessages(summary), ...messages], options, count)
+  } catch (error) {
+    const halves = isPromptTooLong(error) ? halvesOf(messages) : undefined
+    if (halves === undefined) throw error
+    const first = await summaryOf(settings, { ...options, summary, messages: halves[0] }, count)
+    return summaryOf(settings, { ...options, summary: first, messages: halves[1] }, count)
+  }
+}
+
+/** Between turns if there are several, otherwise as text. */
+function halvesOf(messages: ModelMessage[]): [ModelMessage[], ModelMessage[]] | undefined {
+  const turns = messages.flatMap((one, index) => (index > 0 && one.role === 'user' ? index : []))
+  const middle = turns[turns.length >> 1]
+  if (middle !== undefined) return [messages.slice(0, middle), messages.slice(middle)]
+  const [{ content }] = messages as [ModelMessage]
+  const text = messages.length === 1 && typeof content === 'string' ? content : transcriptOf(messages)
+  if (text.length < SPLIT_CHARS_MIN && text === content) return undefined
+  const half = (start: number, end?: number): ModelMessage[] => [
+    { role: 'user', content: text.slice(start, end).toWellFormed() },
+  ]
+  return [half(0, text.length >> 1), half(text.length >> 1)]
+}
+
+async function summarizeOnce(
+  { summarize, model, headers, messageBytesMax }: Settings,
+  messages: ModelMessage[],
+  options: Options,
+  count: Count,
+): Promise<string> {
+  const request = {
+    model,
+    headers,
+    instructions: INSTRUCTIONS,
+    abortSignal: options.abortSignal,
+    maxRetries: 0,
   }
   const result = await (typeof summarize === 'function'
-    ? summarize({ ...options, model })
-    : ask(transcriptOf(messages)))
-  const { text, usage } = typeof result === 'string' ? { text: result, usage: undefined } : { ...result }
+    ? summarize({ ...options, messages, model })
+    : generateText({ ...request, prompt: transcriptOf(messages) }))
+  const { text, usage, finishReason } = typeof result === 'string' ? { text: result } : Object(result)
   if (usage !== undefined) count(usage)
   if (typeof text !== 'string') throw invalid(`expected a string or { text }, found ${typeof result}`)
+  if (finishReason === 'interrupted' || (finishReason !== undefined && text === ''))
+    throw new Error('the model returned no complete summary')
   const [bytes, bytesMax] = [Buffer.byteLength(text), Math.floor(messageBytesMax / 4)]
   if (bytes > bytesMax)
     throw invalid(

@@ -39,8 +39,9 @@ export function costOf(messages: readonly ModelMessage[]): Cost {
     fileBytes += byteLengthOf(data)
     fileTokens += tokensOfFile(mediaType, data)
   }
-  /** A provider's own tools return files, such as generated images, as base64 in their JSON. */
-  const withoutBase64 = (_: string, value: unknown) => {
+  /** A provider's own tools return files, such as generated images, as base64 in their JSON. Signatures can be as long. */
+  const withoutBase64 = (key: string, value: unknown) => {
+    if (key === 'text') return value
     if (typeof value !== 'string' || value.length <= INLINE_BYTES_MAX || /[^\w+/=]/.test(value)) return value
     addFile(value.startsWith('JVBER') ? 'application/pdf' : 'image', value)
     return ''
@@ -49,7 +50,7 @@ export function costOf(messages: readonly ModelMessage[]): Cost {
     const { output, data, image, url, mediaType = 'image' } = part as Fields
     if (FILE_TYPES.has(part.type)) addFile(mediaType, dataOf(data ?? image ?? url))
     else if (output?.type === 'content') for (const item of output.value) add(item, role)
-    else addText(part, output !== undefined && role === 'assistant' ? withoutBase64 : undefined)
+    else addText(part, role === 'assistant' ? withoutBase64 : undefined)
   }
   for (const { role, content } of messages) {
     if (typeof content === 'string') addText(content)

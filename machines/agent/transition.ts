@@ -144,7 +144,7 @@ export class Transition {
     const { id, metadata } = typeof message === 'string' ? ({} as Partial<UIMessage>) : message
     const known = [...data.messages, ...data.queued.map(one => one.message)].find(one => one.id === id)
     const isRepeated = known !== undefined && this.#isSame(known.parts, parts)
-    if (isRepeated && (replaces ?? id) === id && this.#resume(known, replaces !== undefined)) return true
+    if (isRepeated && (replaces ?? id) === id && this.#resume(known, event)) return true
     if (isRepeated && replaces === undefined) return false
     if (this.#isFormat5) {
       if (interrupts && data.waiting.length > 0) data.answer!.isInterrupted = true
@@ -162,16 +162,21 @@ export class Transition {
   }
 
   /** Continues the answer to a message if it has failed, so that its tools do not run again. Returns whether it has. */
-  #resume(message: UIMessage, isRegenerated: boolean): boolean {
+  #resume(message: UIMessage, { replaces, options }: Message): boolean {
     const { messages, queued, answer, lastAnswer } = this.#data
     const isLast =
       answer === undefined && queued.length === 0 && message === messages.findLast(one => one.role === 'user')
     if (!isLast || lastAnswer?.end !== 'failed') return false
     const { end: _, error, ...failed } = lastAnswer
     // The provider may have refused one of the answer's steps.
-    if (isRegenerated && error?.code === REJECTED) return false
+    if (replaces !== undefined && error?.code === REJECTED) return false
     if (this.#data.window?.exceptions?.[failed.question] === 'omitted') return false
-    this.#data.answer = { ...failed, phase: 'tool', misfits: 0 }
+    this.#data.answer = {
+      ...failed,
+      phase: 'tool',
+      misfits: 0,
+      ...(this.#isFormat5 && options !== undefined && { options }),
+    }
     delete this.#data.error
     return true
   }

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
-import { agent, chatMessages, chatStream } from '../../../machines/agent/index.js'
+import { agent, chatMessages, chatResponse, chatStream } from '../../../machines/agent/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { localWorld, remoteWorld } from '../../contracts/client-worlds.js'
 import { haltAfter, StreamReader } from '../../support/agent-world.js'
+import { ChatPage } from '../../support/chat-page.js'
 import { clusterWorld } from '../../support/cluster-world.js'
 import { until } from '../../support/until.js'
 
@@ -50,6 +51,23 @@ for (const [where, open] of Object.entries(worlds))
       server.prompts[2]?.map(one => one.content),
       ['One', long, 'Two'],
     )
+  })
+
+for (const where of ['through the socket', 'in a cluster'] as const)
+  test(`${where}: a page sends a photo and regenerates its answer; an ended conversation refuses it`, async () => {
+    await using server = await startModelServer([says('A cat'), says('A dog')])
+    const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
+    await using world = await worlds[where]([definition])
+    const chat = world.client.actor(definition, 'c')
+    const page = new ChatPage(request => chatResponse(chat, request))
+    const url = `data:image/png;base64,${Buffer.alloc(2 << 20, 'photo').toString('base64')}`
+    await page.sendMessage({ text: 'What?', files: [{ type: 'file', mediaType: 'image/png', url }] })
+    await page.regenerate()
+    assert.deepEqual([page.text, JSON.stringify(server.prompts[1]).includes(url)], ['What? | A dog', true])
+    assert.deepEqual(await chatMessages(chat), JSON.parse(JSON.stringify(page.messages)))
+    await chat.terminate('closed')
+    await page.sendMessage({ text: 'Hello?' })
+    assert.deepEqual([page.requests.at(-1), page.error?.message], ['POST 409', 'this conversation has ended'])
   })
 
 for (const where of ['embedded', 'in a cluster'] as const)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deflateSync } from 'node:zlib'
-import { isLoopFinished, tool, type UIMessage } from 'ai'
+import { isLoopFinished, tool, type UIMessage, wrapLanguageModel } from 'ai'
 import { z } from 'zod'
 import { type ChatRequest, callsTools, hangs, says, status } from '../../../examples/agents/model-server.js'
 import { chatMessages } from '../../../machines/agent/index.js'
@@ -86,8 +86,11 @@ test("summarize: true asks the agent's model, in halves if that is too much for 
   await using world = await agentWorld(script, () => ({ historyTokens: 1_000, summarize: true }))
   for (const id of ['q0', 'q1']) await world.say(id)
   const { messages } = await world.say('q2')
-  assert.match(JSON.stringify(messages.at(-1)), /earlier conversation:\\n\\npart 1\\n\\npart 2"/)
-  assert.match(asked.join(''), /^user: q0\n\nassistant: a\.+\n\nuser: q1$/)
+  assert.match(JSON.stringify(messages.at(-1)), /earlier conversation:\\n\\npart 3"/)
+  assert.deepEqual(
+    asked.map(one => one.replace(/\s+|\.+|Summary.*/g, '')),
+    ['user:user:q0assistant:a', 'user:part1user:', 'user:part2user:q1'],
+  )
 })
 
 test('after "prompt is too long" the window shrinks; a message or result that is too long by itself costs no history', async () => {
@@ -195,4 +198,20 @@ test('a PDF costs by its pages, also when they are in a compressed object stream
     { role: 'user', content: [{ type: 'file', mediaType: 'application/pdf', data: pdf }] },
   ])
   assert.equal(tokens, 32 * 1_500)
+})
+
+test("a provider's large metadata is kept for prepareStep, outside the state", async () => {
+  const providerMetadata = { test: { logprobs: Array(200_000).fill(-0.5) } }
+  const counts: unknown[] = []
+  const read = tool({ inputSchema: z.object({}), execute: () => 'read' })
+  await using world = await agentWorld([callsTools(['read', {}]), says('Done')], model => ({
+    model: wrapLanguageModel({
+      model: model as never,
+      middleware: { wrapGenerate: async ({ doGenerate }) => ({ ...(await doGenerate()), providerMetadata }) },
+    }),
+    tools: { read },
+    prepareStep: ({ steps }) => void counts.push(Object(steps[0]?.providerMetadata?.test?.logprobs).length),
+  }))
+  await world.actor.start({ prompt: 'Go' })
+  assert.deepEqual([(await world.actor.output()).text, counts], ['Done', [undefined, 200_000]])
 })
