@@ -151,7 +151,7 @@ suite('an actor that another starts', () => {
     await runtime.advance(0)
     assert.match(
       (await other.getSnapshot())?.context.trouble ?? '',
-      /AlreadyExists: shipment\/other-s was started/,
+      /AlreadyExists: shipment\/other-s already exists/,
     )
     assert.equal((await runtime.actor(shipment, 'other-s').getSnapshot())?.status, 'active')
     await child.terminate('no lorries')
