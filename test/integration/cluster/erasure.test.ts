@@ -91,7 +91,7 @@ test('standbys remove expired actors and old entries as the owner does', async t
       async () => (seqs('person/ann').length === 0 && seqs('person/bob').join() === '6,7') || undefined,
     )
   }
-  await assert.rejects(b.actor(brief, 'bob').getSnapshot({ atSeq: 2 }), /begins with entry 6/)
+  await assert.rejects(b.actor(brief, 'bob').getSnapshot({ atSeq: 2 }), /begins at entry 6/)
   assert.ok((await b.compact()).bytesAfter > 0)
   await world.stopAll()
 })
