@@ -206,25 +206,21 @@ export function workflow<
   Found,
   SchemaType<InputSchema, 'output', unknown>
 > {
+  return workflowDefinition(options as UncheckedOptions) as never
+}
+
+function workflowDefinition(options: UncheckedOptions): AnyDefinition {
   WORKFLOW_OPTIONS.assertForSetup(options)
-  const {
-    type,
-    actors = {},
-    addedActors = [],
-    context = {},
-    accepts,
-    replies,
-    run,
-  } = options as UncheckedOptions
+  const { type, actors = {}, addedActors = [], context = {}, accepts, replies, run } = options
   checkOptions(type, options, 'workflow')
-  checkWorkflow(options as UncheckedOptions)
+  checkWorkflow(options)
   const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
   const sourceNames = [...sources.keys()]
   const logic = Object.assign(new WorkflowActorLogic({ run, sources, context, accepts, replies }), {
     sourceNames,
   }) as ActorLogic
   rememberMachine(logic, diagramOf(type, sourceNames))
-  const parser = workflowParser(options as UncheckedOptions)
+  const parser = workflowParser(options)
   const structure = {
     workflow: type,
     actors: Object.fromEntries(
@@ -238,15 +234,15 @@ export function workflow<
   return createDefinition(
     'workflow',
     type,
-    options as UncheckedOptions,
+    options,
     machineOf(
       type,
-      { kind: 'child', logic, parser, cancelEvent: (options as UncheckedOptions).cancelEvent as ActorEvent },
+      { kind: 'child', logic, parser, cancelEvent: options.cancelEvent as ActorEvent },
       structure,
     ),
     { logic, parser, readsInput: run.length > 1 },
     structure,
-  ) as never
+  )
 }
 
 type UncheckedOptions = DefinitionOptions<never, EventObject> &
