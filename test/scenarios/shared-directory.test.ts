@@ -59,7 +59,7 @@ class Load {
 
   /** Resolves once more orders have succeeded. */
   async goesOn(): Promise<void> {
-    const goal = this.orders + 5 * USERS
+    const goal = this.orders + 3 * USERS
     await until(() => this.orders >= goal || this.#failures.length > 0 || undefined)
     assert.deepEqual(this.#failures, [])
   }

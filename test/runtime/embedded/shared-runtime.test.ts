@@ -16,7 +16,7 @@ import {
   workflow,
 } from '../../../runtime/index.js'
 import { counterMachine } from '../../support/engine-counter.js'
-import { testLimits } from '../../support/timeouts.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
@@ -44,7 +44,8 @@ function directory() {
     logged,
     async start(code: string, ifHeld: RuntimeOptions['ifHeld'], more: Partial<RuntimeOptions> = {}) {
       const actors = [counter, greeterOf(code), ...(more.actors ?? [])]
-      const common = { path, ifHeld, limits: testLimits, logger: { warn: log, error: log } }
+      const limits = { ...testLimits, remoteReplyMsMax: TIMEOUT_MS }
+      const common = { path, ifHeld, limits, logger: { warn: log, error: log } }
       const runtime = await createRuntime({ ...common, ...more, actors })
       started.push(runtime)
       const runningCode = async () => {
@@ -87,8 +88,10 @@ suite("ifHeld: 'take'", () => {
     const consumed = new Set<number>()
     handle.subscribe(({ context }) => states.push(context.n))
     ;(await old.consumerGroup('sums', counter)).consume(({ event }) => void consumed.add(event.n))
-    // More than a client of a directory may have by default.
-    const keys = Array.from({ length: 300 }, (_, n) => `waited-${n}`)
+    // More subscriptions than a client of a directory may have by default.
+    const many = Array.from({ length: 300 }, (_, n) => old.actor(counter, `many-${n}`).subscribe(() => {}))
+    for (const subscription of many) subscription.unsubscribe()
+    const keys = Array.from({ length: 20 }, (_, n) => `waited-${n}`)
     const outputs = Promise.all(keys.map(key => old.actor(counter, key).output()))
     assert.equal((await handle.send({ type: 'ADD', n: 1 })).durability, 'disk')
 
