@@ -91,7 +91,8 @@ suite('the manual', () => {
   test('has code that compiles against the built package', () => {
     // A page that adds to the package's types would change them for all others.
     const augmenting = pages.filter(page => /^declare module 'perdure'/m.test(page.text))
-    const others = pages.filter(page => !augmenting.includes(page))
+    // The frameworks are not installed here: test/scenarios/frameworks.ts compiles and runs their guide.
+    const others = pages.filter(page => !augmenting.includes(page) && !page.path.endsWith('/frameworks.md'))
     const errors = [[...others, WRONG], ...augmenting.map(page => [page])].flatMap(typeErrors)
     const isExpected = (error: string) => error.startsWith(`${WRONG.path}:`)
     assert.deepEqual(

@@ -2,8 +2,6 @@
  * Runs the code of the guide to web frameworks as it is written, with the packed package and the newest release of each framework:
  * `npm run test:frameworks`. It is not part of `npm test`, because it installs some 500 MB. `PERDURE_FRAMEWORKS` names a directory
  * in which the installation is kept for the next run.
- *
- * The guide's blocks that import a framework are marked `typescript`, so that the test of the manual leaves their types to this one.
  */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
