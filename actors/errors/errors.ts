@@ -383,6 +383,23 @@ export class UnavailableError extends PerdureError {
   }
 }
 
+/** The reply to a command that is stored, and waits for a member that has the code of its actor. */
+export class CommandHeldError extends PerdureError {
+  /** @param isFirst whether no earlier command waits for that actor */
+  constructor(actorId: string, code: string, position: number, isFirst: boolean) {
+    super('Unavailable', `${actorId}: the command is stored, and waits for a member that has ${code}`, {
+      actorId,
+      retryable: true,
+      details: { held: { position, isFirst } },
+    })
+  }
+}
+
+/** The details of a `CommandHeldError`, also of one that came from another process. */
+export function heldIn(error: unknown): { readonly position: number; readonly isFirst: boolean } | undefined {
+  return error instanceof PerdureError ? (error.details?.held as ReturnType<typeof heldIn>) : undefined
+}
+
 /** A member of the cluster could not read a reference to a blob. */
 export class BlobsUnsupportedError extends UnavailableError {
   constructor() {

@@ -56,6 +56,12 @@ export const documentedLimits = {
   poisonAttemptsMax: 3,
   /** Commands kept for one quarantined actor, not counting results of its own work; further ones become dead letters. */
   heldCommandsMax: 256,
+  /** How long a command waits in a cluster for a member that has its type or version. Then it is stepped, or refused, without. */
+  deployWaitMsMax: 15 * 60_000,
+  /** Commands of a shard that wait so; further ones are refused with `Overloaded`. */
+  deployCommandsMax: 50_000,
+  /** Their size together. */
+  deployBytesMax: 64 * 1024 * 1024,
   /** Dead letters of a shard; beyond that the oldest are dropped. */
   deadLettersMax: 10_000,
   /** Encoded bytes of a shard's dead letters. */

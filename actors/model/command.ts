@@ -34,6 +34,10 @@ interface Envelope {
   readonly redriven?: string
   /** It is refused unless the actor matches when its turn comes. Not in entries. */
   readonly onlyIf?: ListFilter
+  /** For a command that may start its actor: the newest version that its sender has of the type. Not in entries. */
+  readonly callerVersion?: string
+  /** Id of the letter in which it has waited for its actor's code. Not in entries. */
+  readonly heldAs?: string
 }
 
 interface ParsedEnvelope extends Envelope {

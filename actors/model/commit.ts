@@ -125,6 +125,14 @@ export interface DeadLetter {
   readonly at: number
   readonly command: Command
   readonly error: ErrorValue
+  /** Set if it is not dead, but waits for a member that has this code (runtime/engine/commit/held-for-code.ts). */
+  readonly heldFor?: MissingCode
+}
+
+export interface MissingCode {
+  readonly type: string
+  /** Absent: any. */
+  readonly version?: string
 }
 
 /** A position in a stream that an inbox reads: what comes after it has not been stepped. */

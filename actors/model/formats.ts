@@ -49,6 +49,8 @@
  *    `readAt` and `missed` in the state of a consumer group.
  *    The request `transfer` to a member, and the keys `backup` and `restore` of the bucket of shards, which older members refuse or ignore.
  *    Baggage in trace contexts (trace-context.ts).
+ *    `DeadLetter.heldFor`, `Command.callerVersion` and `Command.heldAs`. Older members ignore the header `Perdure-Version` and the `previous`
+ *    of a heartbeat, so those are sent at once.
  *    `JournalEntry.policies`; `generation` of entries and records; outlines in the table `fingerprint` and under the keys `outline.*`
  *    of the bucket of shards, which older members ignore.
  */

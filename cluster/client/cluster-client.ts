@@ -11,6 +11,7 @@ import { decode, encode, toErrorValue } from '../../actors/codec/codec.js'
 import type { Input } from '../../actors/contract/contract.js'
 import {
   BlobsUnsupportedError,
+  heldIn,
   JournalFullError,
   OverloadedError,
   type PerdureError,
@@ -67,6 +68,8 @@ export interface CommandOptions {
   readonly until?: string
   /** Whether the reply may hold only value, tags and status of the state, besides its encoded form. */
   readonly isBare?: boolean
+  /** Whether the reply that the command is held for its actor's code is thrown. Otherwise the wait goes on until it is applied. */
+  readonly acceptsHold?: boolean
 }
 
 /** How many of an actor's published events are read ahead. */
@@ -164,8 +167,9 @@ export class ClusterClient {
         const outcome = received && readReply(received)
         if (outcome === undefined) this.#assertSpace(command)
         if (outcome?.ok === false) {
-          if (!isTransient(outcome.error)) throw outcome.error
-          await this.#pause()
+          const isHeld = heldIn(outcome.error) !== undefined
+          if (isHeld ? options.acceptsHold : !isTransient(outcome.error)) throw outcome.error
+          await (isHeld ? this.#nextOwner(command.target, Math.min(waitMs, leftMs)) : this.#pause())
         } else if (outcome !== undefined && 'applied' in outcome)
           return tries === 0 ? outcome.applied : { ...outcome.applied, duplicate: false }
         waitMs = Math.min(2 * waitMs, limits.clusterAnswerMsMax)
@@ -230,6 +234,20 @@ export class ClusterClient {
         pending.stored(Number.POSITIVE_INFINITY)
       }
       return pending.within(waitMs)
+    })
+  }
+
+  /** Resolves when the actor's shard gets another owner, or after `withinMs`. */
+  #nextOwner(address: Address, withinMs: number): Promise<void> {
+    const shard = this.shardOf(address)
+    return new Promise(resolve => {
+      const end = () => {
+        cancel()
+        this.ownershipNotices.forget(shard, slot)
+        resolve()
+      }
+      const cancel = this.#deps.clock.after(withinMs, end)
+      const slot = this.ownershipNotices.on(shard, { begins: end })
     })
   }
 

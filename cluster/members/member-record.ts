@@ -15,6 +15,8 @@ export interface MemberInfo {
   readonly directory?: string
   /** For each type, the version on which it starts new actors. */
   readonly versions: Readonly<Record<string, string>>
+  /** The older versions that it runs, for each type that has any. */
+  readonly previous?: Readonly<Record<string, readonly string[]>>
   /** The newest format it reads (actors/model/formats.ts). Absent: the first. */
   readonly format?: number
   /** Share of the shards relative to other members. */

@@ -34,7 +34,10 @@ export interface MembershipDeps {
   readonly replicas: number
   readonly clock: Clock
   readonly limits: Limits
-  readonly about: Pick<MemberInfo, 'id' | 'program' | 'host' | 'pid' | 'versions' | 'directory'> & {
+  readonly about: Pick<
+    MemberInfo,
+    'id' | 'program' | 'host' | 'pid' | 'versions' | 'previous' | 'directory'
+  > & {
     readonly weight?: number
     readonly format?: number
   }
@@ -204,6 +207,11 @@ export class Membership {
   /** All members that are alive, including this one. */
   members(): readonly MemberView[] {
     return viewsOf(this.#failureDetector.members, this.#table, this.#deps.clock.elapsed())
+  }
+
+  /** The types and versions of all members that are alive. */
+  announcements(): readonly Pick<MemberInfo, 'versions' | 'previous'>[] {
+    return this.#failureDetector.members.map(({ record }) => record)
   }
 
   /** Calls the listener at the end of a turn in which anything changed that can be asked here. Returns a function that stops it. */

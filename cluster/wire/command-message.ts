@@ -57,6 +57,7 @@ export function encodeCommand(
   if (target !== root) headers.push([HEADER.child, target.slice(root.length + 1)])
   if (replyTo !== undefined) headers.push([HEADER.reply, replyTo])
   if (until !== undefined) headers.push([HEADER.until, headerText(until)])
+  if (command.callerVersion !== undefined) headers.push([HEADER.version, headerText(command.callerVersion)])
   if (isBare === true) headers.push([HEADER.bare, '1'])
   if (command.kind === 'message' && command.delayMs !== undefined)
     headers.push([HEADER.delay, command.delayMs.toString()])

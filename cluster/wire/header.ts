@@ -28,6 +28,8 @@ export const HEADER = {
   delay: 'Perdure-Delay',
   /** Input to create the actor with, if it does not exist: JSON text, or MessagePack as base64url. */
   start: 'Perdure-Start',
+  /** The newest version of the type that the sender has. */
+  version: 'Perdure-Version',
   traceparent: 'traceparent',
   tracestate: 'tracestate',
   baggage: 'baggage',

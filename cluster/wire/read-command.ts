@@ -81,7 +81,7 @@ export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand
   const commandId = isRefusal(id) ? mintedId(message, deps) : id
   const refusal = firstRefusal(target, id, replyTo, until) ?? headersRefusal(address, message)
   const command = refusal ?? commandOf(message.body, fields, { commandId, target: address }, deps)
-  if (!isRefusal(command)) return { command: traced(command, fields), ...replyOptions }
+  if (!isRefusal(command)) return { command: traced(versioned(command, fields), fields), ...replyOptions }
   const placeholder: Command = {
     kind: 'message',
     commandId,
@@ -97,6 +97,10 @@ function isRefusal(part: unknown): part is PerdureError {
 
 function firstRefusal(...parts: readonly unknown[]): PerdureError | undefined {
   return parts.find(isRefusal)
+}
+
+function versioned(command: Command, { version }: HeaderFields): Command {
+  return version === undefined ? command : { callerVersion: textOf(version) ?? version, ...command }
 }
 
 function traced(command: Command, fields: HeaderFields): Command {

@@ -26,6 +26,7 @@ function fields<T>() {
 /** Required command fields precede the body. Rare ones follow it, where they can be omitted. */
 const head = ['kind', 'commandId', 'target'] as const
 const rest = ['sender', 'at', 'trace', 'attempts'] as const
+const deploy = ['callerVersion', 'heldAs'] as const
 export const commandFields = {
   start: fields<Extract<Command, { kind: 'start' }>>()(
     ...head,
@@ -38,6 +39,7 @@ export const commandFields = {
     'onlyIf',
     'sentHash',
     'isDetached',
+    ...deploy,
   ),
   message: fields<Extract<Command, { kind: 'message' }>>()(
     ...head,
@@ -53,6 +55,7 @@ export const commandFields = {
     'onlyIf',
     'sentHash',
     'isCall',
+    ...deploy,
   ),
   result: fields<Extract<Command, { kind: 'result' }>>()(
     ...head,
@@ -62,6 +65,7 @@ export const commandFields = {
     'redriven',
     'unheard',
     'onlyIf',
+    ...deploy,
   ),
   timer: fields<Extract<Command, { kind: 'timer' }>>()(
     ...head,
@@ -70,6 +74,7 @@ export const commandFields = {
     'redriven',
     'unheard',
     'onlyIf',
+    ...deploy,
   ),
   operator: fields<Extract<Command, { kind: 'operator' }>>()(
     ...head,
@@ -78,6 +83,7 @@ export const commandFields = {
     'redriven',
     'unheard',
     'onlyIf',
+    ...deploy,
   ),
 } satisfies Record<Command['kind'], readonly string[]>
 
@@ -104,7 +110,7 @@ export const publishedFields = fields<PublishedEvent>()(
   'event',
   'originalId',
 )
-export const deadLetterFields = fields<DeadLetter>()('position', 'at', 'command', 'error')
+export const deadLetterFields = fields<DeadLetter>()('position', 'at', 'command', 'error', 'heldFor')
 export const settledLetterFields = fields<ResolvedLetter>()('id', 'how', 'reason')
 export const indexFields = fields<RecordIndex>()(
   'value',

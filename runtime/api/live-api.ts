@@ -109,7 +109,7 @@ export class LiveApi implements Api {
       position: journal.position,
       bytes: journal.bytes(),
       actors: journal.counts(),
-      deadLetters: journal.countDeadLetters(),
+      deadLetters: journal.countDeadLetters() - host.heldForCode.count,
       live: {
         uptimeMs: clock.now() - startedAt,
         commandsWaiting: inbox.size,
@@ -318,7 +318,7 @@ export class LiveApi implements Api {
   }
 
   async deadLetters({ after, limit }: Input<'deadLetters'> = {}): Promise<DeadLetterView[]> {
-    return this.#deps.service.journal.deadLetters(after, this.#rows(limit)).map(letterView)
+    return (await this.#deps.service.deadLetters(after, this.#rows(limit))).map(letterView)
   }
 
   async deadLetter({ id }: { id: string }): Promise<DeadLetterView | undefined> {

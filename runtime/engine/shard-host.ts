@@ -31,6 +31,7 @@ import {
   notRemovedBy,
   prepareCommit,
 } from './commit/batch-builder.js'
+import { HeldForCode } from './commit/held-for-code.js'
 import { partitionPending } from './commit/pending-commands.js'
 import {
   asError,
@@ -71,6 +72,7 @@ export class ShardHost {
   readonly runner: ActivityRunner
   readonly queues: Queues
   readonly retention: Retention
+  readonly heldForCode: HeldForCode
   readonly #options: ShardHostOptions
   readonly #sources: CommandSources
   readonly #dispatcher: Dispatcher
@@ -104,13 +106,18 @@ export class ShardHost {
     const { pending, held } = partitionPending(options)
     this.#base = { position: journal.position, pending }
     this.#held = held
-    this.#sources = new CommandSources(options)
+    this.heldForCode = new HeldForCode(options)
+    this.#sources = new CommandSources({ ...options, inbox: this.heldForCode })
     this.retention = new Retention(options, this.cache, () => this.#wake())
     const wasKilled = options.wasKilled ?? journal.wasKilled
     this.#poisonDetector = new PoisonDetector(wasKilled, pending, limits, journal, options.poisonLock)
     this.#sampler = samplerFor(options, command => this.submit(command))
     this.#attributeBackfill = new AttributeBackfill(options)
-    this.#deadLetterLimiter = new DeadLetterLimiter(options, command => this.submit(command))
+    this.#deadLetterLimiter = new DeadLetterLimiter(
+      options,
+      command => this.submit(command),
+      id => this.heldForCode.isHeld(id),
+    )
     this.queues = options.features.createQueues(options, this)
     const { runner, dispatcher, workScan } = createDispatch(options, this.#lostAttempts, this.#sources, this)
     this.runner = runner
@@ -120,7 +127,7 @@ export class ShardHost {
       sendCommit: () => this.#runTurn(() => this.#sendCommit()),
       gathered: () => this.#open?.batch.size ?? 0,
     })
-    options.inbox.onArrival(() => this.#wake())
+    this.heldForCode.onArrival(() => this.#wake())
   }
 
   start(): void {
@@ -173,7 +180,11 @@ export class ShardHost {
 
   /** Queued internal commands, messages between actors, and commands that wait for a version. */
   get waiting(): { readonly inside: number; readonly pending: readonly Command[]; readonly held: number } {
-    return { inside: this.#sources.internalSize, pending: this.#base.pending, held: this.#held.length }
+    return {
+      inside: this.#sources.internalSize,
+      pending: this.#base.pending,
+      held: this.#held.length + this.heldForCode.count,
+    }
   }
 
   /** Resolves when nothing waits to be stepped. */
@@ -224,6 +235,7 @@ export class ShardHost {
     this.#sampler?.stop()
     this.#attributeBackfill.stop()
     this.retention.stop()
+    this.heldForCode.stop()
     this.#deadLetterLimiter.stop()
     refuse(this.#sources.remainingExternal(), 'the runtime ended before the command was applied')
     failWithUnknownOutcome(this.#poisonDetector.waiting, ENDED)
@@ -324,12 +336,24 @@ export class ShardHost {
   }
 
   #deps(now: number, observer: BatchObserver | undefined): BatchDeps {
-    const { bindings, limits, journal, time, isHere } = this.#options
+    const { bindings, limits, journal, time, isHere, deploy } = this.#options
     const format = this.#options.format?.() ?? CURRENT_FORMAT
     const stamp = time === 'event' ? Number.NEGATIVE_INFINITY : now
     const baseState = baseStateOf(this.#inFlightCommit, { base: this.#base, instances: this.cache, journal })
     const before = { lostAttempts: this.#lostAttempts, poisonLetters: this.#poisonDetector.poisonLetters }
-    return { bindings, limits, format, now, stamp, observer, isHere, ...baseState, ...before }
+    return {
+      bindings,
+      limits,
+      format,
+      now,
+      stamp,
+      observer,
+      isHere,
+      deploy,
+      heldForCode: this.heldForCode,
+      ...baseState,
+      ...before,
+    }
   }
 
   /** Whether the open batch must step more first, or wait for the commits of other shards. */
@@ -351,7 +375,7 @@ export class ShardHost {
     const made = {
       ...stepped,
       ...this.#lostAttempts.offer(stepped.first + stepped.entries.length - 1),
-      ...this.retention.offer(stepped),
+      ...this.retention.offer(stepped, root => this.heldForCode.hasCommandsFor(root)),
     }
     this.#open = undefined
     const { areDueTaken } = this.#sources
@@ -404,6 +428,7 @@ export class ShardHost {
       this.retention.committed(commit.removals)
       this.#held = notRemovedBy(commit, this.#held)
     }
+    this.heldForCode.committed(commit)
     this.#workScan.note(batch.instances.values())
     this.cache.sweep(now)
   }
@@ -433,6 +458,7 @@ export class ShardHost {
     }
     this.retention.lost(error)
     rollBack([inFlightCommit, open], error, from)
+    this.heldForCode.load()
     this.#options.storage?.fails('journal', error.message)
     this.#loopTimer.backOff(this.#options.limits.journalFullRetryMs)
   }

@@ -31,6 +31,7 @@ interface AdmissionDeps extends ShardDirectoryDeps {
   readonly connection: ClusterConnection
   readonly cluster: {
     readonly name?: string
+    readonly member?: string
     readonly shards?: number
     readonly replicas?: number
     readonly acceptLogLoss?: boolean
@@ -96,9 +97,10 @@ function directoryOf(found: Found, layout: ClusterLayout, cluster: string | unde
   const { names, shards, journalCreated: logCreated } = layout
   const copies = file?.copies ?? shardsIn(path)
   const roster = file?.roster ?? first
+  const defaultMember = found.cluster.member === undefined ? found.member : file?.defaultMember
   return new MemberDirectory(
     path,
-    { cluster, name: names.name, shards, logCreated, directory, copies, roster },
+    { cluster, name: names.name, shards, logCreated, directory, defaultMember, copies, roster },
     file,
   )
 }

@@ -5,6 +5,7 @@
 
 import type { QueueSettings } from '../../actors/contract/queues.js'
 import { assertForMember, type Limits } from '../../actors/limits/limits.js'
+import type { Command } from '../../actors/model/command.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
 import {
@@ -40,7 +41,7 @@ import type { About } from '../api/live-api.js'
 import { clientOf } from '../client/cluster/cluster-api.js'
 import { waitForServers } from '../client/cluster/connect-cluster.js'
 import type { Hooks } from '../engine/shared/hooks.js'
-import type { VerifyOptions } from '../engine/shared/shard-host-options.js'
+import type { Deploy, VerifyOptions } from '../engine/shared/shard-host-options.js'
 import { StorageHealth } from '../engine/shared/storage-health.js'
 import { Bindings } from '../engine/step/bindings.js'
 import { assertVersioned } from '../engine/verify/versions.js'
@@ -49,9 +50,10 @@ import { builtInDefinitions } from '../features/built-in.js'
 import type { EngineMetrics } from '../observe/engine-metrics.js'
 import { EngineObserver } from '../observe/engine-observer.js'
 import type { Tracing } from '../observe/tracing.js'
-import { assertMode } from '../shard/directory-mode.js'
+import { assertMode, readMemberFile } from '../shard/directory-mode.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { type AdmittedDirectory, admitDirectory } from './admit-directory.js'
+import { AnnouncedCode } from './announced-code.js'
 import { ClusterErasure, type ClusterErasureDeps } from './api/cluster-erasure.js'
 import { JournalTransfers } from './api/journal-transfer.js'
 import { openMemberEndpoints } from './api/member-endpoints.js'
@@ -66,11 +68,11 @@ import { BlobCollector, checkBlobs } from './shards/cluster-blobs.js'
 import { checkCommand } from './shards/inbox.js'
 import type { ShardStreams } from './shards/member-shard.js'
 import { openShard, setAside } from './shards/shard-directory.js'
-import { shareVersions } from './shared-versions.js'
+import { refreshVersions, shareVersions } from './shared-versions.js'
 import { fitLimitsToBatch, watchStreams } from './stream-maintenance.js'
 
 export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'shards' | 'replicas'> {
-  /** This member's name, unique in the cluster and valid as a NATS subject token. Default: derived from the host name and process id. */
+  /** This member's name, unique in the cluster and valid as a NATS subject token. Default: made from the host name at the first start, and kept in the data directory. */
   readonly member?: string
   /**
    * Accepts, for this start, that data may be lost. If the log was recreated, each shard continues from its longest journal. If the log
@@ -132,9 +134,14 @@ async function compose(
   // Activities of built-in actors are clients too, of the service that is made once the cluster is reached.
   const own: OwnService = {}
   const client = (): OwnClient => ({ ...own.client!, bindings })
-  const bindings = new Bindings(parts.actors, { ...parts, builtIn: builtInDefinitions(client) })
+  // During a deploy its handles meet actors of newer versions.
+  const bindings = new Bindings(parts.actors, {
+    ...parts,
+    builtIn: builtInDefinitions(client),
+    readsAnyVersion: true,
+  })
   if (parts.versionsRequired) assertVersioned(bindings)
-  const id = cluster.member ?? memberId(holder, parts.mintId())
+  const id = cluster.member ?? readMemberFile(parts.path)?.defaultMember ?? memberId(holder, parts.mintId())
   const connection = await connectCluster(cluster, id, limits)
   const start = async () => {
     const admitted = await admitDirectory({ ...parts, member: id, connection })
@@ -171,11 +178,8 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const storage = new StorageHealth(logger)
   const membership = membershipOf(id, parts)
   const client = clientFor(id, parts, storage)
-  const histories = await shareVersions({ ...parts, client }).catch((error: unknown) => {
-    client.close()
-    throw error
-  })
-  const { api, service } = clientOf(client, parts)
+  const { histories, deploy } = await versioningOf(parts, client, membership)
+  const { api, service } = clientOf(client, { ...parts, deploy })
   parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
   const deps = { connection, layout, form: commitForm, clock, limits }
@@ -187,6 +191,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     ...recovery,
     bindings,
     histories,
+    deploy,
     clock,
     limits,
     logger,
@@ -209,7 +214,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     queues: parts.queues,
     hooks: parts.hooks,
     verbsOf: shard => layout.names.owner(shard, '*'),
-    streamsOf: shard => streamsOf(shard, { ...parts, log, client }),
+    streamsOf: shard => streamsOf(shard, { ...parts, log, client, deploy }),
     repair: repairOf({ ...parts, member: id }, checkpointing.coldStart, recovery.emptyShards),
     openJournal: shard => openShard(shard, parts),
     isHere: (shard, address) => shardOf(address, layout.shards) === shard,
@@ -251,6 +256,21 @@ function clientFor(member: string, parts: ConnectedParts, storage: StorageHealth
   })
 }
 
+/** Compares the member's definitions with the cluster's, and follows those of the other members. */
+async function versioningOf(parts: ConnectedParts, client: ClusterClient, membership: Membership) {
+  const histories = await shareVersions({ ...parts, client }).catch((error: unknown) => {
+    client.close()
+    throw error
+  })
+  const deploy: Deploy = new AnnouncedCode({
+    ...parts,
+    membership,
+    validate: command => validate(command, undefined, { ...parts, client, deploy }),
+    onJoined: () => refreshVersions(histories, parts),
+  })
+  return { histories, deploy }
+}
+
 /** If the log was recreated, tells the other members what this member's directory holds. */
 async function recoveryOf(
   member: string,
@@ -280,7 +300,7 @@ function membershipOf(id: string, parts: ConnectedParts): Membership {
     replicas: layout.durability.replicas,
     clock,
     limits,
-    about: { id, ...holder, directory: parts.directory.id, versions: versionsOf(bindings) },
+    about: { id, ...holder, directory: parts.directory.id, ...versionsOf(bindings) },
     foundedMs: Date.parse(layout.journalCreated),
     onWarning: message => logger.warn({ member: id }, message),
   })
@@ -292,10 +312,23 @@ interface StreamParts extends MemberParts {
   readonly layout: ClusterLayout
   readonly log: ClusterCommitLog
   readonly client: ClusterClient
+  readonly deploy: Deploy
+}
+
+function validate(
+  command: Command,
+  until: string | undefined,
+  { bindings, client, logger, deploy }: Omit<StreamParts, 'log'>,
+) {
+  return checkBlobs(
+    command,
+    client.blobs,
+    checkCommand(command, until, bindings, logger, deploy.startVersionOf(command)),
+  )
 }
 
 function streamsOf(shard: number, parts: StreamParts): ShardStreams {
-  const { cluster, connection, layout, clock, limits, log, client, bindings } = parts
+  const { cluster, connection, layout, clock, limits, log, client } = parts
   const deps = { connection, layout, clock, limits, form: commitForm }
   const inbox = (kind: 'commands' | 'sends', failed: (error: unknown) => void) =>
     new StreamInbox({
@@ -305,8 +338,7 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
       layout,
       clock,
       limits,
-      admit: (command, until) =>
-        checkBlobs(command, client.blobs, checkCommand(command, until, bindings, parts.logger)),
+      admit: (command, until) => validate(command, until, parts),
       reply: (subject, bytes) => client.requests.sendReply(subject, bytes),
       failed,
     })
@@ -428,12 +460,19 @@ function observed({ metrics, tracing, clock }: MemberParts): { observer?: Engine
   return { observer: new EngineObserver({ clock, metrics, tracing }) }
 }
 
-function versionsOf(bindings: Bindings): Record<string, string> {
-  return Object.fromEntries(bindings.types.map(type => [type, bindings.current(type).version]))
+function versionsOf(bindings: Bindings) {
+  const current = bindings.types.map(type => bindings.current(type))
+  const withPrevious = current.filter(({ previous }) => previous.length > 0)
+  return {
+    versions: Object.fromEntries(current.map(({ type, version }) => [type, version])),
+    previous: Object.fromEntries(
+      withPrevious.map(({ type, previous }) => [type, previous.map(({ version }) => version)]),
+    ),
+  }
 }
 
 /** Valid as a token of a subject and as a key of a bucket. */
-function memberId({ host, pid }: { readonly host: string; readonly pid: number }, unique: string): string {
+function memberId({ host }: { readonly host: string }, unique: string): string {
   const plain = (text: string) => text.replace(/[^A-Za-z0-9_-]+/g, '-')
-  return `${plain(host)}-${pid}-${plain(unique).slice(-8)}`
+  return `${plain(host)}-${plain(unique).slice(-8)}`
 }

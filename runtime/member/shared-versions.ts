@@ -23,7 +23,7 @@ import {
   versionStateOf,
   withDefinition,
 } from '../engine/verify/version-history.js'
-import { historyIn, type SharedHistories } from '../engine/verify/versions.js'
+import { historyIn } from '../engine/verify/versions.js'
 import { shardsIn } from '../shard/directory-mode.js'
 import { openToRead, type ShardDirectoryDeps } from './shards/shard-directory.js'
 
@@ -41,7 +41,7 @@ interface RunningShard {
 }
 
 /** Adds the member's definitions to the shared histories. @throws SetupError `InvalidDefinition`; UnavailableError */
-export async function shareVersions(deps: SharedVersionsDeps): Promise<SharedHistories> {
+export async function shareVersions(deps: SharedVersionsDeps): Promise<Map<Behavior, VersionHistory>> {
   const { bindings } = deps
   const own = new OwnJournals(deps)
   let running: Promise<RunningShard[]> | undefined
@@ -82,8 +82,25 @@ function keyOf({ type, version }: Behavior, index: number): string {
   return `outline.${digest([type, version])}.${index}`
 }
 
-async function readShared(one: Behavior, { notes }: SharedVersionsDeps): Promise<VersionHistory> {
-  const history = []
+/** Reads what other members have added to the histories. */
+export async function refreshVersions(
+  histories: Map<Behavior, VersionHistory>,
+  deps: Pick<SharedVersionsDeps, 'notes'>,
+): Promise<void> {
+  await Promise.all(
+    [...histories].map(async ([one, known]) => {
+      const history = await readShared(one, deps, known)
+      if (history.length > histories.get(one)!.length) histories.set(one, history)
+    }),
+  )
+}
+
+async function readShared(
+  one: Behavior,
+  { notes }: Pick<SharedVersionsDeps, 'notes'>,
+  known: VersionHistory = [],
+): Promise<VersionHistory> {
+  const history = [...known]
   for (;;) {
     const packed: string | undefined = await notes.get<string>(keyOf(one, history.length))
     if (packed === undefined) return history

@@ -65,7 +65,8 @@ export class EngineMetrics {
     this.#histograms.commit.observe(commitMs / 1000)
     this.#histograms.batchCommands.observe(counts.total)
     this.#histograms.batchBytes.observe(bytes)
-    for (const { command, error } of commit.deadLetters) {
+    for (const { command, error, heldFor } of commit.deadLetters) {
+      if (heldFor !== undefined) continue
       deadLetters.inc({ type: this.#label(typeOf(command.target)) })
       if (this.#causes.size < CAUSES_MAX) this.#causes.add(error.name)
       deadLetterCauses.inc({ cause: this.#causes.has(error.name) ? error.name : '(other)' })
@@ -199,7 +200,7 @@ function gaugesIn(registry: Registry) {
     pending: gauge('perdure_pending_commands', 'Commands sent by actors and not yet processed'),
     held: gauge(
       'perdure_held_commands',
-      'Commands held because this runtime lacks the version of their actor',
+      'Commands held because this runtime lacks the type or version of their actor',
     ),
     deadLetters: gauge('perdure_dead_letters', 'Dead letters that were neither retried nor dropped'),
     running: gauge('perdure_activities_running', 'Activity attempts that are running'),

@@ -28,6 +28,8 @@ export interface MemberFile {
   readonly logCreated: string
   /** Identifies this directory. */
   readonly directory: string
+  /** The id under which it joins unless one is given. Shards are assigned by id, so a restart keeps them. */
+  readonly defaultMember?: string
   /** The shards of which it has held a journal. */
   readonly copies: readonly number[]
   readonly roster?: Roster

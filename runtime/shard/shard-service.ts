@@ -12,7 +12,14 @@ import type { BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand, CommandOutcome, Delivery, LetterReceipt } from '../../actors/ports/inbox.js'
-import type { Journal, ListedActor, ListFilter, ListQuery, TimeSliced } from '../../actors/ports/journal.js'
+import type {
+  Journal,
+  ListedActor,
+  ListFilter,
+  ListQuery,
+  StoredDeadLetter,
+  TimeSliced,
+} from '../../actors/ports/journal.js'
 import { isWorkflowMistake } from '../../machines/index.js'
 import { type EventSource, queuedEvents } from '../api/common/event-queue.js'
 import { publishedPage } from '../api/common/published-page.js'
@@ -156,7 +163,8 @@ export class ShardService implements ActorService {
    */
   async resolveDeadLetter(order: DeadLetterOperation): Promise<LetterReceipt> {
     const letter = this.journal.deadLetter(order.letter)
-    if (letter === undefined) throw new DeadLetterNotFoundError(order.letter)
+    if (letter === undefined || this.#open().host.heldForCode.isHeld(letter.id))
+      throw new DeadLetterNotFoundError(order.letter)
     if (order.type === 'redrive') await awaitSchemas(letter.command, this.#deps.bindings, true)
     const { target } = letter.command
     const command: Command = { kind: 'operator', commandId: this.mintId(), target, order }
@@ -187,6 +195,19 @@ export class ShardService implements ActorService {
         },
       })
     })
+  }
+
+  /** Without the commands that wait for their actor's code. */
+  async deadLetters(after: string | undefined, limit: number): Promise<StoredDeadLetter[]> {
+    const letters: StoredDeadLetter[] = []
+    for (let last = after; ; await this.#turn()) {
+      const { host, journal } = this.#open()
+      const rows = host.heldForCode.count > 0 ? this.limits.pageRowsMax : limit
+      const page = journal.deadLetters(last, rows)
+      letters.push(...page.filter(({ id }) => !host.heldForCode.isHeld(id)))
+      if (page.length < rows || letters.length >= limit) return letters.slice(0, limit)
+      last = page.at(-1)!.id
+    }
   }
 
   async erase({ address }: { readonly address: Address }): Promise<EraseReply> {
@@ -378,7 +399,7 @@ export class ShardService implements ActorService {
       internalCommands: inside,
       pendingCommands: pending.length,
       heldCommands: held,
-      deadLetters: journal.countDeadLetters(),
+      deadLetters: journal.countDeadLetters() - host.heldForCode.count,
       activitiesRunning: host.runner.running,
       activitiesWaiting: host.runner.waiting,
       cacheActors: host.cache.size,

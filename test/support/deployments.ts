@@ -1,9 +1,11 @@
 /** Members of one cluster in this process, each with the definitions that a test gives it. */
+import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import type { Limits } from '../../actors/limits/limits.js'
+import { shardOf } from '../../cluster/index.js'
 import { type AnyDefinition, createRuntime } from '../../runtime/index.js'
 import type { ClusterMember } from '../../runtime/member/cluster-member.js'
 import { serverFor } from './nats/nats-world.js'
@@ -21,18 +23,27 @@ export async function deployments(t: TestContext, limits: Partial<Limits> = {}) 
     await rm(root, { recursive: true, force: true, maxRetries: 20 })
   })
   const { url } = await serverFor(t)
-  return async (name: string, actors: readonly AnyDefinition[]) => {
+  const deploy = async (name: string, actors: readonly AnyDefinition[], { hasId = true } = {}) => {
     const member = (await createRuntime({
       actors,
       path: join(root, name),
-      cluster: { servers: url, shards: SHARDS, member: name },
+      cluster: { servers: url, shards: SHARDS, ...(hasId && { member: name }) },
       control: false,
+      metrics: true,
       limits: { ...testLimits, ...limits },
       logger: { warn() {}, error() {} },
     })) as ClusterMember
     members.push(member)
     return member
   }
+  return Object.assign(deploy, { url })
+}
+
+/** A key for which that member owns the actor. */
+export function keyOn(member: ClusterMember, type: string, prefix = 'k'): string {
+  assert.notEqual(member.owned.length, 0, 'the member owns no shard')
+  for (let index = 0; ; index++)
+    if (member.owned.includes(shardOf(`${type}/${prefix}${index}`, SHARDS))) return `${prefix}${index}`
 }
 
 /** Resolves once each shard is owned by the member that should have it, and the newest format is written. */

@@ -52,10 +52,31 @@ export async function clusterFindings(
     ...streams.map(streamFinding),
     ...clockFindings(tables),
     ...memberFindings(tables, memberCopies),
+    ...heldFindings(memberCopies),
     ...(await journalFindings(cluster, tables, memberCopies)),
     ...(await checkpointFindings(cluster, memberCopies)),
     ...(await copyFindings(cluster, memberCopies)),
   ]
+}
+
+/** One finding for each member and each type or version that it lacks. */
+function heldFindings(members: readonly MemberCopies[]): Finding[] {
+  return members.flatMap(({ member, copies }) => {
+    const byCode = new Map<string, { commands: number; until: number }>()
+    for (const { type, version, commands, until } of copies.flatMap(({ held = [] }) => held)) {
+      const code = version === undefined ? type : `${type}@${version}`
+      const known = byCode.get(code) ?? { commands: 0, until }
+      byCode.set(code, { commands: known.commands + commands, until: Math.min(known.until, until) })
+    }
+    return [...byCode].map(
+      ([code, { commands, until }]): Finding => ({
+        about: `held commands on ${member}`,
+        verdict: 'poor',
+        found: `${commands} wait for ${code}, the oldest until ${new Date(until).toISOString()}`,
+        advice: `deploy ${code} to that member before then, or drain it`,
+      }),
+    )
+  })
 }
 
 async function serverFindings(first: ServerRow, flags: ClusterFlags): Promise<Finding[]> {

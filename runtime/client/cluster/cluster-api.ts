@@ -31,7 +31,9 @@ import type { ClusterClient, CommandOptions, OwnerFeed, OwnerFeedListener } from
 import { queuedEvents } from '../../api/common/event-queue.js'
 import { forwardingApi } from '../../api/common/forwarding-api.js'
 import { actorView } from '../../api/common/views.js'
+import type { Deploy } from '../../engine/shared/shard-host-options.js'
 import type { Bindings } from '../../engine/step/bindings.js'
+import { callerVersionFor } from '../../engine/step/create-actor.js'
 import { matchesUntil } from '../../engine/step/until.js'
 import type { Tracing } from '../../observe/tracing.js'
 import type { HostLogger } from '../../util/default-logger.js'
@@ -116,7 +118,7 @@ function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardReque
       wire.command(command, {
         timeoutMs: limits.askTimeoutMs,
         isBare: true,
-        ...(until !== undefined && { until }),
+        ...(typeof until === 'string' ? { until } : { acceptsHold: until !== undefined }),
       }),
     start: request => applied(toStartCommand(identified(request)), request),
     tell: request => applied(toMessageCommand(identified(request))),
@@ -398,12 +400,14 @@ export function clientOf(
     readonly logger: HostLogger
     readonly tracing?: Tracing
     readonly activeTrace?: RemoteDeps['activeTrace']
+    /** Only for the client of a member. */
+    readonly deploy?: Deploy
     mintId(): string
   },
 ): { readonly api: ClusterApi; readonly service: RemoteService } {
-  const { bindings, clock, limits, logger, tracing, activeTrace } = parts
+  const { bindings, clock, limits, logger, activeTrace } = parts
   const mintId = () => parts.mintId()
-  const api = apiOf(client, limits, mintId, tracing)
+  const api = apiOf(client, limits, mintId, parts)
   return { api, service: new RemoteService({ api, bindings, clock, limits, logger, mintId, activeTrace }) }
 }
 
@@ -411,7 +415,11 @@ export function apiOf(
   client: ClusterClient,
   limits: Limits,
   mintId: () => string,
-  tracing?: Tracing,
+  {
+    tracing,
+    bindings,
+    deploy,
+  }: { readonly deploy?: Deploy; readonly tracing?: Tracing | undefined; readonly bindings?: Bindings } = {},
 ): ClusterApi {
   return clusterApi(
     {
@@ -419,7 +427,9 @@ export function apiOf(
       shardOf: address => client.shardOf(address),
       ask: (shard, verb, body, how) => client.owners.ask(shard, verb, body, how),
       follow: (...args) => client.owners.follow(...args),
-      command: (command, options) => {
+      command: (given, options) => {
+        const callerVersion = bindings && callerVersionFor(given, bindings, deploy)
+        const command = callerVersion === undefined ? given : { callerVersion, ...given }
         if (tracing === undefined) return client.command(command, options)
         return tracing.sending(command, traced => client.command(traced, options))
       },

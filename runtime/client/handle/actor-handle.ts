@@ -4,6 +4,7 @@ import type { AnyActorLogic, EmittedFrom, EventFromLogic, InputFrom, OutputFrom,
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { ownCopy } from '../../../actors/codec/own-copy.js'
 import {
+  heldIn,
   InvalidEventError,
   LaterEntryError,
   NotStartedError,
@@ -24,7 +25,6 @@ import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 import type { ActorDefinition } from '../../../machines/index.js'
 import { assertKnownState, matchesUntil } from '../../engine/step/until.js'
-import { mapMaybePromise } from '../../util/map-maybe-promise.js'
 import { admitReason } from './admission.js'
 import { callOptions } from './call-options.js'
 import { durableSnapshot, selected } from './durable-snapshot.js'
@@ -34,6 +34,7 @@ import {
   callWorkflow,
   endCommand,
   firstLater,
+  heldReceipt,
   type MessageOptions,
   messageCommand,
   type Recipient,
@@ -42,7 +43,7 @@ import {
   submitWithin,
   waitForState,
 } from './sending.js'
-import { type ActorService, type CommittedState, isErased } from './service.js'
+import { type ActorService, type CommittedState, isErased, STORED } from './service.js'
 import { changesOf } from './states.js'
 import type {
   ActorHandle,
@@ -100,7 +101,14 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     if (parentOf(this.id) !== undefined)
       throw new InvalidEventError(this.id, 'a root actor: children are started by their parent', 'a child')
     const condition = this.#conditionOf(options.until)
-    const applied = await this.#submitted(startCommand(this.#to, input, options), options)
+    let command = startCommand(this.#to, input, options)
+    if (command instanceof Promise) command = await command
+    let applied: AppliedCommand
+    try {
+      applied = await this.#submitted(command, options, condition === undefined ? STORED : undefined)
+    } catch (error) {
+      return heldStart(command, error)
+    }
     const { handled, created } = applied
     const snapshot =
       atOnce(this.#toSnapshot(applied), condition) ?? (await this.#later(applied, condition!, options))
@@ -113,7 +121,12 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   ): Promise<Receipt> {
     this.#assertNames(callOptions.send, options)
     const message = messageCommand(this.#to, event, withStart(this.#to, options))
-    return receipt(await mapMaybePromise(message, given => this.#service.submit(given)))
+    const command = message instanceof Promise ? await message : message
+    try {
+      return receipt(await this.#service.submit(command, STORED))
+    } catch (error) {
+      return heldReceipt(command, error)
+    }
   }
 
   async ask(
@@ -141,13 +154,14 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   #submitted(
     command: Given | Promise<Given>,
     options: Wait & { until?: Until<L> },
+    otherwise?: typeof STORED,
   ): ReturnType<ActorService['submit']> {
     if (command instanceof Promise) return command.then(given => this.#submitted(given, options))
     return submitWithin(
       this.#to,
       command,
       options,
-      typeof options.until === 'string' ? options.until : undefined,
+      typeof options.until === 'string' ? options.until : otherwise,
     )
   }
 
@@ -325,6 +339,16 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   #revised(applied: AppliedCommand): Applied<L> {
     return { handled: applied.handled, snapshot: this.#toSnapshot(applied), ...receipt(applied) }
   }
+}
+
+/** `snapshot` is not enumerable, so that the result can be copied and logged. @throws any error but `CommandHeldError` */
+function heldStart<Started>(command: StartCommand, error: unknown): Started {
+  const started = { handled: true, ...heldReceipt(command, error), created: heldIn(error)!.isFirst }
+  return Object.defineProperty(started, 'snapshot', {
+    get: () => {
+      throw error
+    },
+  }) as Started
 }
 
 /** Converts each item when it is requested. */

@@ -1,8 +1,11 @@
 /** Checks, sends and awaits commands from outside, for handles and for `Api`. */
+
 import { toEndCommand, toMessageCommand, toStartCommand } from '../../../actors/contract/command-verbs.js'
+import { heldIn } from '../../../actors/errors/errors.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type {
+  Command,
   MessageCommand,
   Operation,
   OperatorCommand,
@@ -15,7 +18,7 @@ import { mapMaybePromise } from '../../util/map-maybe-promise.js'
 import { admitCommandId, admitDelay, admitEvent, admitInput, admitReason, admitWait } from './admission.js'
 import { firstSince, type StateCondition, type WaitOptions, wait } from './first-state.js'
 import { awaitReply } from './replies.js'
-import type { ActorService } from './service.js'
+import type { ActorService, SubmitUntil } from './service.js'
 import type { Receipt } from './types.js'
 
 /** The target of a command, with the definition that checks it. */
@@ -109,7 +112,7 @@ export function submitWithin(
   to: Recipient,
   command: StartCommand | MessageCommand,
   waitLimits: WaitLimits,
-  until?: string,
+  until?: SubmitUntil,
 ): Promise<AppliedCommand> {
   const timeoutMs = timeoutOf(to, waitLimits)
   const options = waitOptions(to, waitLimits, `'${command.kind}'`, timeoutMs, command.commandId)
@@ -150,6 +153,13 @@ export async function callWorkflow(
     leftMs,
   }
   return { applied, reply: await awaitReply(address, service, applied, waiting) }
+}
+
+/** The receipt for a command that a cluster holds until a member has its actor's code. @throws any other error */
+export function heldReceipt({ commandId: id }: Command, error: unknown): Receipt {
+  const held = heldIn(error)
+  if (held === undefined) throw error
+  return { id, position: held.position, durability: 'replicated', duplicate: false, held: true }
 }
 
 /** The receipt for an applied command. */

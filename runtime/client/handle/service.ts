@@ -82,10 +82,10 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   /**
    * Resolves once the command's commit is durable.
    * @param until a state's path, `#tag` or `done` that the caller waits for. The result may then come later, with the first state at or after
-   * the command that matches; the caller must check.
+   * the command that matches; the caller must check. With `STORED`, a command that a cluster holds rejects with `CommandHeldError`.
    * @throws PerdureError
    */
-  submit(command: Command, until?: string): Promise<AppliedCommand & Pick<CommittedState, 'outline'>>
+  submit(command: Command, until?: SubmitUntil): Promise<AppliedCommand & Pick<CommittedState, 'outline'>>
   /** Runs a selector where the actor is. Absent: the caller runs it on the result of `getState`. @throws PerdureError */
   select?(address: Address, selector: string, argument: unknown): Promise<unknown>
   /** The actor as last committed, or as it was after entry `atSeq`. @throws LaterEntryError */
@@ -134,3 +134,8 @@ export async function isErased(
     return false
   }
 }
+
+/** The caller needs only to know that its command is durable. */
+export const STORED = Symbol('stored')
+
+export type SubmitUntil = string | typeof STORED

@@ -37,6 +37,11 @@ export interface Receipt {
   readonly durability: 'disk' | 'replicated'
   /** The id was used before, and nothing was applied again. */
   readonly duplicate: boolean
+  /**
+   * Set during a deploy, if the command is stored and waits for a member that has the actor's type or version. The result of a `start` then
+   * has no `snapshot`: reading it throws `Unavailable`.
+   */
+  readonly held?: true
 }
 
 /** A receipt with the actor's state after the command. */

@@ -35,7 +35,15 @@ import { ListenerList } from '../../../actors/util/listener-list.js'
 import { BlobGate } from '../../engine/shared/blobs.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import type { ActorService, CommittedState, OnLost, Revisions, Watch } from '../handle/service.js'
+import type {
+  ActorService,
+  CommittedState,
+  OnLost,
+  Revisions,
+  SubmitUntil,
+  Watch,
+} from '../handle/service.js'
+import { STORED } from '../handle/service.js'
 import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
 import { isAway, type Outage, Reconnecting } from './reconnecting.js'
 import { appliedIn, committedIn, RemoteApplied, type StateView } from './remote-snapshots.js'
@@ -118,7 +126,7 @@ export class RemoteService implements ActorService {
     return this.#deps.mintId()
   }
 
-  submit(given: Command, until?: string): Promise<RemoteApplied> {
+  submit(given: Command, until?: SubmitUntil): Promise<RemoteApplied> {
     const trace =
       given.trace === undefined && given.kind !== 'result' ? this.#deps.activeTrace?.() : undefined
     const command = trace === undefined ? given : { trace, ...given }
@@ -128,7 +136,7 @@ export class RemoteService implements ActorService {
   }
 
   /** A blob that was stored already may be deleted with its last holder before the command arrives. Then it is uploaded again. */
-  async #submitAfterBlobs(command: Command, until: string | undefined): Promise<RemoteApplied> {
+  async #submitAfterBlobs(command: Command, until: SubmitUntil | undefined): Promise<RemoteApplied> {
     for (let uploads = 1; ; uploads++) {
       try {
         return await this.#blobGate.send(command, this.blobs, stored => this.#submitNow(stored, until))
@@ -144,7 +152,7 @@ export class RemoteService implements ActorService {
     yield* this.#deps.api.blobs.read(hash)
   }
 
-  #submitNow(command: Command, until: string | undefined): Promise<RemoteApplied> {
+  #submitNow(command: Command, until: SubmitUntil | undefined): Promise<RemoteApplied> {
     const { target } = command
     if (!this.#subscriptionBarrier.isHeld(target) && !this.#readBarrier.isHeld(target))
       return this.#entered(command, until)
@@ -160,16 +168,16 @@ export class RemoteService implements ActorService {
     return Promise.all([this.#subscriptionBarrier.passed(target), this.#readBarrier.passed(target)])
   }
 
-  #entered(command: Command, until: string | undefined): Promise<RemoteApplied> {
+  #entered(command: Command, until: SubmitUntil | undefined): Promise<RemoteApplied> {
     const entered = this.#perActorLimiter.enter(command.target)
     if (entered instanceof Promise) return entered.then(slot => this.#submitFrom(slot, command, until))
     return this.#submitFrom(entered, command, until)
   }
 
   /** The first attempt usually succeeds, so nothing is prepared for a repetition. */
-  #submitFrom(slot: Slot, command: Command, until: string | undefined): Promise<RemoteApplied> {
+  #submitFrom(slot: Slot, command: Command, until: SubmitUntil | undefined): Promise<RemoteApplied> {
     // If other commands to the actor are in flight, the reply must not wait for a state that only they may bring about.
-    const condition = slot.isAlone ? until : undefined
+    const condition = slot.isAlone || until === STORED ? until : undefined
     const first = this.#submitOnce(command, condition)
     return first.then(
       applied => {
@@ -178,18 +186,23 @@ export class RemoteService implements ActorService {
       },
       () => {
         slot.doubt()
-        return this.#submitAgain(first, slot, command)
+        return this.#submitAgain(first, slot, command, until === STORED ? until : undefined)
       },
     )
   }
 
   /** Waits for no particular state: commands that bring it about may be waiting behind this one. @param first the first attempt. */
-  async #submitAgain(first: Promise<RemoteApplied>, slot: Slot, command: Command): Promise<RemoteApplied> {
+  async #submitAgain(
+    first: Promise<RemoteApplied>,
+    slot: Slot,
+    command: Command,
+    until: typeof STORED | undefined,
+  ): Promise<RemoteApplied> {
     let tried: Promise<RemoteApplied> | undefined = first
     /** The runtime's own statement that the command may have been applied. A later failure to reach it does not change that. */
     let unknown: PerdureError | undefined
     const request = () => {
-      const asked = tried ?? this.#submitOnce(command)
+      const asked = tried ?? this.#submitOnce(command, until)
       tried = undefined
       return asked
     }
@@ -210,7 +223,7 @@ export class RemoteService implements ActorService {
     }
   }
 
-  #submitOnce(command: Command, until?: string): Promise<RemoteApplied> {
+  #submitOnce(command: Command, until?: SubmitUntil): Promise<RemoteApplied> {
     const { over } = this.#reconnecting
     if (over !== undefined) return Promise.reject(over)
     const { api, bindings } = this.#deps

@@ -6,6 +6,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import type { SubmitUntil } from '../handle/service.js'
 import { type Outage, streamEnded } from './reconnecting.js'
 import type { StateView } from './remote-snapshots.js'
 
@@ -35,7 +36,7 @@ export interface RemoteApi extends Api {
    * Sends a command of any kind. The result has value, tags and status of the state besides its encoded form. With `until` it may be the
    * first state at or after the command that matches. Absent: commands are sent by their verbs.
    */
-  submit?(command: Command, until?: string): Promise<AppliedCommand>
+  submit?(command: Command, until?: SubmitUntil): Promise<AppliedCommand>
   /**
    * Delivers the current state, undefined if the actor does not exist, and then each one after it; with `after`, only states after that
    * entry, or undefined first if the actor that had it was removed. Returns a function that ends it. Absent: the state is read with `get` and followed with `changes`.

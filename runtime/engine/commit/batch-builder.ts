@@ -163,7 +163,7 @@ function baseStateAfter(
   const { instances: changed, settled } = batch
   return {
     cache: { get: (address, now) => changed.get(address) ?? instances.get(address, now) },
-    record: address => journal.read(address)?.record,
+    record: address => (changed.get(address) ?? journal.read(address))?.record,
     letter: id => (settled.has(id) ? undefined : journal.deadLetter(id)),
     ...base,
   }

@@ -20,13 +20,14 @@ import { isRevision } from '../../../actors/model/revision.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { BatchObserver } from '../shared/observer.js'
+import type { Deploy } from '../shared/shard-host-options.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Application, Applied, StepDeps } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
 import type { Bindings } from '../step/bindings.js'
 import { droppingBaggage } from '../step/carried-trace.js'
-import { implicitStartFor } from '../step/create-actor.js'
+import { callerVersionFor, implicitStartFor } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
 import { unmetCondition, withoutCondition } from './conditions.js'
@@ -38,6 +39,7 @@ import {
   redrivenCommand,
 } from './dead-letters.js'
 import { deadLetterFailure, type FailureReport, failuresIn } from './failure-report.js'
+import { type HeldForCode, type Target, withoutDeployFields } from './held-for-code.js'
 import {
   holdIfQuarantined,
   isInRecord,
@@ -152,14 +154,53 @@ export class Batch {
     this.size++
     this.#bytes += delivery?.bytes ?? 0
     if (delivery !== undefined) this.consumeOffset(delivery)
+    if (!this.holds(given, delivery) && this.#takesHeld(given))
+      this.#apply(withoutDeployFields(given), delivery, this.#deps.deploy?.startVersionOf(given))
+  }
+
+  /** Holds the command if its actor's code is missing, or earlier ones wait for that. Returns false if it is to be stepped. */
+  holds(command: Command, delivery: Delivery | undefined): boolean {
+    const { heldForCode, format, position, now: at } = this.#deps
+    if (heldForCode?.isActive !== true || format < 5) return false
+    const target = () => this.#targetOf(command.target)
+    const hold = heldForCode.hold(command, delivery, target, { position: position + this.entries.length, at })
+    if (hold === undefined) return false
+    if (hold.kind === 'refused') this.#refuse(withoutDeployFields(command), hold.error, delivery, true)
+    else {
+      if (hold.letter !== undefined) this.#letters.dead.push(hold.letter)
+      if (delivery !== undefined) this.replies.push({ delivery, outcome: hold.outcome })
+    }
+    return true
+  }
+
+  #targetOf(address: Address): Target {
+    const record = this.#before(address)?.record
+    try {
+      return { record: record ?? this.#deps.record?.(address), isLoaded: record !== undefined }
+    } catch {
+      // The record is damaged, which the step will report.
+      return { record, isLoaded: false }
+    }
+  }
+
+  /** Removes the letter of a command that was held. Returns false if the command must not be stepped. */
+  #takesHeld({ heldAs }: Command): boolean {
+    if (heldAs === undefined) return true
+    if (this.#deps.heldForCode?.take(heldAs) !== true) return false
+    this.#letters.release(heldAs)
+    return true
+  }
+
+  /** @param version on which it starts its actor; default: the newest */
+  #apply(given: Command, delivery?: Delivery, version?: string): void {
     const refusal = delivery?.refusal ?? this.#refusedWait(delivery)
-    if (refusal !== undefined) return this.reject(delivery!, refusal)
+    if (refusal !== undefined) return this.#refuse(given, refusal, delivery, true)
     const unmet = given.onlyIf && this.#unmetCondition(given)
     if (unmet !== undefined) return this.#refuse(given, unmet, delivery, false)
     this.countLosses(given)
     if (isDeadLetterCommand(given)) return this.#resolveDeadLetter(given, delivery)
     const command = this.#announce(withoutCondition(given))
-    const { application, implicitStart } = this.#step(command)
+    const { application, implicitStart } = this.#step(command, version)
     if (implicitStart !== undefined) this.#takeStart(implicitStart)
     const expectsReply = delivery !== undefined && delivery.wantsNoReply !== true
     // A held command keeps its condition, which is checked again at the release.
@@ -210,7 +251,8 @@ export class Batch {
 
   /** Refuses a command that failed validation, without stepping it. */
   reject(delivery: Delivery, refusal: PerdureError): void {
-    this.#refuse(delivery.command, refusal, delivery, true)
+    if (this.#takesHeld(delivery.command))
+      this.#refuse(withoutDeployFields(delivery.command), refusal, delivery, true)
   }
 
   /** Records the delivery's inbox offset as consumed by this commit. */
@@ -219,16 +261,25 @@ export class Batch {
   }
 
   #send(command: Command): void {
-    if (this.#deps.isHere?.(command.target) === false) this.#sent.push(command)
+    if (this.#deps.isHere?.(command.target) === false) this.#sent.push(this.#withCallerVersion(command))
     else this.pending.push(command)
   }
 
+  /** The owner of the other shard may start actors on another version. */
+  #withCallerVersion(command: Command): Command {
+    const { bindings, deploy, format } = this.#deps
+    const callerVersion = deploy && format >= 5 ? callerVersionFor(command, bindings, deploy) : undefined
+    return callerVersion === undefined ? command : { callerVersion, ...command }
+  }
+
   /** Applies a command, first starting its actor if that does not exist. */
-  #step(command: Command): Stepped {
-    const application = this.#tryApply(command)
+  #step(command: Command, version?: string): Stepped {
+    const application = this.#tryApply(
+      version !== undefined && command.kind === 'start' ? { ...command, version } : command,
+    )
     if (application.kind !== 'refused' || !(application.error instanceof NotStartedError))
       return { application }
-    const implicitStart = this.#startImplicitly(command)
+    const implicitStart = this.#startImplicitly(command, version)
     if (implicitStart === undefined) return { application }
     // The dead letter holds the original message, not the start derived from it.
     if (implicitStart.kind === 'startFailed')
@@ -303,18 +354,18 @@ export class Batch {
   /** Fails a poison command without stepping it. */
   abandon(given: Command, error: ErrorValue): void {
     // The dead letter that the operation refers to stays unchanged.
-    if (isDeadLetterCommand(given)) return
+    if (isDeadLetterCommand(given) || !this.#takesHeld(given)) return
     this.countLosses(given)
-    const command = this.#announce(given)
+    const command = this.#announce(withoutDeployFields(given))
     const application = this.#tryApply(command, { failure: error })
     if (application.kind === 'refused' && command.sender === undefined) this.#addDeadLetter(command, error)
     this.#take(application, command, undefined)
   }
 
   /** Starts the target of a message. Undefined if neither message nor definition provides an input. */
-  #startImplicitly(command: Command): Application | undefined {
+  #startImplicitly(command: Command, version: string | undefined): Application | undefined {
     try {
-      const start = implicitStartFor(command, this.#deps)
+      const start = implicitStartFor(command, this.#deps, version)
       if (start === undefined) return undefined
       return this.#tryApply(start)
     } catch (error) {
@@ -374,7 +425,11 @@ export class Batch {
           this.replies.push({ delivery, outcome: outcomeOf(application, isCreated) })
         // Released commands go before anything that was sent later.
         if (this.released !== undefined) this.released.push(...application.released)
-        else for (const held of application.released) this.apply(held)
+        else
+          for (const held of application.released) {
+            this.size++
+            this.#apply(held)
+          }
         return
       }
       case 'repeated': {
@@ -526,5 +581,8 @@ export interface BatchDeps {
   }
   /** Poison commands whose actors were never created. Default: none. */
   readonly poisonLetters?: { refusal(command: Command): PerdureError | undefined }
+  readonly deploy?: Deploy | undefined
+  /** Default: no command is held for its actor's code. */
+  readonly heldForCode?: Pick<HeldForCode, 'isActive' | 'hold' | 'take'>
   readonly observer?: BatchObserver | undefined
 }

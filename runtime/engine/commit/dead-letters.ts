@@ -25,7 +25,7 @@ export function isDeadLetterCommand(command: Command): command is DeadLetterComm
 
 /** A dead letter's command, prepared for redrive. Its crash count is reset. */
 export function redrivenCommand({ id, command }: StoredDeadLetter): Command {
-  const { attempts: _, unheard: __, ...original } = command
+  const { attempts: _, unheard: __, callerVersion: ___, ...original } = command
   return { ...original, redriven: id }
 }
 
@@ -71,6 +71,11 @@ export class DeadLetterChanges {
     const dropped = { id, how: 'dropped' as const }
     if (order.type === 'redrive') this.#settled.set(id, { id, how: 'redriven' })
     else this.#settled.set(id, order.reason === undefined ? dropped : { ...dropped, reason: order.reason })
+  }
+
+  /** Removes the letter of a held command that is stepped now. */
+  release(id: string): void {
+    this.#settled.set(id, { id, how: 'redriven' })
   }
 
   get settled(): readonly ResolvedLetter[] {

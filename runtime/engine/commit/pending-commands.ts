@@ -74,7 +74,11 @@ export function partitionPending({
   journal,
   bindings,
   logger,
-}: Pick<ShardHostOptions, 'journal' | 'bindings' | 'logger'>): PartitionedPending {
+  deploy,
+  format,
+}: Pick<ShardHostOptions, 'journal' | 'bindings' | 'logger' | 'deploy' | 'format'>): PartitionedPending {
+  // A member holds them when they are stepped (held-for-code.ts).
+  if (deploy !== undefined && (format?.() ?? 5) >= 5) return { pending: journal.pending(), held: [] }
   const pending: Command[] = []
   const held: Command[] = []
   for (const command of journal.pending())

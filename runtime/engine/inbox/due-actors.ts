@@ -26,6 +26,9 @@ export class DueActors {
   readonly #limits: Limits
   /** No actor is due before this time; Infinity when none waits. */
   #nextAt: number
+  /** Due actors that cannot be loaded, as for lack of their code. They are left out until `#retryAt`, so that they delay no others. */
+  readonly #unloadable = new Set<Address>()
+  #retryAt = Number.POSITIVE_INFINITY
 
   constructor(kind: DueKind, journal: Journal, limits: Limits) {
     this.#kind = kind
@@ -51,19 +54,30 @@ export class DueActors {
   commands(now: number, read: (address: Address) => ActorInstance | undefined): readonly Command[] {
     if (now < this.#nextAt) return []
     const instances: ActorInstance[] = []
-    for (const { address } of this.#journal.due(this.#kind, now, this.#limits.dueActorsPageMax)) {
+    if (now >= this.#retryAt) {
+      this.#unloadable.clear()
+      this.#retryAt = Number.POSITIVE_INFINITY
+    }
+    const skipped = this.#unloadable.size
+    for (const { address } of this.#journal.due(this.#kind, now, this.#limits.dueActorsPageMax + skipped)) {
+      if (this.#unloadable.has(address)) continue
       const instance = read(address)
+      if (instance === undefined) {
+        this.#unloadable.add(address)
+        this.#retryAt = Math.min(this.#retryAt, now + this.#limits.idleMsMax)
+      }
       if (instance !== undefined && !isInactive(instance)) instances.push(instance)
     }
     const commands =
       this.#kind === 'timer'
         ? dueTimers(instances, now).map(({ command }) => command)
         : instances.flatMap(instance => dueRetries(instance, now))
-    if (commands.length === 0) this.#checkLater(now)
+    if (commands.length === 0 && this.#unloadable.size > skipped) this.refresh()
+    else if (commands.length === 0) this.#checkLater(now)
     return commands
   }
 
-  /** The due actors have no commands now, or their version is not registered here: checks again later instead of at once. */
+  /** The due actors have no commands now: checks again later instead of at once. */
   #checkLater(now: number): void {
     this.refresh()
     if (this.#nextAt <= now) this.#nextAt = now + this.#limits.idleMsMax
@@ -71,7 +85,14 @@ export class DueActors {
 
   /** Called after the batch with the due commands is committed. */
   refresh(): void {
-    this.#nextAt = this.#journal.nextDueAt(this.#kind) ?? Number.POSITIVE_INFINITY
+    const { size } = this.#unloadable
+    const nextAt =
+      size === 0
+        ? this.#journal.nextDueAt(this.#kind)
+        : this.#journal
+            .due(this.#kind, Number.MAX_SAFE_INTEGER, size + 1)
+            .find(one => !this.#unloadable.has(one.address))?.dueAt
+    this.#nextAt = Math.min(nextAt ?? Number.POSITIVE_INFINITY, this.#retryAt)
   }
 }
 

@@ -34,6 +34,8 @@ const RECHECK_MS_MIN = 60_000
 export class DeadLetterLimiter {
   readonly #deps: LimiterDeps
   readonly #submit: (command: Command) => void
+  /** Whether a letter is a command that waits for its actor's code, which has limits of its own. */
+  readonly #isHeld: (id: string) => boolean
   /** When the journal was first opened with these limits. */
   readonly #since: { readonly position: number; readonly at: number }
   /** By id, oldest first. */
@@ -50,10 +52,11 @@ export class DeadLetterLimiter {
   #cancelTimer: (() => void) | undefined
   #state: 'waiting' | 'scheduled' | 'stopped' = 'waiting'
 
-  constructor(deps: LimiterDeps, submit: (command: Command) => void) {
+  constructor(deps: LimiterDeps, submit: (command: Command) => void, isHeld: (id: string) => boolean) {
     const { journal, clock } = deps
     this.#deps = deps
     this.#submit = submit
+    this.#isHeld = isHeld
     const now = JSON.stringify({ position: journal.position, at: clock.now() })
     this.#since = JSON.parse(journal.fingerprint('$deadLetters', 'limited since', now))
     if (journal.countDeadLetters() > 0) this.#schedule()
@@ -62,7 +65,8 @@ export class DeadLetterLimiter {
   committed({ deadLetters, settledLetters }: Commit): void {
     if (deadLetters.length === 0 && settledLetters.length === 0) return
     for (const { id } of settledLetters) this.#untrack(id)
-    for (const { error } of deadLetters) this.#count(this.#created, error.name)
+    for (const { error, heldFor } of deadLetters)
+      if (heldFor === undefined) this.#count(this.#created, error.name)
     this.#unread += deadLetters.length
     this.#schedule()
   }
@@ -116,6 +120,8 @@ export class DeadLetterLimiter {
 
   #track(letter: StoredDeadLetter, now: number): void {
     const { id, position, at, error } = letter
+    this.#lastRead = id
+    if (this.#isHeld(id)) return
     const isOlder = position <= this.#since.position && at < this.#since.at
     // In event time `at` is the time of the event, which may be years ago.
     const createdAt = this.#deps.time === 'event' ? now : Math.max(at, this.#since.at)
@@ -124,7 +130,6 @@ export class DeadLetterLimiter {
     const letters = isOlder ? this.#exempt : this.#counted
     letters.set(id, { cause: error.name, bytes, expiresAt })
     this.#bytes += bytes
-    this.#lastRead = id
   }
 
   #untrack(id: string): void {

@@ -98,7 +98,10 @@ export class Retention {
   }
 
   /** The removals for a commit that is about to be written. */
-  offer({ records, pending }: Commit): Pick<Commit, 'removals'> | undefined {
+  offer(
+    { records, pending }: Commit,
+    hasHeldCommands: (root: Address) => boolean,
+  ): Pick<Commit, 'removals'> | undefined {
     if (this.#retainMs.size > 0)
       for (const { record } of records) if (record.status !== 'active') this.#ended++
     if (!this.wantsCommit) return undefined
@@ -107,7 +110,7 @@ export class Retention {
     this.#inFlight = this.#waiting.filter(({ root }) => !busy.has(root))
     this.#waiting = this.#waiting.filter(({ root }) => busy.has(root))
     for (const { record } of records) busy.add(rootOf(record.address))
-    const expired = this.#expired(records.length).filter(root => !busy.has(root))
+    const expired = this.#expired(records.length).filter(root => !busy.has(root) && !hasHeldCommands(root))
     const roots = [...this.#inFlight.map(({ root }) => root), ...expired]
     const bases = this.pruner.take()
     const isErasure = this.#inFlight.length > 0 || this.#isErasureDue

@@ -151,7 +151,11 @@ export class PoisonDetector {
       pending.push(one.command)
     }
     if (taken.length + deps.pending.length === 0) return { batch: new Batch(deps), taken }
-    const stepped = taken.filter(one => one.delivery?.refusal === undefined)
+    const batch = changingPending(deps, [])
+    for (const { delivery } of taken) if (delivery !== undefined) batch.consumeOffset(delivery)
+    // A command that is held for its actor's code is not stepped, so it cannot crash.
+    const admitted = taken.filter(({ command, delivery }) => !batch.holds(command, delivery))
+    const stepped = admitted.filter(one => one.delivery?.refusal === undefined)
     const commands = [...deps.pending, ...stepped.map(toPending)].map(marked)
     const [head] = commands
     if (head !== undefined && commands.length <= this.#limits.soloCommandsMax) {
@@ -166,7 +170,8 @@ export class PoisonDetector {
     })
     this.#isMarked = head !== undefined
     this.#left -= deps.pending.length + taken.length
-    return { batch: admitting(changingPending(deps, commands), taken), taken }
+    batch.pending.replace([...commands, ...batch.pending.toArray()])
+    return { batch: admitting(batch, admitted), taken }
   }
 
   /** Steps as many as fit in one commit. The rest stay pending and marked, ahead of newly sent commands. */
@@ -232,7 +237,6 @@ export class PoisonDetector {
 
 function admitting(batch: Batch, taken: readonly Taken[]): Batch {
   for (const { command, delivery } of taken) {
-    if (delivery !== undefined) batch.consumeOffset(delivery)
     // A refused command is never stepped, so it cannot crash. Refuse it now: the next process would not know why.
     if (delivery?.refusal !== undefined) batch.reject(delivery, delivery.refusal)
     // Count losses now, so that a result still matches the record's attempt if it crashes the process.

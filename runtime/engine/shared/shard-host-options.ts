@@ -1,6 +1,7 @@
 /** The dependencies and callbacks of a shard host. */
 
 import type { QueueSettings } from '../../../actors/contract/queues.js'
+import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, MemberSession } from '../../../actors/model/command.js'
@@ -45,6 +46,8 @@ export interface ShardHostOptions {
   readonly queues?: QueueSettings
   /** Absent: this is the only shard. */
   readonly queueNetwork?: QueueNetwork
+  /** Absent: no other process can have code that this one lacks, so no command is held for it. */
+  readonly deploy?: Deploy | undefined
   readonly observer?: Observer
   /** Tracks whether the journal is full. If absent, the log handles that. */
   readonly storage?: StorageHealth
@@ -84,6 +87,21 @@ export interface ShardFeatures {
   createQueues(options: ShardHostOptions, host: QueueHost): Queues
   /** By actor type, the position from which consumer groups still need entries. */
   firstUnread(options: ShardHostOptions): ReadonlyMap<string, number>
+}
+
+/** The code that other members of a cluster have and this one lacks. */
+export interface Deploy {
+  /** Whether there is any. */
+  readonly isUnderWay: boolean
+  isAnnounced(type: string, version?: string): boolean
+  /** Whether a member starts new actors on that version, and lists this member's under `previous`. */
+  isNewer(type: string, version: string): boolean
+  /** Whether members start new actors of the type on different versions. */
+  isMixed(type: string): boolean
+  /** The version on which the command starts its actor, if that is its sender's older one, which a member still starts actors on. */
+  startVersionOf(command: Command): string | undefined
+  /** Checks a command from outside, as the inbox does. */
+  validate(command: Command): PerdureError | undefined | Promise<PerdureError | undefined>
 }
 
 export interface VerifyOptions {

@@ -7,7 +7,7 @@ import { idOf, typeOf } from '../../../actors/model/address.js'
 import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
 import type { ChildSource, Policies } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
-import { frozenLogic } from '../../../machines/index.js'
+import { frozenLogic, stepNamesIn } from '../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
 import { changedPolicies } from './policies.js'
 
@@ -17,16 +17,21 @@ export interface VersionState {
   readonly originalPolicies: Policies | undefined
   /** Whether this generation has also run with another fingerprint. */
   readonly hasChanged: boolean
+  /** Names that its workflows have had under `actors` on other members, and lack here. Actors that have called one cannot run. */
+  readonly missingActors?: ReadonlySet<string>
 }
 
 /** What decides which code an actor runs. */
-interface Pinned extends Pick<ActorRecord, 'address' | 'version'> {
+interface Pinned
+  extends Pick<ActorRecord, 'address' | 'version'>,
+    Partial<Pick<ActorRecord, 'state' | 'invocations' | 'children'>> {
   readonly generation?: string | undefined
 }
 
 export class Bindings {
   readonly #given: ConstructorParameters<typeof Bindings>
   readonly #states = new Map<string, VersionState>()
+  #lacksActors = false
   readonly #current = new Map<string, Behavior>()
   readonly #versions = new Map<string, Behavior>()
   /** Code of root actors by type and version. Nested maps avoid building a string key for each lookup. */
@@ -122,6 +127,7 @@ export class Bindings {
     const name = `${one.type}@${one.version}`
     this.#versions.set(name, one)
     this.#states.set(name, state)
+    this.#lacksActors ||= state.missingActors !== undefined
     this.#roots.clear()
     this.#children.clear()
   }
@@ -137,6 +143,13 @@ export class Bindings {
     return found
   }
 
+  /** That version of a type if it is registered, else the newest. @throws UnknownTypeError */
+  definitionOf(type: string, version: string | undefined): Behavior {
+    return (
+      (version === undefined ? undefined : this.#versions.get(`${type}@${version}`)) ?? this.current(type)
+    )
+  }
+
   has(type: string): boolean {
     return this.#current.has(type)
   }
@@ -146,9 +159,15 @@ export class Bindings {
   }
 
   /** Whether its version is registered, with the structure that it ran. */
-  hasCode({ address, version, generation }: Pinned): boolean {
+  hasCode(actor: Pinned): boolean {
+    const { address, version, generation } = actor
     const type = typeOf(address)
-    return this.hasVersion(type, version) && this.stateOf(type, version)?.generation === generation
+    const state = this.stateOf(type, version)
+    return (
+      this.hasVersion(type, version) &&
+      state?.generation === generation &&
+      calledOf(actor, state?.missingActors) === undefined
+    )
   }
 
   /** @throws UnavailableError unless `hasCode` */
@@ -157,9 +176,17 @@ export class Bindings {
   }
 
   /** The code that a stored actor runs. @throws UnavailableError when it is not registered. */
-  of({ address, version, generation, child }: Pinned & Pick<ActorRecord, 'child'>): Binding {
+  of(actor: Pinned & Pick<ActorRecord, 'child'>): Binding {
+    const { address, version, generation, child } = actor
     const { type } = idOf(address)
     const root = this.find(type, version, [], address)
+    const called = this.#lacksActors ? calledOf(actor, this.stateOf(type, version)?.missingActors) : undefined
+    if (called !== undefined)
+      throw new UnavailableError(
+        `it has called '${called}', which ${type}@${version} lacks on this member`,
+        address,
+        false,
+      )
     if (root.generation === generation)
       return child === undefined ? root : this.find(type, version, child.srcs, address)
     throw new UnavailableError(
@@ -204,6 +231,17 @@ export class Bindings {
       changedPolicies: originalPolicies && changedPolicies(logic, srcs, originalPolicies),
     }
   }
+}
+
+/** The first of these names that the actor has called or is calling. */
+export function calledOf(
+  { state, invocations = [], children = [] }: Pinned,
+  names: ReadonlySet<string> | undefined,
+): string | undefined {
+  if (names === undefined || state === undefined) return undefined
+  return [...[...invocations, ...children].map(({ src }) => src), ...stepNamesIn(state)].find(name =>
+    names.has(name),
+  )
 }
 
 function childSource(root: Behavior, srcs: readonly string[], address: string): ChildSource {

@@ -11,6 +11,7 @@ import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
 import { isExternalOperation } from './apply-operation.js'
+import type { Bindings } from './bindings.js'
 import type { Creation } from './draft.js'
 
 /** Id of the start command that is applied before a message to a new actor. */
@@ -21,15 +22,17 @@ export function implicitStartIdOf(commandId: string): string {
 /**
  * The start command to apply before this one, whose target does not exist. Undefined when the command must be
  * refused.
+ * @param version default: the newest
  */
 export function implicitStartFor(
   command: Command,
   deps: Pick<StepDeps, 'bindings'>,
+  version?: string,
 ): StartCommand | undefined {
   if (command.kind !== 'message' || parentOf(command.target) !== undefined) return undefined
   const { type, key } = idOf(command.target)
   if (!deps.bindings.has(type)) return undefined
-  const { create } = deps.bindings.current(type)
+  const { create } = deps.bindings.definitionOf(type, version)
   if (command.start === undefined && create === undefined) return undefined
   const input = command.start === undefined ? decode(encodePayload(create!(key))) : command.start.input
   const { target, sender, at, trace } = command
@@ -38,6 +41,7 @@ export function implicitStartFor(
     commandId: implicitStartIdOf(command.commandId),
     target,
     input,
+    ...(version === undefined ? {} : { version }),
     ...(sender === undefined ? {} : { sender }),
     ...(at === undefined ? {} : { at }),
     ...(trace === undefined ? {} : { trace }),
@@ -98,8 +102,29 @@ export function childCreation(
 }
 
 /** By the `reopen` option of the newest definition. */
-export function mayReopen({ address, status, child }: ActorRecord, { bindings, format }: StepDeps): boolean {
+export function mayReopen(
+  { address, status, child }: ActorRecord,
+  { bindings, format }: Pick<StepDeps, 'bindings' | 'format'>,
+): boolean {
   if (status === 'active' || child !== undefined || format < 4) return false
   const { reopen } = bindings.current(typeOf(address))
   return reopen === 'ended' || (reopen === 'failed' && status !== 'done')
+}
+
+/**
+ * The `callerVersion` of a command that may start its actor.
+ * @param deploy of a member, which names its version only while members differ. Other clients do if the type has older versions.
+ */
+export function callerVersionFor(
+  command: Command,
+  bindings: Bindings,
+  deploy?: { isMixed(type: string): boolean },
+): string | undefined {
+  if (command.kind !== 'start' && command.kind !== 'message') return undefined
+  const type = typeOf(command.target)
+  if (deploy?.isMixed(type) === false || !bindings.has(type) || parentOf(command.target) !== undefined)
+    return undefined
+  const { version, previous, create } = bindings.current(type)
+  if (deploy === undefined && previous.length === 0) return undefined
+  return command.kind === 'start' || (command.start ?? create) !== undefined ? version : undefined
 }

@@ -18,8 +18,8 @@ import type { Policies } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
-import { outlineChanges, stepNamesIn } from '../../../machines/index.js'
-import type { VersionState } from '../step/bindings.js'
+import { outlineChanges } from '../../../machines/index.js'
+import { calledOf, type VersionState } from '../step/bindings.js'
 import { policiesOf } from '../step/policies.js'
 
 /** A definition as it was run. Earlier releases stored only its fingerprint. */
@@ -128,6 +128,12 @@ export function versionStateOf(history: VersionHistory): VersionState {
  * @throws SetupError `InvalidDefinition` if active actors of the journal cannot continue with the definition
  */
 export function assertActorsContinue(history: VersionHistory, one: Behavior, journal: Journal): void {
+  assertSameGeneration(history, one, journal)
+  assertNoneRemoved(history, one, journal)
+}
+
+/** @throws SetupError `InvalidDefinition` */
+export function assertSameGeneration(history: VersionHistory, one: Behavior, journal: Journal): void {
   if (history.length === 1) return
   const { type, version } = one
   const [first] = activeRecords(one, journal, 1)
@@ -138,12 +144,15 @@ export function assertActorsContinue(history: VersionHistory, one: Behavior, jou
       count > 1 ? `${count} active actors, such as ${first.address},` : `the active actor ${first.address}`
     throw structureChanged(one, lastOf(history, first.generation) ?? history[0]!, `${affected} started on`)
   }
+}
+
+function assertNoneRemoved(history: VersionHistory, one: Behavior, journal: Journal): void {
+  const { type, version } = one
   const checked = `${version} checked ${history.length}`
   const removed = removedActors(history, one)
   if (removed.size === 0 || journal.findFingerprint(type, checked) !== undefined) return
   for (const record of activeRecords(one, journal, PAGE_ACTORS)) {
-    const running = [...record.invocations, ...record.children].map(({ src }) => src)
-    const used = [...running, ...stepNamesIn(record.state)].find(name => removed.has(name))
+    const used = calledOf(record, removed)
     if (used !== undefined)
       throw refusal(one, history[0]!, `the active actor ${record.address} started on`, [
         `actors.${used} was removed, and that actor has called it`,
@@ -152,7 +161,8 @@ export function assertActorsContinue(history: VersionHistory, one: Behavior, jou
   journal.fingerprint(type, checked, one.fingerprint)
 }
 
-function removedActors(history: VersionHistory, one: Behavior): ReadonlySet<string> {
+/** The names that other outlines of the definition's generation have under a workflow's `actors`, and it lacks. */
+export function removedActors(history: VersionHistory, one: Behavior): ReadonlySet<string> {
   const { generation } = history.at(-1)!
   return new Set(
     history.flatMap(stored =>

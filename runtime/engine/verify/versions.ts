@@ -18,7 +18,9 @@ import type { Bindings } from '../step/bindings.js'
 import { startOf } from '../step/history.js'
 import {
   assertActorsContinue,
+  assertSameGeneration,
   readHistory,
+  removedActors,
   type VersionHistory,
   versionStateOf,
   withDefinition,
@@ -57,7 +59,16 @@ export function checkDefinitions(
   shared?: SharedHistories,
 ): readonly Behavior[] {
   const histories = bindHistories(bindings, journal, shared)
-  for (const [one, history] of histories) assertActorsContinue(history, one, journal)
+  for (const [one, history] of histories) {
+    if (shared === undefined) {
+      assertActorsContinue(history, one, journal)
+      continue
+    }
+    // An older member may get a shard from a newer one. Only the actors that have called a new activity must wait then.
+    assertSameGeneration(history, one, journal)
+    const missingActors = removedActors(history, one)
+    if (missingActors.size > 0) bindings.setState(one, { ...versionStateOf(history), missingActors })
+  }
   return [...histories].flatMap(([one, history]) => {
     const { type, version, fingerprint, sources } = one
     writeHistory(journal, one, history)

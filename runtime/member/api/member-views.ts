@@ -7,6 +7,7 @@ import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { Membership } from '../../../cluster/index.js'
+import type { HeldSummary } from '../../engine/commit/held-for-code.js'
 import type { StorageHealth } from '../../engine/shared/storage-health.js'
 import { type CopyDigest, copyDigest, type DigestRequest } from '../shards/copy-digest.js'
 import type { MemberShard } from '../shards/member-shard.js'
@@ -23,6 +24,8 @@ export interface LocalShard {
   readonly epoch?: number
   /** Owners only: commands that wait for a step. */
   readonly waiting?: number
+  /** Owners only: commands that wait for code which this member lacks. Absent: none. */
+  readonly held?: readonly HeldSummary[]
   /** Position of the first entry it has; absent: the shard's very first. */
   readonly historyFrom?: number
   /** Why the shard cannot run here. */
@@ -109,6 +112,7 @@ function localShard(member: ViewedMember, shard: number, storage: StorageHealth)
   if (error === undefined && journal === undefined) return undefined
   const epoch = membership.held.get(shard)
   const at = journal?.logPosition
+  const held = copy?.shard?.host.heldForCode.summary()
   const waiting = copy?.shard?.inbox.size
   return {
     shard,
@@ -119,6 +123,7 @@ function localShard(member: ViewedMember, shard: number, storage: StorageHealth)
       incarnation: at?.incarnation,
       epoch: copy?.isOwned ? epoch : undefined,
       waiting,
+      held: held?.length ? held : undefined,
     }),
     ...((journal?.historyFrom ?? 1) > 1 ? { historyFrom: journal?.historyFrom } : {}),
     ...defined({ error: error === undefined ? undefined : toErrorValue(error).message, noSpace }),

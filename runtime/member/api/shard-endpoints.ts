@@ -13,12 +13,14 @@ import {
 } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { idOf } from '../../../actors/model/address.js'
+import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { BLOBS_VERB, type ClusterClient } from '../../../cluster/index.js'
 import { type About, LiveApi, type LiveDeps } from '../../api/live-api.js'
 import { QUEUE_VERB } from '../../client/cluster/cluster-queues.js'
 import { END_MESSAGE, errorMessage, type FeedRequest } from '../../client/cluster/feed-messages.js'
 import { subjectTypeOf } from '../../client/cluster/shard-requests.js'
+import type { HeldForCode } from '../../engine/commit/held-for-code.js'
 import type { QueueMessage } from '../../engine/shared/queues.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { ShardQueues } from '../../features/queues/shard-queues.js'
@@ -75,6 +77,7 @@ export class ShardEndpoints {
       service,
       isStillOwned,
       queues: host.queues,
+      heldForCode: host.heldForCode,
       blobs: shard.blobs,
       bindings,
       clock,
@@ -122,6 +125,7 @@ export interface ShardVerbsDeps {
   readonly isStillOwned: FeedDeps['isStillOwned']
   readonly blobs: Pick<ShardBlobs, 'handle'>
   readonly queues: Pick<ShardQueues, 'receive'>
+  readonly heldForCode: Pick<HeldForCode, 'isActive' | 'waitError'>
   readonly bindings: Bindings
   readonly clock: Clock
   readonly limits: Limits
@@ -153,10 +157,28 @@ class ShardVerbs {
         )
       if (verb === 'unfollow') return this.#unfollow(Buffer.from(body).toString('latin1'))
       if (verb === 'follow') return await this.#follow(decode(body) as FeedRequest, requester)
-      return encode({ ok: true, result: await this.#result(verb, decode(body)) })
+      const result = await this.#result(verb, decode(body))
+      // An actor whose start is held has been acknowledged, so it is not reported as missing.
+      const waits = verb === 'get' && result === undefined ? this.#waitError(body) : undefined
+      return encode(waits === undefined ? { ok: true, result } : errorBody(waits))
     } catch (error) {
-      const publicError = this.#publicError(error)
+      const mayLackCode =
+        error instanceof PerdureError && (error.code === 'NotFound' || error.code === 'Unavailable')
+      const publicError = (mayLackCode ? this.#waitError(body) : undefined) ?? this.#publicError(error)
       return verb === 'follow' ? errorMessage(publicError) : encode(errorBody(publicError))
+    }
+  }
+
+  /** A retryable error, if the request is about an actor that waits for a member with its code. */
+  #waitError(body: Uint8Array): PerdureError | undefined {
+    const { heldForCode } = this.#deps
+    if (!heldForCode.isActive) return undefined
+    try {
+      const { address, token } = decode(body) as { readonly address?: string; readonly token?: string }
+      return heldForCode.waitError(address ?? readAttemptToken(token!).actor)
+    } catch {
+      // It is about no actor.
+      return undefined
     }
   }
 

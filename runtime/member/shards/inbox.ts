@@ -57,15 +57,17 @@ type Verdict = PerdureError | undefined
  * Validates a command as a handle does (runtime/client/), since any client may have published it. Returns undefined when it is valid.
  * Synchronous if the schemas are.
  * @param until the state that the sender waits for
+ * @param version whose schemas apply; default: the newest
  */
 export function checkCommand(
   command: Command,
   until: string | undefined,
   bindings: Bindings,
   logger?: WarningLogger,
+  version?: string,
 ): Verdict | Promise<Verdict> {
   try {
-    const of = bindings.current(typeOf(command.target))
+    const of = bindings.definitionOf(typeOf(command.target), version)
     // The states of a child are known only to its parent's machine.
     if (until !== undefined && parentOf(command.target) === undefined)
       assertKnownState(command.target, until, of)

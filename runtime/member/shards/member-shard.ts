@@ -115,6 +115,7 @@ type HostParts = Pick<
   | 'hooks'
   | 'queues'
   | 'queueNetwork'
+  | 'deploy'
 >
 
 export interface MemberShardDeps extends HostParts, CopyDeps {
@@ -368,6 +369,7 @@ export class MemberShard {
       hooks: this.#deps.hooks,
       queues: this.#deps.queues,
       queueNetwork: this.#deps.queueNetwork,
+      deploy: this.#deps.deploy,
       hosts: () => this.#deps.hosts?.() ?? 1,
       onFailed: error => {
         followers.end(new UnavailableError('another member owns the shard now'))

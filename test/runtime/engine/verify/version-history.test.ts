@@ -236,3 +236,27 @@ for (const [how, next] of [
     }
     assert.deepEqual(verify(shut), { differences: [], replayed: 1, withoutCode: 0 })
   })
+
+test('due actors whose version is missing do not delay the timers of others', async () => {
+  const sleeper = (version: string) =>
+    workflow({
+      type: 'sleeper',
+      version,
+      *run({ sleep }, ms: number) {
+        yield* sleep(ms)
+      },
+    })
+  const [gone, present] = [sleeper('1'), sleeper('2')]
+  {
+    await using runtime = await run(gone)
+    await runtime.actor(gone, 'first').start(200)
+  }
+  await using runtime = await createRuntime({
+    actors: [present],
+    path,
+    logger,
+    limits: { idleMsMax: 3_600_000 },
+  })
+  await runtime.actor(present, 'second').start(400)
+  await runtime.actor(present, 'second').output({ timeoutMs: 20_000 })
+})
