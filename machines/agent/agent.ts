@@ -38,7 +38,7 @@ import { checkedSettings, MESSAGE_BYTES_MAX, type Settings } from './settings.js
 import { type AgentData, noUsage } from './state.js'
 import { ATTEMPT_MS, TOOL_ATTEMPTS, toolSource } from './tool-call.js'
 import { NEW_AGENT, Transition } from './transition.js'
-import type { AgentInput, AgentLogic, ScopedSettings } from './types.js'
+import type { AgentInput, AgentLogic, AgentSettings, ScopedSettings } from './types.js'
 
 /** For inspectors, and for the names that a client may wait for. */
 const STATES = {
@@ -63,8 +63,17 @@ export function agent<
   CallOptions = never,
 >(
   settings: ScopedSettings<Tools, Output, CallOptions>,
-): ActorDefinition<AgentLogic<Tools, InferGenerateOutput<Output>, CallOptions>> {
-  const checked = checkedSettings(settings as unknown as Settings)
+): ActorDefinition<AgentLogic<Tools, InferGenerateOutput<Output>, CallOptions>>
+/** For settings whose tools are a type parameter. */
+export function agent<
+  Tools extends ToolSet = Record<never, never>,
+  Output extends OutputInterface = OutputInterface<string, string>,
+  CallOptions = never,
+>(
+  settings: AgentSettings<Tools, Output, CallOptions>,
+): ActorDefinition<AgentLogic<Tools, InferGenerateOutput<Output>, CallOptions>>
+export function agent(settings: object): AnyDefinition {
+  const checked = checkedSettings(settings as Settings)
   const { type, actors = {} } = checked
   const subAgents = new Set(
     Object.keys(actors).filter(name => actors[name]![behavior].logic instanceof AgentActorLogic),

@@ -1,11 +1,17 @@
 /** The public types of an agent: settings, input, events, context and output. */
 import type {
+  Experimental_DownloadFunction,
   FinishReason,
   InferUITools,
   LanguageModel,
   LanguageModelUsage,
   ModelMessage,
   OutputInterface,
+  PrepareStepFunction,
+  PrepareStepResult,
+  ToolApprovalConfiguration,
+  ToolCallRepairFunction,
+  ToolInputRefinement,
   ToolLoopAgentSettings,
   ToolSet,
   UIDataTypes,
@@ -148,6 +154,20 @@ export type AgentSettings<
   CallOptions = never,
 > = SdkSettings<Tools, Output, CallOptions> & OwnSettings<NoInfer<Tools>>
 
+type Context = Record<string, unknown>
+
+/** Through `Pick`, TypeScript would widen the literals that a callback without parameters returns. */
+interface Callbacks<Tools extends ToolSet> {
+  toolApproval?: ToolApprovalConfiguration<Tools, Context>
+  repairToolCall?: ToolCallRepairFunction<Tools>
+  experimental_repairToolCall?: ToolCallRepairFunction<Tools>
+  experimental_refineToolInput?: ToolInputRefinement<Tools>
+  experimental_download?: Experimental_DownloadFunction | undefined
+  prepareStep?: (
+    options: Parameters<PrepareStepFunction<Tools, Context>>[0] & AgentScope,
+  ) => PrepareStepResult<Tools, Context> | PromiseLike<PrepareStepResult<Tools, Context>>
+}
+
 type WithScope<Callback> = Callback extends (options: infer Options) => infer Result
   ? (options: Options & AgentScope) => Result
   : never
@@ -155,7 +175,7 @@ type WithScope<Callback> = Callback extends (options: infer Options) => infer Re
 /** Listed for fixed type arguments: with generic keys, TypeScript infers neither tools nor the parameters of callbacks. */
 type UnchangedKeys = Exclude<
   keyof SdkSettings<ToolSet, OutputInterface, never>,
-  'prepareCall' | 'prepareStep' | 'toolsContext'
+  'prepareCall' | 'toolsContext' | keyof Callbacks<ToolSet>
 >
 
 /** `AgentSettings` whose `prepareCall` and `prepareStep` may use the `AgentScope`. */
@@ -164,7 +184,7 @@ export type ScopedSettings<Tools extends ToolSet, Output extends OutputInterface
   UnchangedKeys
 > &
   Pick<SdkSettings<NoInfer<Tools>, OutputInterface, never>, 'toolsContext'> &
+  Callbacks<NoInfer<Tools>> &
   OwnSettings<NoInfer<Tools>> & {
     prepareCall?: WithScope<SdkSettings<NoInfer<Tools>, NoInfer<Output>, NoInfer<CallOptions>>['prepareCall']>
-    prepareStep?: WithScope<SdkSettings<NoInfer<Tools>, NoInfer<Output>, NoInfer<CallOptions>>['prepareStep']>
   }

@@ -1,10 +1,16 @@
 /** Settings that depend on the user: call options, the actor's key, a message's metadata, and services. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { tool } from 'ai'
+import { Output, type OutputInterface, type ToolSet, tool } from 'ai'
 import { z } from 'zod'
 import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
-import { agent, chatMessages, chatResponse, toolScope } from '../../../machines/agent/index.js'
+import {
+  type AgentSettings,
+  agent,
+  chatMessages,
+  chatResponse,
+  toolScope,
+} from '../../../machines/agent/index.js'
 import { createTestRuntime } from '../../../runtime/testing/index.js'
 import { ChatPage } from '../../support/chat-page.js'
 
@@ -68,6 +74,34 @@ test('prepareCall chooses model, instructions and tools once for each answer', a
     chat.send({ type: 'MESSAGE', message: 'Hi', options: { plan: 'gold', tone: '' } }),
     /options: .*plan/s,
   )
+})
+
+test('settings keep the types that they have in ToolLoopAgent', () => {
+  const pay = tool({ inputSchema: z.object({ cents: z.number() }), execute: () => 'paid' })
+  const lookUp = tool({
+    inputSchema: z.object({}),
+    contextSchema: z.object({ key: z.string() }),
+    execute: () => 1,
+  })
+  const shared = { type: 'clerk', model: modelAt('') }
+  const clerk = agent({
+    ...shared,
+    tools: { pay, lookUp },
+    toolsContext: { lookUp: { key: 'k' } },
+    toolChoice: { type: 'tool', toolName: 'pay' },
+    activeTools: ['pay'],
+    output: Output.object({ schema: z.object({ total: z.number() }) }),
+    toolApproval: { pay: () => 'user-approval' },
+    prepareStep: () => ({ toolChoice: 'none', activeTools: ['pay'] }),
+    repairToolCall: async () => ({ type: 'tool-call', toolCallId: 'a', toolName: 'pay', input: '{}' }),
+    stopWhen: ({ steps }) => steps[0]!.staticToolResults[0]!.output === 'paid',
+  })
+  // @ts-expect-error the tool needs its context
+  agent({ ...shared, tools: { lookUp } })
+  // @ts-expect-error there is no such tool
+  agent({ ...shared, tools: { pay }, activeTools: ['steal'] })
+  const generic = <Tools extends ToolSet>(settings: AgentSettings<Tools, OutputInterface>) => agent(settings)
+  assert.equal(generic({ ...shared, tools: { pay } }).type, clerk.type)
 })
 
 test('the prompt that prepareCall returns stays for the answer, and tools get it', async () => {
