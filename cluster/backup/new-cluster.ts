@@ -49,6 +49,7 @@ export interface NewClusterDeps {
 export class NewCluster {
   readonly layout: ClusterLayout
   readonly blobs: BlobBucket
+  readonly notes: ClusterNotes
   readonly #deps: NewClusterDeps & { readonly layout: ClusterLayout; readonly member: string }
   readonly #reservation: Reservation
   readonly #log: ClusterCommitLog
@@ -62,6 +63,7 @@ export class NewCluster {
     this.layout = layout
     this.#deps = { ...deps, layout, member: WRITER }
     this.blobs = new BlobBucket({ ...this.#deps, requestBucket: () => this.blobs.create() })
+    this.notes = new ClusterNotes(deps.connection, layout.names)
     this.#reservation = reservation
     this.#log = new ClusterCommitLog(this.#deps)
   }
@@ -171,10 +173,7 @@ export class NewCluster {
 
   /** Lets members join. */
   async complete(): Promise<void> {
-    await agreeOnIdentity(
-      new ClusterNotes(this.#deps.connection, this.layout.names),
-      identityFromLog(this.layout),
-    )
+    await agreeOnIdentity(this.notes, identityFromLog(this.layout))
     await this.#reservation.release()
   }
 

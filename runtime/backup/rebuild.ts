@@ -63,7 +63,7 @@ export interface RestoreTarget {
   /** A promise while nothing more may be published or sent. */
   backpressure(): Promise<void> | undefined
   /** Called with the last commit of each journal, before that is appended. Returns its position in a cluster's log. */
-  begin(shard: number, commit: Commit): Promise<LogPosition | undefined>
+  begin(shard: number, commit: Commit, journal: Journal): Promise<LogPosition | undefined>
 }
 
 export interface RebuildDeps extends RestoreDeps {
@@ -334,7 +334,7 @@ export class Rebuild {
       try {
         const own = moves.filter(({ target }) => shardOf(target, shards) === shard)
         const commit = this.#lastCommit(journal, own, this.#pending[shard]!.commands)
-        await journal.append(commit, await this.#target.begin(shard, commit))
+        await journal.append(commit, await this.#target.begin(shard, commit, journal))
       } finally {
         journal.close()
       }

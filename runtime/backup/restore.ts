@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { type ClusterConnection, type ClusterShape, NewCluster } from '../../cluster/index.js'
 import { atomicDirectory, commitForm, journalFiles, packWithHistory } from '../../journal/index.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
+import { shareRestoredVersions } from '../member/shared-versions.js'
 import { type BackupContents, withContents } from './backup-contents.js'
 import { readClusterManifest, type SavedCommand } from './backup-format.js'
 import { Rebuild, type RebuildDeps, type RestoreReport, type RestoreTarget } from './rebuild.js'
@@ -104,8 +105,9 @@ async function fill(
       await cluster.blobs.write(hash, await openAsBlob(file))
     },
     backpressure: () => (cluster.isFull ? cluster.flush() : undefined),
-    async begin(shard, commit) {
+    async begin(shard, commit, journal) {
       await cluster.flush()
+      await shareRestoredVersions(journal, cluster.notes)
       return cluster.begin(shard, commit)
     },
   }

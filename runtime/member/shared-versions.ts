@@ -78,7 +78,18 @@ export async function shareVersions(deps: SharedVersionsDeps): Promise<Map<Behav
   return histories
 }
 
-function keyOf({ type, version }: Behavior, index: number): string {
+/** For a restored cluster, whose members have empty directories: shares the histories of the versions that a journal has actors of. */
+export async function shareRestoredVersions(journal: Journal, notes: ClusterNotes): Promise<void> {
+  for (const one of journal.counts()) {
+    const history = readHistory(journal, one)
+    // The first member completes a fingerprint of an earlier release.
+    if (history[0]?.outline !== undefined) await writeShared({ one, history, sharedLength: 0 }, { notes })
+  }
+}
+
+type Version = Pick<Behavior, 'type' | 'version'>
+
+function keyOf({ type, version }: Version, index: number): string {
   return `outline.${digest([type, version])}.${index}`
 }
 
@@ -110,8 +121,8 @@ async function readShared(
 
 /** Returns false if another member has written another outline first. */
 async function writeShared(
-  { one, history, sharedLength }: { one: Behavior; history: VersionHistory; sharedLength: number },
-  { notes }: SharedVersionsDeps,
+  { one, history, sharedLength }: { one: Version; history: VersionHistory; sharedLength: number },
+  { notes }: Pick<SharedVersionsDeps, 'notes'>,
 ): Promise<boolean> {
   for (let index = sharedLength; index < history.length; index++) {
     const packed = packOutline(history[index]!)

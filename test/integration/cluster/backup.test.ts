@@ -210,6 +210,9 @@ test('a restore refuses a damaged backup and an existing cluster, and leaves not
   const cluster = { servers: url, name: 'copy' }
   await assert.rejects(world.start('b', { cluster }), /the restore of cluster 'copy' is not complete/)
   await report('restore', backup, ...elsewhere)
+  // The cluster knows the structure that its actors ran, although no member has a journal yet.
+  const outlines = (await all(await notes.keys('outline.>'))).length
+  assert.equal(outlines, 1)
   assert.equal(
     await (await world.start('b', { cluster })).actor(account, 'ann').select('balance'),
     OPENING + 1,
