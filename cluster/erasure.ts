@@ -4,7 +4,7 @@
  * the end of the padding.
  */
 import type { Address } from '../actors/model/address.js'
-import { eventsCopiedTo } from './checkpoints/sent-retention.js'
+import { eventsCopiedTo, lastEventToCopy } from './checkpoints/sent-retention.js'
 import type { ClusterConnection } from './connection/connection.js'
 import { HEADER } from './log/log-message.js'
 import type { ClusterLayout } from './streams/stream-plans.js'
@@ -83,16 +83,4 @@ export class StreamErasure {
   #padding(stream: 'j' | 'image'): string {
     return `${this.#names.name}.${stream}.padding`
   }
-}
-
-/** Sequence of the last published event in the log; 0 if there is none that `EVENTS` must have. */
-export async function lastEventToCopy(
-  { jsm: { streams } }: Pick<ClusterConnection, 'jsm'>,
-  { journalStream, eventsStream, publishedOfAll }: ClusterLayout['names'],
-): Promise<number> {
-  const last = await streams.getMessage(journalStream, { last_by_subj: publishedOfAll })
-  if (last === null) return 0
-  const { state } = await streams.info(eventsStream)
-  // Its copy may have expired.
-  return state.messages === 0 && Date.parse(state.last_ts) >= last.time.getTime() ? 0 : last.seq
 }

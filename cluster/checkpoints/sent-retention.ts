@@ -65,3 +65,15 @@ export async function eventsCopiedTo(
   const [stream = '', sequence] = last?.header.get(SOURCE).split(' ') ?? []
   return stream.split(':')[0] === journalStream ? Number(sequence) || 0 : 0
 }
+
+/** Sequence of the last published event in the log; 0 if there is none that `EVENTS` must have. */
+export async function lastEventToCopy(
+  { jsm: { streams } }: Pick<ClusterConnection, 'jsm'>,
+  { journalStream, eventsStream, publishedOfAll }: ClusterLayout['names'],
+): Promise<number> {
+  const last = await streams.getMessage(journalStream, { last_by_subj: publishedOfAll })
+  if (last === null) return 0
+  const { state } = await streams.info(eventsStream)
+  // Its copy may have expired.
+  return state.messages === 0 && Date.parse(state.last_ts) >= last.time.getTime() ? 0 : last.seq
+}

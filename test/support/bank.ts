@@ -110,7 +110,14 @@ export class BackupWorld {
         error: (fields, message) => this.errors.push(`${message} ${JSON.stringify(fields)}`),
       },
       ...options,
-      limits: { ...testLimits, leaseMs: 20_000, leaveMsMax: 100, stopMsMax: 100, ...options.limits },
+      limits: {
+        ...testLimits,
+        leaseMs: 20_000,
+        leaveMsMax: 100,
+        stopMsMax: 100,
+        retentionSweepMs: 50,
+        ...options.limits,
+      },
     })
     this.#running.push(runtime)
     return runtime

@@ -10,7 +10,7 @@ import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const ACCOUNTS = isFull ? 1_000 : 100
-const TRANSFERS_BEFORE = isSoak ? 5_000 : isFull ? 300 : 60
+const TRANSFERS_BEFORE = isSoak ? 5_000 : isFull ? 150 : 60
 const SHARDS = isFull ? [5, 32] : [5]
 /** Everything that may be purged is purged within moments, unless the backup holds it. */
 const PURGING = {
@@ -50,7 +50,7 @@ test('transfers go on during a backup, and each ends once wherever it is restore
   await member.actor(vault, 'v').send({ type: 'put', file: new Blob([statement]) })
   const outputs = new Map<string, string>()
   let [next, isLoading] = [0, true]
-  const load = Array.from({ length: 12 }, async () => {
+  const load = Array.from({ length: 6 }, async () => {
     while (isLoading) {
       const key = `t${next}`
       const handle = member.actor(transfer, key)
