@@ -82,14 +82,15 @@ interface Bucket {
 async function entriesOf({ js }: ClusterConnection, bucket: string): Promise<Bucket> {
   const kv = await new Kvm(js).open(bucket)
   const { streamInfo } = await kv.status()
-  const entries: Entry[] = []
+  // A key that is written during the listing comes twice.
+  const entries = new Map<string, Entry>()
   for await (const key of await kv.keys()) {
     const entry = await kv.get(key)
     if (entry === null || entry.operation !== 'PUT') continue
     const { value: bytes, revision, created } = entry
-    entries.push({ key, bytes, revision, createdMs: created.getTime() })
+    entries.set(key, { key, bytes, revision, createdMs: created.getTime() })
   }
-  return { created: streamInfo.created, entries }
+  return { created: streamInfo.created, entries: [...entries.values()] }
 }
 
 /** Information about a stream contains the server's time. */
