@@ -7,6 +7,7 @@ import {
   type Chat,
   chatMessages,
   dataOf,
+  findAnswer,
   isBlocked,
   type Snapshot,
   type StreamPlan,
@@ -210,7 +211,10 @@ class ChatRequest {
   /** The page has added tool outputs or approvals to an answer. */
   async #continue(message: UIMessage): Promise<Response> {
     let { snapshot, allowed, forbidden } = await this.#responsesIn(message)
-    if (dataOf(snapshot) === undefined) throw new Refusal(404, `there is no answer ${message.id}`)
+    const data = dataOf(snapshot)
+    if (data === undefined) throw new Refusal(404, `there is no answer ${message.id}`)
+    if (findAnswer(data, message.id) === undefined && !data.queued.some(one => one.answerId === message.id))
+      throw new Refusal(409, `answer ${message.id} was replaced or has ended; load the messages again`)
     if (forbidden.length > 0)
       throw new Refusal(
         403,

@@ -327,7 +327,7 @@ export function isBlocked({ calls, isInterrupted }: Answer, kinds: StreamPlan['e
 }
 
 /** Of older answers, only those whose question is still in the state. */
-function findAnswer(data: AgentData, id: string): Answer | EndedAnswer | undefined {
+export function findAnswer(data: AgentData, id: string): Answer | EndedAnswer | undefined {
   const known = [data.answer, data.lastAnswer].find(one => one?.id === id)
   if (known !== undefined) return known
   const { first, pieces } = recentPage(data)

@@ -4,13 +4,21 @@ import { test } from 'node:test'
 import {
   type ChatInit,
   isStepCount,
+  isToolUIPart,
   lastAssistantMessageIsCompleteWithApprovalResponses,
   lastAssistantMessageIsCompleteWithToolCalls,
   tool,
   type UIMessage,
 } from 'ai'
 import { z } from 'zod'
-import { callsTools, hangs, type Script, says, status } from '../../../examples/agents/model-server.js'
+import {
+  type Answer,
+  callsTools,
+  hangs,
+  type Script,
+  says,
+  status,
+} from '../../../examples/agents/model-server.js'
 import {
   type ChatResponseOptions,
   chatMessages,
@@ -323,4 +331,106 @@ test('bad requests are refused with their cause, and store nothing', async () =>
   }
   assert.equal((await world.serve(new Request(URL, { method: 'PUT' }))).status, 405)
   assert.deepEqual(await world.stored(), [])
+})
+
+const decide = (page: ChatPage, index: number, approved: boolean) =>
+  page.addToolApprovalResponse({
+    id: page.lastMessage!.parts.filter(isToolUIPart)[index]!.approval!.id,
+    approved,
+  })
+/** Reasoning, followed by that answer. */
+const thinks =
+  (text: string, answer: Answer): Answer =>
+  (response, request) => {
+    response.write(`data: ${JSON.stringify({ choices: [{ delta: { reasoning_content: text } }] })}\n\n`)
+    return answer(response, request)
+  }
+
+test('one call is approved and one denied; reasoning stays in its place, and the next message is answered', async () => {
+  const { paid, ...settings } = withRefund()
+  const script = [
+    thinks('Two refunds', callsTools(['refund', {}], ['refund', {}])),
+    thinks('One was denied', says('One paid')),
+    says('Bye'),
+  ]
+  await using world = await opened(script, settings, { mayApprove: true })
+  const page = await world.page()
+  await page.sendMessage({ text: 'Refund' })
+  await decide(page, 0, false)
+  await decide(page, 1, true)
+  await page.shows('Refund | [output-denied][output-available]One paid', 'ready')
+  await page.sendMessage({ text: 'Thanks' })
+  for (const messages of [page.messages, await world.stored()])
+    assert.equal(
+      messages[1]!.parts.map(part => part.type).join(' '),
+      'step-start reasoning tool-refund tool-refund step-start reasoning text',
+    )
+  assert.deepEqual([paid.length, page.messages.length, page.requests.length], [1, 4, 3])
+})
+
+test('a tab that decides a call after another tab has is shown what happened', async () => {
+  for (const isApproved of [true, false]) {
+    const { paid, ...settings } = withRefund()
+    await using world = await opened([callsTools(['refund', {}]), says('Done')], settings, {
+      mayApprove: true,
+    })
+    const first = await world.page()
+    await first.sendMessage({ text: 'Refund' })
+    const second = await world.page()
+    const text = `Refund | [output-${isApproved ? 'available' : 'denied'}]Done`
+    await decide(first, 0, isApproved)
+    await first.shows(text, 'ready')
+    await decide(second, 0, !isApproved)
+    await second.shows(text, 'ready')
+    assert.deepEqual(asJson(second.messages), await world.stored())
+    assert.deepEqual([paid.length, second.requests], [Number(isApproved), ['POST 200']])
+  }
+})
+
+test('an approval that comes after a stop or an edit elsewhere runs nothing, and the page is told', async () => {
+  for (const event of ['stop', 'edit']) {
+    const { paid, ...settings } = withRefund()
+    await using world = await opened([callsTools(['refund', {}]), says('Hi')], settings, { mayApprove: true })
+    const page = await world.page()
+    await page.sendMessage({ text: 'Refund' })
+    if (event === 'stop') await world.serve(new Request(URL, { method: 'DELETE' }))
+    else await (await world.page()).sendMessage({ text: 'Hello', messageId: page.messages[0]!.id })
+    await decide(page, 0, true)
+    if (event === 'stop') await page.shows('Refund | [output-denied]', 'ready')
+    else assert.match((await until(() => page.error)).message, /was replaced/)
+    assert.deepEqual(paid, [])
+  }
+})
+
+test('the outputs of parallel browser tools may be posted one by one', async () => {
+  await using world = await opened([callsTools(LOCATE, LOCATE), says('Both')], { tools: { locate } })
+  const page = await world.page({ sendAutomaticallyWhen: () => false })
+  await page.sendMessage({ text: 'Where?' })
+  for (const { toolCallId } of page.lastMessage!.parts.filter(isToolUIPart).reverse()) {
+    assert.equal(world.server.prompts.length, 1)
+    await page.addToolOutput({ tool: 'locate', toolCallId, output: 'Oslo' })
+    await page.sendMessage()
+  }
+  assert.equal(page.text, 'Where? | [output-available][output-available]Both')
+  assert.deepEqual(world.sent(), ['Where?', 'call', 'Oslo', 'Oslo'])
+})
+
+test('a page that has resumed stops a running tool, and the next prompt has a result for it', async () => {
+  const wait = tool({ inputSchema: z.object({}), execute: () => new Promise<string>(() => {}) })
+  await using world = await opened([callsTools(['wait', {}]), says('Hi')], { tools: { wait } })
+  const closed = await world.page()
+  void closed.sendMessage({ text: 'Wait' })
+  await closed.shows('Wait | [input-available]')
+  await closed.stop()
+  const page = await world.page()
+  const resumed = page.resumeStream()
+  await until(() => page.requests[0])
+  await world.serve(new Request(URL, { method: 'DELETE' }))
+  await resumed
+  await page.sendMessage({ text: 'Hello' })
+  assert.equal(page.text, 'Wait | [output-error] | Hello | Hi')
+  assert.deepEqual(
+    world.server.prompts[1]!.map(one => one.role),
+    ['user', 'assistant', 'tool', 'user'],
+  )
 })
