@@ -14,7 +14,8 @@ export const refunds = (model: LanguageModel, shop: Shop) =>
     type: 'refunds',
     version: '1',
     model,
-    instructions: 'You help customers of a small shop.',
+    instructions:
+      'You help customers of a small shop. Look an order up before you refund it. Write plain text.',
     tools: {
       findOrder: tool({
         description: 'Looks an order up',

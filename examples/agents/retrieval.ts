@@ -1,8 +1,8 @@
-/** Retrieval-augmented generation: search an index, ask the model with what was found, save the answer. */
-import { writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
-import { activity, createRuntime, workflow } from 'perdure'
+/** Retrieval as a tool: the model searches an index as often as it needs. Each result is recorded, so a crash repeats no search. */
+import { isStepCount, tool } from 'ai'
+import { createRuntime } from 'perdure'
 import { agent } from 'perdure/agents'
+import { z } from 'zod'
 import { indexManual } from './manual-index.js'
 import { setup } from './setup.js'
 
@@ -10,30 +10,27 @@ await using example = await setup()
 const { model, path } = example
 const search = indexManual()
 
-const question = workflow({
-  type: 'question',
+const librarian = agent({
+  type: 'librarian',
   version: '1',
-  actors: {
-    retrieve: activity(async ({ input }: { input: string }) => search(input)),
-    librarian: agent({
-      type: 'librarian',
-      version: '1',
-      model,
-      instructions: 'You are the librarian. Answer from the passages alone, and name your source.',
+  model,
+  instructions:
+    'You are the librarian. Search the manual, with other words if you must. Answer from the passages alone, and name your source.',
+  tools: {
+    search: tool({
+      description: "Searches Perdure's manual by keywords, and returns the three best passages",
+      inputSchema: z.object({ query: z.string() }),
+      execute: ({ query }) => {
+        console.log(`Searching: ${query}`)
+        return search(query)
+      },
     }),
-    save: activity(({ input }: { input: { name: string; text: string } }) =>
-      writeFile(join(path, input.name), input.text, { flush: true }),
-    ),
   },
-  *run({ retrieve, librarian, save, key }, asked: string) {
-    const passages = (yield* retrieve(asked)).map(({ source, text }) => `[${source}] ${text}`)
-    const { text } = yield* librarian({ prompt: [asked, ...passages].join('\n\n') })
-    yield* save({ name: `${key}.txt`, text })
-    return text
-  },
+  stopWhen: isStepCount(8),
 })
 
-await using runtime = await createRuntime({ actors: [question], path })
-const actor = runtime.actor(question, 'q-1')
-await actor.start('How do I backfill the missed ticks of a cron schedule?')
-console.log(await actor.output())
+await using runtime = await createRuntime({ actors: [librarian], path })
+const actor = runtime.actor(librarian, 'q-1')
+await actor.start({ prompt: 'How do I backfill the missed ticks of a cron schedule?' })
+const { text, finishReason } = await actor.output()
+console.log(finishReason === 'stop' ? text : `No complete answer: ${finishReason}`)

@@ -1,7 +1,7 @@
-/** What the scripted model answers in the examples. It recognises an agent by its instructions: "You are the <role>." */
+/** What the scripted model answers in the examples. It recognizes an agent by its instructions: "You are the <role>." */
 import { type Answer, type ChatRequest, callsTools, says, status } from './model-server.js'
 
-type Role = (prompt: string, toolResult: string | undefined) => Answer
+type Role = (prompt: string, toolResult: string | undefined, request: ChatRequest) => Answer
 
 const json = (value: object): Answer => says(JSON.stringify(value))
 const numbersIn = (text: string): number[] => (text.match(/\d+(\.\d+)?/g) ?? []).map(Number)
@@ -19,7 +19,37 @@ const roles: Readonly<Record<string, Role>> = {
   'code agent': usesTool('checkSyntax', prompt => ({ code: parametersIn(prompt).code ?? '' })),
   'analysis agent': usesTool('statistics', prompt => ({ values: parametersIn(prompt).values ?? [0] })),
   'document agent': usesTool('outline', prompt => ({ markdown: parametersIn(prompt).markdown ?? '' })),
-  librarian: prompt => says(`See ${/^\[(.*?)\]/m.exec(prompt)?.[1] ?? 'nothing'}.`),
+  librarian: (query, result) =>
+    result === undefined ? callsTools(['search', { query }]) : says(`See ${JSON.parse(result)[0]?.source}.`),
+  editor: (_, result, { messages }) =>
+    result === undefined
+      ? callsTools(
+          ['research', { prompt: 'What are schedules for?' }],
+          ['research', { prompt: 'What are queues for?' }],
+        )
+      : says(messages.flatMap(one => (one.role === 'tool' ? one.content : [])).join('\n')),
+  'manual reader': (prompt, result) => {
+    if (result === undefined) return callsTools(['listPages', {}])
+    const text: string = JSON.parse(result)[0].text
+    const page = text.split('\n').find(one => one.endsWith(`/${prompt.split(' ')[2]}.md`))
+    return page === undefined
+      ? says(
+          `${text
+            .split(/\n\n|\.\s/, 2)
+            .join(': ')
+            .slice(2)}.`,
+        )
+      : callsTools(['readPage', { page }])
+  },
+  clerk: (prompt, result, { messages, tools = [] }) => {
+    if (messages.at(-1)?.role === 'tool') return says(`Done: ${result}`)
+    const [, address] = /send it to (.+)\./.exec(prompt) ?? []
+    const name = address === undefined ? 'CANCEL' : 'CHANGE_ADDRESS'
+    const offered = tools.map(one => one.function.name)
+    return offered.includes(name)
+      ? callsTools([name, { address }])
+      : says(`Too late. I can only offer: ${offered}`)
+  },
   'risk assessor': prompt => json({ risk: /delete/i.test(prompt) ? 'high' : 'low' }),
   operator: prompt => says(`Runbook for: ${prompt}`),
   researcher: () => says('Three competitors sell tea online.'),
@@ -51,6 +81,7 @@ export function scriptedAnswer(request: ChatRequest): Answer {
   const last = (role: string) =>
     request.messages.findLast(message => message.role === role)?.content ?? undefined
   return (
-    roles[roleOf(request)]?.(last('user') ?? '', last('tool')) ?? status(400, {}, 'no script for this agent')
+    roles[roleOf(request)]?.(last('user') ?? '', last('tool'), request) ??
+    status(400, {}, 'no script for this agent')
   )
 }

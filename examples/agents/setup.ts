@@ -10,6 +10,13 @@ import { scriptedAnswer } from './scripted-answers.js'
 /** Leaves time to kill an example by hand. */
 const ANSWER_MS = 700
 
+/** Each reads its key from its usual environment variable. Any other provider of the AI SDK can be added here. */
+const PROVIDERS = new Map<string, (id: string) => Promise<LanguageModel>>([
+  ['anthropic', async id => (await import('@ai-sdk/anthropic')).anthropic(id)],
+  ['openai', async id => (await import('@ai-sdk/openai')).openai(id)],
+  ['google', async id => (await import('@ai-sdk/google')).google(id)],
+])
+
 interface Setup extends AsyncDisposable {
   readonly model: LanguageModel
   readonly path: string
@@ -25,14 +32,25 @@ export async function setup(
   mkdirSync(path, { recursive: true })
   if (values.data === undefined)
     console.error(`kill -9 ${process.pid} at any time, then continue with --data ${path}`)
-  const isScripted = values.model === undefined && values['model-url'] === undefined
+  const name =
+    values.model ?? (values['model-url'] === undefined ? process.env.MODEL || undefined : undefined)
+  const isScripted = name === undefined && values['model-url'] === undefined
   const server = isScripted ? await startModelServer(script) : undefined
   const url = server?.url ?? values['model-url']
   return {
-    // For any other provider change this line, for example to `model: anthropic('…')`.
-    model: url === undefined ? values.model! : modelAt(url, values.model),
+    model: url === undefined ? await modelNamed(name!) : modelAt(url, name),
     path,
     port: Number(values.port ?? 3000),
     [Symbol.asyncDispose]: async () => server?.[Symbol.asyncDispose](),
   }
+}
+
+/** `anthropic:claude-sonnet-4-5` uses the provider's own package, and `anthropic/claude-sonnet-4.5` the AI SDK's gateway. */
+async function modelNamed(name: string): Promise<LanguageModel> {
+  if (/^[\w-]+\/./.test(name)) return name
+  const [, provider = '', id = ''] = /^(\w+):(.+)/.exec(name) ?? []
+  const load = PROVIDERS.get(provider)
+  if (load !== undefined) return load(id)
+  const expected = [...PROVIDERS.keys()].map(one => `${one}:<model>`).join(', ')
+  throw new Error(`MODEL: expected one of ${expected}, found '${name}'`)
 }

@@ -13,7 +13,7 @@ import { until } from '../support/until.js'
 
 const root = mkdtempSync(join(tmpdir(), 'perdure-examples-'))
 after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))
-// Sixteen processes load the same modules. They start faster from the published bundle, with a compile cache.
+// Many processes load the same modules. They start faster from the published bundle, with a compile cache.
 process.env.NODE_COMPILE_CACHE = join(root, 'compiled')
 const USE_BUNDLE = `import { registerHooks } from 'node:module'
 registerHooks({ resolve: (name, context, next) =>
@@ -47,11 +47,38 @@ async function killed(name: string, at: string): Promise<{ lines: string[]; call
   return { lines, calls }
 }
 
-test('retrieval answers from the best section, and saves the answer', async () => {
-  const { lines, calls } = await killed('retrieval', 'librarian 1')
-  assert.match(lines[0]!, /^See guides\/schedules\.md/)
-  assert.equal(readFileSync(join(root, 'retrieval', 'q-1.txt'), 'utf8'), lines[0])
-  assert.deepEqual(calls, { librarian: 2 })
+test('retrieval answers from the best section, and does not search again', async () => {
+  const { lines, calls } = await killed('retrieval', 'librarian 2')
+  assert.match(lines.join('\n'), /^See guides\/schedules\.md.*$/)
+  assert.deepEqual(calls, { librarian: 3 })
+})
+
+test('research keeps the reports that its sub-agents made with MCP tools', async () => {
+  const { lines, calls } = await killed('research', 'editor 2')
+  assert.match(lines.join('\n'), /^Schedules: .*\nQueues.*\n\(120 tokens/)
+  assert.deepEqual(calls, { editor: 3, 'manual reader': 6 })
+})
+
+test('the clerk changes a paid order, and is not offered to cancel a shipped one', async () => {
+  const { lines, calls } = await killed('clerk', 'clerk 2')
+  assert.deepEqual(lines.slice(-2), [
+    'assistant: Too late. I can only offer: RETURN',
+    'The order is shipped, to 5 Mill Lane',
+  ])
+  assert.deepEqual([lines.length, calls], [5, { clerk: 4 }])
+})
+
+test("MODEL chooses a provider's own package", async () => {
+  await using server = await startModelServer([hangs])
+  const env = {
+    MODEL: 'anthropic:claude-sonnet-4-5',
+    ANTHROPIC_BASE_URL: server.url,
+    ANTHROPIC_API_KEY: 'none',
+  }
+  const program = new URL('../../examples/agents/retrieval.js', import.meta.url)
+  const child = new ChildProgram(program, ['--data', join(root, 'native')], { execArgv, env })
+  const { path, body } = await until(() => server.requests[0]).finally(() => child.end())
+  assert.deepEqual([path, body.model], ['/messages', 'claude-sonnet-4-5'])
 })
 
 test('a risky change still waits for its approval after a kill', async () => {

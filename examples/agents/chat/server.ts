@@ -1,13 +1,13 @@
 /**
  * A support agent behind `useChat`: `npm run chat`. Reload the page or kill this process during an answer, and the answer continues.
- * There is no login here. A real server checks who may open a chat, and takes approvals from staff only.
+ * There is no login here. A real server checks who may open a chat, and lets only staff approve a refund.
  */
-import { readFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createUIMessageStreamResponse, type UIMessage } from 'ai'
-import Fastify from 'fastify'
+import { serve } from '@hono/node-server'
+import { serveStatic } from '@hono/node-server/serve-static'
+import { Hono } from 'hono'
 import { createRuntime } from 'perdure'
-import { chatMessages, chatStream } from 'perdure/agents'
+import { chatResponse } from 'perdure/agents'
 import { type Answer, type ChatRequest, callsTools, says } from '../model-server.js'
 import { refunds } from '../refunds.js'
 import { setup } from '../setup.js'
@@ -19,34 +19,32 @@ const support = refunds(model, {
 })
 const runtime = await createRuntime({ actors: [support], path })
 
-const chat = (id: string) => runtime.actor(support, id)
-const answer = (id: string) =>
-  createUIMessageStreamResponse({ stream: chatStream(chat(id), { replay: true }) })
-const file = (name: string) => readFile(new URL(name, import.meta.url))
-
-type Route<Body = unknown> = { Params: { id: string }; Body: Body }
-
-const server = Fastify()
-server.get('/', async (_, reply) => reply.type('text/html').send(await file('index.html')))
-server.get('/page.js', async (_, reply) => reply.type('text/javascript').send(await file('page.js')))
-server.get<Route>('/api/chat/:id', ({ params }) => chatMessages(chat(params.id), { last: 100 }))
-server.get<Route>('/api/chat/:id/stream', async ({ params }) => answer(params.id))
-server.post<Route<{ id: string; message: UIMessage }>>('/api/chat', async ({ body: { id, message } }) => {
-  await chat(id).send({ type: 'MESSAGE', message })
-  return answer(id)
-})
-server.post<Route>('/api/chat/:id/stop', ({ params }) => chat(params.id).send({ type: 'STOP' }))
-server.post<Route<{ toolCallId: string; approved: boolean }>>('/api/chat/:id/approval', ({ params, body }) =>
-  chat(params.id).send({ type: 'TOOL_APPROVAL', toolCallId: body.toolCallId, approved: body.approved }),
+const app = new Hono()
+app.all('/api/chat/:id/*', ({ req }) =>
+  chatResponse(runtime.actor(support, req.param('id')), req.raw, {
+    mayApprove: true,
+    onError: ({ code, name }) => `The assistant could not answer (${code ?? name}).`,
+  }),
 )
-console.log(await server.listen({ port, host: '127.0.0.1' }))
+app.use(serveStatic({ root: `${import.meta.dirname}/public` }))
+serve({ fetch: app.fetch, hostname: '127.0.0.1', port }, ({ port }) =>
+  console.log(`http://127.0.0.1:${port}`),
+)
 
+/** Stands in for a model. */
 function scripted({ messages }: ChatRequest): Answer {
   const { role, content } = messages.at(-1)!
-  if (role === 'user' && /refund/i.test(content ?? ''))
-    return callsTools(['refund', { id: 'o-1', amount: 80 }])
-  const start = role === 'tool' ? `The shop says: ${content}.` : 'Ask me for a refund to see an approval.'
-  const rest =
-    'I write slowly, so that you can reload this page, or kill the server and start it again. Either way you will get this answer whole, and only once.'
-  return says(`${start} ${rest}`, () => sleep(250))
+  const text = JSON.stringify(content)
+  const slowly = (start: string) =>
+    says(
+      `${start} I write slowly, so that you can reload this page, or kill the server and start it again. Either way you get this answer whole, and only once.`,
+      () => sleep(150),
+    )
+  if (role === 'tool' && text.includes('total')) return callsTools(['refund', { id: 'o-1', amount: 80 }])
+  if (role === 'tool')
+    return slowly(text.includes('refunded') ? 'I have refunded 80.' : 'Nothing was refunded.')
+  if (/\brefund\b/i.test(text)) return callsTools(['findOrder', { id: 'o-1' }])
+  return slowly(
+    `${Array.isArray(content) ? 'Thank you for the file. ' : ''}Ask me for a refund to see an approval.`,
+  )
 }
