@@ -64,6 +64,8 @@ interface Branch {
   claims: readonly Claim[]
   /** Set when the branch is stopped: a turn scheduled before that is skipped. */
   isStopping: boolean
+  /** Set by `continueAsNew`: the branch ends like a stopped one, but none of its code runs anymore. */
+  isAbandoned: boolean
   /** Set once its generators were asked to end. */
   unwinding: Unwinding | undefined
   /** The error of a clean-up that it has waited for, until its code gets that error. */
@@ -111,6 +113,7 @@ interface Turn {
 type EndedBy = 'result' | 'timer' | 'nothing'
 
 const BEGIN: Settled = { ok: true, value: undefined }
+const ENDED: Settled = { ok: true, value: STOPPED }
 const NO_CLAIMS: readonly Claim[] = []
 const NO_TASKS: readonly Task[] = []
 const TASK_STOPPED: ErrorValue = {
@@ -155,6 +158,9 @@ export class Body {
   #outcomes: Outcome[] = []
   #result: Settled | undefined
   #next: { readonly input: unknown } | undefined
+  /** Becomes `#next` when the work that `continueAsNew` waits for has ended. */
+  #deferred: { readonly input: unknown } | undefined
+  #isCancelled = false
   /** Tasks that the code has stopped in its present turn. */
   readonly #tasksToStop: Task[] = []
   #shields = 0
@@ -176,7 +182,8 @@ export class Body {
         `run: expected a generator function (*run), found a function that returns ${typeof steps}`,
       )
     this.#main = this.#branch(steps, undefined, result => {
-      this.#result = result
+      if (result.ok && this.#deferred !== undefined && !this.#isCancelled) this.#next = this.#deferred
+      else this.#result = result.ok && this.#deferred !== undefined ? ENDED : result
     })
   }
 
@@ -341,7 +348,7 @@ export class Body {
 
   #proceed(branch: Branch, how: Settled | 'stop'): void {
     if (how !== 'stop' && !how.ok) branch.cleanUpFailure = undefined
-    if (!branch.isPlain) {
+    if (!branch.isPlain && !branch.isAbandoned) {
       if (this.#rules > 1) this.#consume(branch.claims)
       branch.claims = NO_CLAIMS
     }
@@ -414,9 +421,26 @@ export class Body {
   #continueAsNew(branch: Branch, input: unknown): void {
     const failed = this.#failedTaskIn(this.#main)
     if (failed !== undefined) return this.#awaitTask(branch, failed, true)
+    if (this.#deferred !== undefined || delaysRestart(this.#main)) {
+      this.#deferred ??= { input }
+      return this.#abandon(branch)
+    }
     for (const waiting of [...this.#waiting.values()]) this.#leave(waiting, 'nothing')
     this.#next = { input }
     if (this.#main.isStopping) this.#stopBody()
+  }
+
+  /** Ends the body without running its code. Like any stop, that waits for shields and awaited attempts, and then stops the tasks. */
+  #abandon(caller: Branch): void {
+    const branches = abandonedIn(this.#main, pathTo(caller, this.#main))
+    for (const branch of branches) {
+      branch.isAbandoned = true
+      branch.unwinding = undefined
+    }
+    for (const branch of branches) {
+      if (!branch.isStopping) this.#stop(branch)
+      else if (branch === caller || branch.waits !== undefined) this.#interrupt(branch)
+    }
   }
 
   #failedTaskIn({ tasks, waits }: Branch): Task | undefined {
@@ -434,10 +458,10 @@ export class Body {
 
   #resume(branch: Branch, how: Settled | 'stop'): Progress {
     const { steps, unwinding, cleanUpFailure } = branch
-    if (how !== 'stop')
+    if (how !== 'stop' && !branch.isAbandoned)
       return unwinding !== undefined && this.#rules > 1 ? unwinding.resume(how) : resume(steps, how)
     branch.cleanUpFailure = undefined
-    if (branch.isPlain) return cleanUpFailure ?? { ok: true, value: STOPPED }
+    if (branch.isPlain || branch.isAbandoned) return cleanUpFailure ?? ENDED
     branch.unwinding = new Unwinding(steps, cleanUpFailure)
     return this.#rules > 1 ? branch.unwinding.start() : branch.unwinding.startAsBefore()
   }
@@ -551,6 +575,7 @@ export class Body {
       waits: undefined,
       claims: NO_CLAIMS,
       isStopping: false,
+      isAbandoned: false,
       unwinding: undefined,
       cleanUpFailure: undefined,
     }
@@ -560,8 +585,9 @@ export class Body {
 
   /** A cancelled workflow does not continue as new. */
   #stopBody(): void {
+    this.#isCancelled = true
     if (this.#next === undefined) return this.#stop(this.#main)
-    if (this.#rules > 1) this.#result = { ok: true, value: STOPPED }
+    if (this.#rules > 1) this.#result = ENDED
   }
 
   /**
@@ -572,7 +598,10 @@ export class Body {
     if (branch.isStopping || (branch === this.#main && this.#result !== undefined)) return
     branch.isStopping = true
     this.#stopping = (this.#stopping ?? new Set<Branch>()).add(branch)
-    if (branch.result !== undefined) return
+    if (branch.result === undefined) this.#interrupt(branch)
+  }
+
+  #interrupt(branch: Branch): void {
     this.#release(branch.claims)
     branch.claims = NO_CLAIMS
     const { waits } = branch
@@ -582,6 +611,7 @@ export class Body {
       branch.waits = undefined
       return this.#turn(branch, 'stop')
     }
+    if (waits?.isEnding === true) return
     if (waits?.endsLate === true && (waits.kind === 'start' || this.#rules > 1)) {
       waits.isEnding = true
       return this.#do({ type: 'stop', id: waits.id, isAwaited: true })
@@ -712,6 +742,41 @@ export class Body {
       patched,
     }
   }
+}
+
+/** The branches directly below a branch that have not ended: those of its join, and its tasks. */
+function below({ waits, tasks }: Branch): readonly Branch[] {
+  const begun = [...(tasks ?? NO_TASKS)].filter(({ result }) => result === undefined)
+  return [...(waits instanceof Join ? waits.running : []), ...begun.map(({ branch }) => branch)]
+}
+
+/** Whether a task, a shield or an awaited attempt is in progress in a branch or below it. */
+function delaysRestart(branch: Branch): boolean {
+  const { waits, tasks } = branch
+  if (waits instanceof Join ? waits.isShield : !(waits instanceof Task) && waits?.kind === 'awaited task')
+    return true
+  return (tasks?.size ?? 0) > 0 || below(branch).some(delaysRestart)
+}
+
+/** `target` and the branches above it, up to `from`. Empty if it is not below `from`. */
+function pathTo(target: Branch, from: Branch): readonly Branch[] {
+  if (from === target) return [target]
+  const path = below(from).flatMap(branch => pathTo(target, branch))
+  return path.length === 0 ? path : [from, ...path]
+}
+
+/** The branches on the path, and those of their joins at any depth, except shields and clean-ups in progress. */
+function abandonedIn(branch: Branch, path: readonly Branch[]): readonly Branch[] {
+  const { waits } = branch
+  const isAbandoned = (other: Branch) =>
+    path.includes(other) ||
+    (waits instanceof Join && !waits.isShield && waits.running.has(other) && !other.isStopping)
+  return [
+    branch,
+    ...below(branch)
+      .filter(isAbandoned)
+      .flatMap(other => abandonedIn(other, path)),
+  ]
 }
 
 function failureOf(error: ErrorValue): Settled {

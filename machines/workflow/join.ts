@@ -39,6 +39,10 @@ export class Join<Branch> {
     this.#results = new Array(request.steps.length)
   }
 
+  get isShield(): boolean {
+    return this.#request.kind === 'shield'
+  }
+
   start(): void {
     const { steps, concurrency } = this.#request
     while (this.#begun < Math.min(concurrency, steps.length)) this.#beginNext()
@@ -83,7 +87,7 @@ export class Join<Branch> {
       this.#host.release(this.#claims)
       this.#claims = []
     }
-    if (this.#request.kind !== 'shield') for (const branch of this.running) this.#host.stop(branch)
+    if (!this.isShield) for (const branch of this.running) this.#host.stop(branch)
   }
 
   #endIfIdle(): void {

@@ -86,7 +86,7 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
   ): Step<Extract<Event, { type: Type }> | undefined>
   /**
    * Restarts the workflow with that input and an empty history, for workflows that run forever. Events not received yet are
-   * kept.
+   * kept. It first waits for shields and for attempts with `onStop: 'wait'`, and stops the tasks of `begin`.
    */
   continueAsNew(input: Input): Step<never>
   /** The state that clients see as `getSnapshot().context`. Change it in place: it is committed with the next step. */

@@ -164,6 +164,9 @@ class Actor {
   #predecessor: Actor | undefined
   #round = 0
   #main!: Thread
+  /** Whether the next round begins when the main thread has ended. */
+  #isRestarting = false
+  #isCancelled = false
   #ready: Thread[] = []
   #waits: Wait[] = []
   #taskWaits: TaskWait[] = []
@@ -232,12 +235,14 @@ class Actor {
       this.#report({ type: 'stop' }, false)
     }
     if (this.#status !== 'active') return
+    this.#isCancelled = true
     this.#stop(this.#main)
     this.#run()
   }
 
   #beginRound(round: number): void {
     this.#round = round
+    this.#isRestarting = false
     this.#uses = new Map()
     this.#free = [...this.#unreceived]
     this.#ready = []
@@ -391,11 +396,29 @@ class Actor {
         if (this.#round >= ROUNDS) return NORMAL
         const [task] = unobservedFailures(this.#main)
         if (task !== undefined) return this.#awaitTask({ thread, task, wantsResult: true })
+        if (this.#isRestarting || isProtected(this.#main)) return this.#restartLater(thread)
         for (const wait of this.#waits.splice(0)) this.#cancelChild(wait)
         if (this.#main.isStopped) this.#end({ type: 'stop' })
         else this.#beginRound(this.#round + 1)
         return undefined
       }
+    }
+  }
+
+  #restartLater(caller: Thread): undefined {
+    this.#isRestarting = true
+    const path = new Set<Thread>()
+    for (let one: Thread | undefined = caller; one; one = one.owner ?? one.parent?.thread) path.add(one)
+    const threads = [...dropped(this.#main, path)]
+    for (const one of threads) {
+      one.stack = []
+      const isDue = one.resumed?.type === 'stop'
+      if (one.isStopped && !isDue && !(one.wait && 'isCancelled' in one.wait)) one.failure = undefined
+    }
+    for (const one of threads) {
+      if (!one.isStopped) this.#stop(one)
+      else if (one === caller || one.wait !== undefined) this.#interrupt(one)
+      else if (one.resumed?.type === 'throw' || one.resumed?.type === 'normal') one.resumed = { type: 'stop' }
     }
   }
 
@@ -465,12 +488,17 @@ class Actor {
     thread.isStopped = true
     if (thread.completion !== undefined) return
     for (const frame of thread.stack) frame.isStopped = true
+    this.#interrupt(thread)
+  }
+
+  #interrupt(thread: Thread): void {
     const { wait, resumed } = thread
     if (wait !== undefined && 'members' in wait) return this.#decide(wait, { type: 'stop' })
     if (resumed?.type === 'normal') this.#free.push(...(resumed.events ?? []))
     if (resumed?.type === 'throw' && thread.isFailureDue) thread.failure = resumed.error
     this.#taskWaits = this.#taskWaits.filter(other => other !== wait)
     if (wait === undefined || 'task' in wait) return this.#schedule(thread, { type: 'stop' })
+    if (wait.isCancelled) return
     const { operation } = wait
     this.#cancelChild(wait)
     wait.isCancelled =
@@ -511,7 +539,10 @@ class Actor {
       return this.#endAfterTasks(thread.owner)
     }
     const group = thread.parent
-    if (group === undefined) return this.#end(completion)
+    if (group === undefined) {
+      if (!this.#isRestarting || completion.type === 'throw') return this.#end(completion)
+      return this.#isCancelled ? this.#end({ type: 'stop' }) : this.#beginRound(this.#round + 1)
+    }
     const { kind, of } = group.operation
     group.ended.set(thread, completion)
     if (group.decision !== undefined) {
@@ -554,7 +585,7 @@ class Actor {
       'calls',
       this.view().calls.filter(call => !call.endsWith('pending')),
     )
-    this.#report(completion, this.#main.isStopped)
+    this.#report(completion, this.#isCancelled)
     this.#successor?.start(ROUNDS - 1)
   }
 
@@ -577,10 +608,28 @@ function isUnobservedFailure({ end, isObserved }: Thread): boolean {
 }
 
 /** The thread's own first, then those of its branches, then those of its running tasks. */
-function unobservedFailures({ tasks, wait }: Thread): Thread[] {
+function unobservedFailures(thread: Thread): Thread[] {
+  return [...thread.tasks.filter(isUnobservedFailure), ...runningBelow(thread).flatMap(unobservedFailures)]
+}
+
+function runningBelow({ tasks, wait }: Thread): Thread[] {
   const branches = wait && 'members' in wait ? wait.members.filter(member => !wait.ended.has(member)) : []
-  const below = [...branches, ...tasks.filter(({ end }) => end === undefined)]
-  return [...tasks.filter(isUnobservedFailure), ...below.flatMap(unobservedFailures)]
+  return [...branches, ...tasks.filter(({ end }) => end === undefined)]
+}
+
+/** Whether `continueAsNew` has to wait for something in this thread or below it. */
+function isProtected(thread: Thread): boolean {
+  const operation = thread.wait && 'operation' in thread.wait ? thread.wait.operation : undefined
+  if (operation?.kind === 'shield' || (operation?.kind === 'activity' && operation.isAwaited)) return true
+  return thread.owner !== undefined || runningBelow(thread).some(isProtected)
+}
+
+/** The threads whose code `continueAsNew` drops. */
+function* dropped(thread: Thread, path: Set<Thread>): Iterable<Thread> {
+  yield thread
+  for (const one of runningBelow(thread))
+    if (path.has(one) || (one.parent && one.parent.operation.kind !== 'shield' && !one.isStopped))
+      yield* dropped(one, path)
 }
 
 function valueIn(completion: Completion): unknown {

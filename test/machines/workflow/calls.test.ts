@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { type AnyDefinition, asks, defineActor, ref, workflow } from '../../../runtime/index.js'
+import { type AnyDefinition, activity, asks, defineActor, ref, workflow } from '../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineWorld, entriesAt } from '../../support/engine-world.js'
 import { ask } from '../../support/http-world.js'
 
@@ -87,6 +87,70 @@ test('large replies do not fill the state, and are read from the history for a r
     await handle.send({ type: 'DO', what: 'restart' })
   }
   assert.equal(await echo('a'), 'a'.repeat(200_000))
+  assertRefolds(rt)
+})
+
+test('recentCommandsMax also says how many calls are remembered', async t => {
+  const rt = await engineWorld([desk], { recentCommandsMax: 100 })
+  t.after(() => rt.stop())
+  const echo = (value: number) => rt.actor(desk, 'd').call({ type: 'ECHO', value }, { id: `e${value}` })
+  for (let value = 0; value < 90; value++) await echo(value)
+  assert.equal(await echo(0), 0)
+  assert.equal((await rt.actor(desk, 'd').getSnapshot())!.seq, 91)
+})
+
+test('continueAsNew waits for a shield, an awaited attempt and the clean-up of a task', async t => {
+  const seen: string[] = []
+  let finishBooking = () => {}
+  const book = activity(
+    () =>
+      new Promise<void>(resolve => {
+        finishBooking = resolve
+      }),
+    { onStop: 'wait' },
+  )
+  const note = activity(async ({ input }: { input: string }) => void seen.push(input))
+  const trip = workflow({
+    type: 'trip',
+    actors: { book, note },
+    types: { events: {} as { type: 'BOOK' } | { type: 'RESTART' } | { type: 'PAY' } },
+    *run({ book, note, begin, shield, all, receive, reply, continueAsNew }, isSecond: boolean) {
+      if (isSecond) return yield* note('second run')
+      const event = yield* receive('BOOK')
+      yield* begin(function* () {
+        try {
+          yield* book()
+        } finally {
+          reply(event, 'released')
+          yield* note('released')
+        }
+      })
+      function* pay() {
+        yield* shield(function* () {
+          yield* receive('PAY')
+          yield* note('paid')
+        })
+        yield* note('after the shield')
+      }
+      function* restart() {
+        yield* receive('RESTART')
+        yield* continueAsNew(true)
+      }
+      yield* all([pay(), restart()])
+    },
+  })
+  const rt = await engineWorld([trip])
+  t.after(() => rt.stop())
+  const handle = rt.actor(trip, 't')
+  await handle.start(false)
+  const booked = handle.call({ type: 'BOOK' })
+  await handle.send({ type: 'RESTART' })
+  await handle.send({ type: 'PAY' })
+  await handle.waitFor(({ value }) => value === 'book')
+  assert.deepEqual(seen, ['paid'])
+  finishBooking()
+  await handle.output()
+  assert.deepEqual([await booked, seen], ['released', ['paid', 'released', 'second run']])
   assertRefolds(rt)
 })
 
