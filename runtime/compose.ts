@@ -22,7 +22,7 @@ import { EventTimeEmbedded } from './embedded/event-time.js'
 import type { Owner } from './embedded/shared-runtime.js'
 import { HOOK_NAMES, type Hooks, hooksOf } from './engine/shared/hooks.js'
 import type { VerifyOptions } from './engine/shared/shard-host-options.js'
-import { warnOfUnusedQueues } from './engine/step/activity-names.js'
+import { warnOfIgnoredOptions } from './engine/step/activity-names.js'
 import { Bindings } from './engine/step/bindings.js'
 import { assertVersioned, checkDefinitions } from './engine/verify/versions.js'
 import { builtInDefinitions } from './features/built-in.js'
@@ -152,7 +152,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   RUNTIME_OPTIONS.assertForSetup(options, logger)
   const { cluster, time, ifHeld = 'fail' } = options
   assertQueueSettings(options.queues)
-  warnOfUnusedQueues(options.actors, options.queues, logger)
+  warnOfIgnoredOptions(options.actors, options.queues, logger)
   if (ifHeld !== 'fail') return createSharedRuntime(options, ifHeld)
   if (cluster === undefined) return createEmbeddedRuntime(options, { ownThread: true })
   if (time === undefined) return createMemberRuntime(options, cluster)

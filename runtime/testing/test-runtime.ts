@@ -23,7 +23,7 @@ import { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
 import { areBlobsInTransfer } from '../engine/shared/blobs.js'
 import { graceMsOf, type StopOptions } from '../engine/shared/grace.js'
 import { HOOK_NAMES, type Hooks, hooksOf } from '../engine/shared/hooks.js'
-import { expectedOneOf, warnOfUnusedQueues } from '../engine/step/activity-names.js'
+import { expectedOneOf, warnOfIgnoredOptions } from '../engine/step/activity-names.js'
 import { type AttemptRequest, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
 import { BATCH_TYPE } from '../features/batches/batch-workflow.js'
 import { SCHEDULE_TYPE } from '../features/schedules/schedule-actor.js'
@@ -99,7 +99,7 @@ export async function createTestRuntime(options: TestRuntimeOptions): Promise<Te
   assertQueueSettings(options.queues)
   if (typeof (options.skipTime ?? false) !== 'boolean')
     refuseOption('skipTime', 'true or false', options.skipTime)
-  warnOfUnusedQueues(options.actors, options.queues, logger)
+  warnOfIgnoredOptions(options.actors, options.queues, logger)
   assertReplaceable(options.activities ?? {}, activityNames(options.actors))
   return new VirtualTimeRuntime(options)
 }

@@ -5,7 +5,14 @@ import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import type { Limits } from '../../actors/limits/limits.js'
-import { type AnyDefinition, type Client, connect, defineActor, PerdureError } from '../../runtime/index.js'
+import {
+  type AnyDefinition,
+  type Client,
+  connect,
+  defineActor,
+  PerdureError,
+  workflow,
+} from '../../runtime/index.js'
 import { counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-world.js'
 import { createRuntime } from '../support/runtime-here.js'
@@ -245,6 +252,56 @@ test('a stream beyond remoteStreamsMax is refused, and the others continue', asy
   for (const one of [a!, b!, c!]) await one.send({ type: 'ADD', n: 1 })
   await Promise.all(waiting)
   assert.equal((await c!.waitFor(s => s.context.n === 1)).seq, 2)
+})
+
+const desk = workflow({
+  type: 'desk',
+  version: '1',
+  types: { events: {} as { type: 'ASK' } | { type: 'ANSWER' } },
+  context: { asked: 0 },
+  create: () => undefined,
+  *run({ receive, reply, context }) {
+    const asked = []
+    for (
+      let event = yield* receive(['ASK', 'ANSWER']);
+      event.type === 'ASK';
+      event = yield* receive(['ASK', 'ANSWER'])
+    )
+      context.asked = asked.push(event)
+    for (const [index, event] of asked.entries()) reply(event, index)
+  },
+})
+
+test('a command that was applied waits for a free stream, instead of failing as if it had been refused', async () => {
+  await using w = await place([counter, desk])
+  await using client = await w.client([counter, desk], { remoteStreamsMax: 1 })
+  const subscription = client.actor(counter, 'other').subscribe(() => {})
+  const called = client.actor(desk, 'd').call({ type: 'ASK' })
+  const asked = client.actor(counter, 'c').ask({ type: 'ADD', n: 1 }, { until: s => s.context.n === 2 })
+  await client.actor(desk, 'd').send({ type: 'ANSWER' })
+  await client.actor(counter, 'c').send({ type: 'ADD', n: 1 })
+  subscription.unsubscribe()
+  assert.deepEqual([await called, (await asked).snapshot.context.n], [0, 2])
+})
+
+test('HTTP calls to one workflow share a stream of its states', async () => {
+  await using w = await place([desk])
+  await using client = await w.client([desk], { remoteStreamsMax: 1 })
+  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"type":"ASK"}' }
+  const calls = Array.from({ length: 20 }, async () => {
+    const response = await client.fetch(new Request('http://localhost/actors/desk/d/call', request))
+    return ((await response.json()) as { reply: number }).reply
+  })
+  await w.runtime.actor(desk, 'd').waitFor(s => s.context.asked === calls.length)
+  await w.runtime.actor(desk, 'd').send({ type: 'ANSWER' })
+  assert.deepEqual(new Set(await Promise.all(calls)), new Set(calls.keys()))
+})
+
+test('connect without definitions says what it expects', async () => {
+  await assert.rejects(connect({ path: tmpdir() } as never), {
+    code: 'InvalidDefinition',
+    message: /expected an array of definitions in 'actors', found undefined/,
+  })
 })
 
 test('a listener that throws is logged and does not affect other listeners', async () => {

@@ -39,6 +39,7 @@ import type { Tracing } from '../../observe/tracing.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { resumedEvents } from '../handle/resumed-events.js'
 import { type RemoteDeps, RemoteService } from '../remote/remote-service.js'
+import { ReplyWaits } from '../remote/reply-waits.js'
 import { replyToCall, replyWhen } from '../remote/retrying-api.js'
 import type { RemoteApi, StatesListener } from '../remote/watching.js'
 import { workerVerbs } from './cluster-queues.js'
@@ -112,6 +113,8 @@ function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardReque
   })
   const applied = (command: Command, waiting: Waiting = {}) =>
     sendAndWait(command, waiting, { wire, limits, requests })
+  const states = statesOf(wire, limits, requests)
+  const replies = new ReplyWaits(states)
   return {
     storesCommands: true,
     submit: (command, until) =>
@@ -127,7 +130,7 @@ function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardReque
       const { signal, timeoutMs = limits.askTimeoutMs } = request
       const endsAt = wire.clock.elapsed() + timeoutMs
       const sent = await applied(toMessageCommand({ ...identified(request), isCall: true }), request)
-      return replyToCall(sent, { signal, timeoutMs, endsAt }, statesOf(wire, limits, requests), wire.clock)
+      return replyToCall(sent, { signal, timeoutMs, endsAt }, states, replies, wire.clock)
     },
     cancel: request => applied(toEndCommand('cancel', identified(request))),
     terminate: request => applied(toEndCommand('terminate', identified(request))),

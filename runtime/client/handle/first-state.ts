@@ -8,7 +8,7 @@
 
 import {
   OutcomeUnknownError,
-  type PerdureError,
+  PerdureError,
   RemovedError,
   TimeoutError,
 } from '../../../actors/errors/errors.js'
@@ -208,15 +208,54 @@ export interface WaitOptions {
   readonly isDefault?: boolean
 }
 
-/** `begin` gets functions that end the wait, and returns one that stops whatever it started. */
-export function wait<Result>(
-  options: WaitOptions,
-  begin: (resolve: (result: Result) => void, reject: (error: unknown) => void) => () => void,
-): Promise<Result> {
+/** Gets functions that end the wait, and returns one that stops whatever it started. */
+type BeginWait<Result> = (resolve: (result: Result) => void, reject: (error: unknown) => void) => () => void
+
+const OVERLOADED_RETRY_MS = 100
+
+export function wait<Result>(options: WaitOptions, given: BeginWait<Result>): Promise<Result> {
+  const isAfterCommand = options.commandId !== undefined && options.isReply !== true
+  const begin = isAfterCommand ? outlastingOverload(given, options.service.clock) : given
   return new Promise((resolve, reject) => {
     if (options.signal?.aborted === true) reject(options.signal.reason)
     else new Wait(options, resolve, reject).begin(begin)
   })
+}
+
+/** `Overloaded` says that nothing was accepted, and invites a repetition. So a wait after an applied command begins again instead. */
+function outlastingOverload<Result>(
+  begin: BeginWait<Result>,
+  clock: ActorService['clock'],
+): BeginWait<Result> {
+  return (resolve, reject) => {
+    let stop = nothing
+    let cancelRetry = nothing
+    let isOver = false
+    const attempt = () => {
+      let hasFailed = false
+      const fail = (error: unknown) => {
+        if (hasFailed || isOver) return
+        hasFailed = true
+        if (error instanceof PerdureError && error.code === 'Overloaded')
+          cancelRetry = clock.after(OVERLOADED_RETRY_MS, attempt)
+        else reject(error)
+      }
+      stop()
+      stop = nothing
+      try {
+        stop = begin(result => hasFailed || resolve(result), fail)
+      } catch (error) {
+        fail(error)
+      }
+      if (isOver) stop()
+    }
+    attempt()
+    return () => {
+      isOver = true
+      cancelRetry()
+      stop()
+    }
+  }
 }
 
 /** There is one for every command in progress, so it uses few closures and objects. */
@@ -236,7 +275,7 @@ class Wait<Result> {
     this.#reject = reject
   }
 
-  begin(begin: (resolve: (result: Result) => void, reject: (error: unknown) => void) => () => void): void {
+  begin(begin: BeginWait<Result>): void {
     const { service, leftMs, signal, isReply, isDefault } = this.#options
     const fail = (error: unknown) => {
       if (this.#end()) this.#reject(error)

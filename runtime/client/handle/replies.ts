@@ -19,7 +19,7 @@ interface CalledState {
   readonly failure?: ErrorValue | undefined
 }
 
-type CallOutcome = { readonly reply: unknown } | { readonly error: Error }
+export type CallOutcome = { readonly reply: unknown } | { readonly error: Error }
 
 /** What a state at or after a call says about it; undefined while the reply may still come. */
 export function callOutcome(address: Address, id: string, called: CalledState): CallOutcome | undefined {

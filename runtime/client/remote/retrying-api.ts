@@ -18,6 +18,7 @@ import { assertKnownState, matchesUntil, unreachableError } from '../../engine/s
 import { callOutcome, replyIn } from '../handle/replies.js'
 import type { PerActorLimiter } from './per-actor-limiter.js'
 import { isAway, type Reconnecting } from './reconnecting.js'
+import { ReplyWaits } from './reply-waits.js'
 import type { RemoteApi } from './watching.js'
 
 interface RetryingDeps {
@@ -47,8 +48,9 @@ export function retryingApi(deps: RetryingDeps): Api {
   const api: Api = forwardingApi((name, input) => {
     const { stream, isCommand } = verbOf(name)
     if (stream !== undefined) return resumed(name, input as StreamInput, api, deps)
-    return isCommand ? command(name, input as CommandInput, api, deps) : request(name, input, deps)
+    return isCommand ? command(name, input as CommandInput, api, replies, deps) : request(name, input, deps)
   })
+  const replies = new ReplyWaits(api)
   return api
 }
 
@@ -77,7 +79,13 @@ function request<Result>(
 }
 
 /** The wait for `until`, or for the reply to a call, is a request of its own: by its end, the actor may have forgotten the command's id. */
-async function command(name: VerbName, input: CommandInput, api: Api, deps: RetryingDeps): Promise<unknown> {
+async function command(
+  name: VerbName,
+  input: CommandInput,
+  api: Api,
+  replies: ReplyWaits,
+  deps: RetryingDeps,
+): Promise<unknown> {
   const { bindings, clock, limits } = deps
   const { until, id = deps.mintId(), ...rest } = input
   const { address, signal, timeoutMs = limits.askTimeoutMs } = input
@@ -93,7 +101,7 @@ async function command(name: VerbName, input: CommandInput, api: Api, deps: Retr
   const reply = await request<AskReply>(isCall ? 'ask' : name, sent, deps, () => slot.doubt()).finally(() =>
     slot.leave(),
   )
-  if (isCall) return replyToCall(reply, { signal, timeoutMs, endsAt }, api, clock)
+  if (isCall) return replyToCall(reply, { signal, timeoutMs, endsAt }, api, replies, clock)
   return until === undefined ? reply : replyWhen(reply, { until, signal, timeoutMs, endsAt }, api, clock)
 }
 
@@ -123,10 +131,12 @@ export async function replyWhen(
   const unreachable = (state: ActorView) => unreachableError(address, until, state, undefined, reply.id)
   if (matches(reply.snapshot)) return reply
   if (status !== 'active' && (await hasOwnState(reply, api))) throw unreachable(reply.snapshot)
-  return firstAfter(reply, { ...wait, what: `the wait for '${until}'` }, api, clock, snapshot => {
-    if (matches(snapshot)) return { ...reply, snapshot }
-    const error = unreachable(snapshot)
-    if (error !== undefined) throw error
+  return within(reply, { ...wait, what: `the wait for '${until}'` }, clock, async signal => {
+    for await (const snapshot of api.changes({ address, after: reply.snapshot.seq, signal })) {
+      if (matches(snapshot)) return { ...reply, snapshot }
+      const error = unreachable(snapshot)
+      if (error !== undefined) throw error
+    }
     return undefined
   })
 }
@@ -136,13 +146,16 @@ export async function replyToCall(
   applied: AskReply,
   wait: WaitLimit,
   api: States,
+  replies: ReplyWaits,
   clock: Clock,
 ): Promise<CallReply> {
   const { id, position, durability, duplicate, snapshot } = applied
   const outcomeIn = (view: ActorView) => callOutcome(snapshot.id, id, { ...view, state: view.state! })
   let outcome = outcomeIn(snapshot)
   if (outcome !== undefined && 'error' in outcome && !(await hasOwnState(applied, api))) outcome = undefined
-  outcome ??= await firstAfter(applied, { ...wait, what: 'the wait for a reply' }, api, clock, outcomeIn)
+  outcome ??= await within(applied, { ...wait, what: 'the wait for a reply' }, clock, signal =>
+    replies.first(snapshot, outcomeIn, signal),
+  )
   return { id, position, durability, duplicate, ...defined({ reply: replyIn(outcome) }) }
 }
 
@@ -154,13 +167,12 @@ async function hasOwnState(
   return !duplicate || ((await api.get({ address }))?.seq ?? seq) === seq
 }
 
-/** Follows the states after a command until `find` returns something. */
-async function firstAfter<Found>(
-  { id, snapshot: { id: address, seq: after } }: AskReply,
+/** Limits a wait after a command. @param find resolves with undefined when its signal aborts */
+async function within<Found>(
+  { id, snapshot: { id: address } }: AskReply,
   { what, signal, timeoutMs, endsAt }: WaitLimit & { readonly what: string },
-  api: States,
   clock: Clock,
-  find: (view: ActorView) => Found | undefined,
+  find: (signal: AbortSignal) => Promise<Found | undefined>,
 ): Promise<Found> {
   signal?.throwIfAborted()
   const ending = new AbortController()
@@ -168,10 +180,8 @@ async function firstAfter<Found>(
   const cancel = clock.after(Math.max(0, endsAt - clock.elapsed()), end)
   const removeAbortListener = signal && onAbort(signal, end)
   try {
-    for await (const view of api.changes({ address, after, signal: ending.signal })) {
-      const found = find(view)
-      if (found !== undefined) return found
-    }
+    const found = await find(ending.signal)
+    if (found !== undefined) return found
   } finally {
     cancel()
     removeAbortListener?.()

@@ -8,7 +8,7 @@ import { suggestion, type WarningLogger } from '../../../actors/options/option-n
 import { nearestFirst, nearMiss } from '../../../actors/util/similar-names.js'
 import { taskSource } from './policies.js'
 
-type Named = readonly [name: string, activity: ActivitySource]
+type Named = readonly [name: string, activity: ActivitySource, caller: ActorLogic]
 
 /** All activities of these types, including those of older versions, of children, and under an `each`. */
 export function activitiesOf(types: readonly Behavior[]): Named[] {
@@ -19,7 +19,7 @@ export function activitiesOf(types: readonly Behavior[]): Named[] {
       const source = logic.source(name)
       if (source?.kind === 'child') logics.add(source.logic)
       const task = taskSource(source)
-      if (task?.kind === 'activity') found.push([name, task])
+      if (task?.kind === 'activity') found.push([name, task, logic])
     }
   return found
 }
@@ -49,8 +49,32 @@ export function expectedOneOf(asked: string, names: Iterable<string>): string {
   return quoted.length === 0 ? 'there is none' : `expected one of ${quoted.join(', ')}`
 }
 
+/** Warns of options that are valid, but have no effect with these definitions. */
+export function warnOfIgnoredOptions(
+  actors: readonly Definition[],
+  queues: QueueSettings | undefined,
+  logger: WarningLogger,
+): void {
+  warnOfUnusedQueues(actors, queues, logger)
+  for (const one of behaviorsOf(actors)) warnOfUnawaitedStops(one, logger)
+}
+
+/** Only a workflow can delay a stop. It may share the activity with a machine, so this is only a warning. */
+function warnOfUnawaitedStops(definition: Behavior, logger: WarningLogger): void {
+  const { type } = definition
+  const ignored = activitiesOf([definition]).filter(
+    ([, { policy }, caller]) => policy.onStop === 'wait' && caller.refusal === undefined,
+  )
+  for (const activity of new Set(ignored.map(([name]) => name)))
+    logger.warn(
+      { type, activity },
+      `onStop: 'wait' of activity '${activity}' is ignored in '${type}': only a workflow waits for a stopped attempt, and a machine ` +
+        'leaves its state at once. Stay in the state until onDone or onError, or move the step and its compensation into a workflow',
+    )
+}
+
 /** Settings of a queue that no activity is on have no effect. Other members of a cluster may have such activities, so this is only a warning. */
-export function warnOfUnusedQueues(
+function warnOfUnusedQueues(
   actors: readonly Definition[],
   settings: QueueSettings | undefined,
   logger: WarningLogger,

@@ -64,6 +64,11 @@ export class Bindings {
     this.#given = [definitions, { isFrozen, builtIn }]
     this.#isFrozen = isFrozen
     this.readsAnyVersion = readsAnyVersion
+    if (typeof definitions?.[Symbol.iterator] !== 'function')
+      throw new SetupError(
+        'InvalidDefinition',
+        `expected an array of definitions in 'actors', found ${typeof definitions}`,
+      )
     if (definitions.length === 0)
       throw new SetupError('InvalidDefinition', "expected at least one definition in 'actors', found none")
     for (const definition of [...definitions, ...builtIn]) {

@@ -108,6 +108,15 @@ test('settings of a queue that no activity is on get a warning', async t => {
   ])
 })
 
+test("onStop: 'wait' gets a warning where a machine invokes the activity", async t => {
+  const book = activity(nothing, { onStop: 'wait' })
+  const leg = setup({ actors: { bookLeg: book } }).createMachine({ id: 'leg', invoke: { src: 'bookLeg' } })
+  const logger = logged()
+  await running(t, { actors: [workflow({ type: 'trip', actors: { book, leg }, *run() {} })], logger })
+  assert.equal(logger.lines.length, 1)
+  assert.match(logger.lines[0]!, /^onStop: 'wait' of activity 'bookLeg' is ignored in 'trip'/)
+})
+
 class CardDeclined extends Error {
   override name = 'PaymentError'
 }
