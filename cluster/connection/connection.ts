@@ -154,7 +154,7 @@ export function domainOf(nc: NatsConnection): { readonly apiPrefix: string } {
 }
 
 /** The missing permission that caused an error of the NATS client, if any. */
-export function denialIn(error: unknown): Denial | undefined {
+function denialIn(error: unknown): Denial | undefined {
   if (error instanceof PermissionViolationError) return error
   return error instanceof Error ? denialIn(error.cause) : undefined
 }

@@ -3,7 +3,7 @@ import type { PermissionViolationError } from '@nats-io/transport-node'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import { encodeToken } from '../../actors/model/address.js'
 import { type ClusterOptions, repliesOf, subjectToken } from './connection-settings.js'
-import { namesOf } from './names.js'
+import { type Names, namesOf } from './names.js'
 
 export type NatsRole = 'member' | 'client' | 'worker'
 
@@ -22,43 +22,12 @@ export interface PermissionsOptions extends Pick<ClusterOptions, 'name' | 'domai
 /** @throws SetupError `InvalidDefinition` for an invalid name of a cluster, domain or inbox */
 export function permissionsOf(role: NatsRole, options: PermissionsOptions = {}): Permissions {
   const names = namesOf(options.name)
-  const { name, eventsStream, shardsBucket, membersBucket, blobsBucket } = names
+  if (role === 'member') return memberPermissions(names, options.domain)
+  const { name, eventsStream, shardsBucket, blobsBucket } = names
   const api = apiPrefixOf(options.domain)
   const replies =
     options.inbox === undefined ? [`${name}.r.>`, '_INBOX.>'] : [`${repliesOf(name, options.inbox)}.>`]
-  const streams = [
-    names.commandsStream,
-    names.journalStream,
-    eventsStream,
-    names.checkpointsStream,
-    `KV_${membersBucket}`,
-    `KV_${shardsBucket}`,
-  ]
-  if (role === 'member') {
-    const writes = options.domain === undefined ? '' : `${api}.`
-    return {
-      publish: [
-        `${name}.>`,
-        ...[membersBucket, shardsBucket].map(bucket => `${writes}$KV.${bucket}.>`),
-        `$O.${blobsBucket}.>`,
-        `${api}.INFO`,
-        ...[...streams, `OBJ_${blobsBucket}`].flatMap(stream => [
-          `${api}.STREAM.*.${stream}`,
-          `${api}.STREAM.MSG.*.${stream}`,
-          `${api}.DIRECT.GET.${stream}`,
-          `${api}.DIRECT.GET.${stream}.>`,
-          `${api}.CONSUMER.*.${stream}`,
-          `${api}.CONSUMER.*.${stream}.>`,
-          `${api}.CONSUMER.MSG.NEXT.${stream}.*`,
-        ]),
-        '$JS.ACK.>',
-        '$JS.FC.>',
-        // Replies to clients that do not use the library.
-        '_INBOX.>',
-      ],
-      subscribe: [`${name}.>`, '_INBOX.>', '$SRV.>'],
-    }
-  }
+  const streams = streamsOf(names)
   const connecting = [
     `${api}.INFO`,
     ...streams.map(stream => `${api}.STREAM.INFO.${stream}`),
@@ -94,6 +63,39 @@ export function permissionsOf(role: NatsRole, options: PermissionsOptions = {}):
     ],
     subscribe: [...replies, `${name}.b.*`, ...types.map(type => `${name}.b.live.${type}.*`)],
   }
+}
+
+function memberPermissions(names: Names, domain: string | undefined): Permissions {
+  const { name, shardsBucket, membersBucket, blobsBucket } = names
+  const api = apiPrefixOf(domain)
+    const writes = domain === undefined ? '' : `${api}.`
+    return {
+      publish: [
+        `${name}.>`,
+        ...[membersBucket, shardsBucket].map(bucket => `${writes}$KV.${bucket}.>`),
+        `$O.${blobsBucket}.>`,
+        `${api}.INFO`,
+        ...[...streamsOf(names), `OBJ_${blobsBucket}`].flatMap(stream => [
+          `${api}.STREAM.*.${stream}`,
+          `${api}.STREAM.MSG.*.${stream}`,
+          `${api}.DIRECT.GET.${stream}`,
+          `${api}.DIRECT.GET.${stream}.>`,
+          `${api}.CONSUMER.*.${stream}`,
+          `${api}.CONSUMER.*.${stream}.>`,
+          `${api}.CONSUMER.MSG.NEXT.${stream}.*`,
+        ]),
+        '$JS.ACK.>',
+        '$JS.FC.>',
+        // Replies to clients that do not use the library.
+        '_INBOX.>',
+      ],
+      subscribe: [`${name}.>`, '_INBOX.>', '$SRV.>'],
+    }
+}
+
+function streamsOf(names: Names): readonly string[] {
+  const buckets = [names.membersBucket, names.shardsBucket].map(bucket => `KV_${bucket}`)
+  return [names.commandsStream, names.journalStream, names.eventsStream, names.checkpointsStream, ...buckets]
 }
 
 /** The beginning of the subjects of JetStream's API. */
