@@ -68,29 +68,29 @@ export function permissionsOf(role: NatsRole, options: PermissionsOptions = {}):
 function memberPermissions(names: Names, domain: string | undefined): Permissions {
   const { name, shardsBucket, membersBucket, blobsBucket } = names
   const api = apiPrefixOf(domain)
-    const writes = domain === undefined ? '' : `${api}.`
-    return {
-      publish: [
-        `${name}.>`,
-        ...[membersBucket, shardsBucket].map(bucket => `${writes}$KV.${bucket}.>`),
-        `$O.${blobsBucket}.>`,
-        `${api}.INFO`,
-        ...[...streamsOf(names), `OBJ_${blobsBucket}`].flatMap(stream => [
-          `${api}.STREAM.*.${stream}`,
-          `${api}.STREAM.MSG.*.${stream}`,
-          `${api}.DIRECT.GET.${stream}`,
-          `${api}.DIRECT.GET.${stream}.>`,
-          `${api}.CONSUMER.*.${stream}`,
-          `${api}.CONSUMER.*.${stream}.>`,
-          `${api}.CONSUMER.MSG.NEXT.${stream}.*`,
-        ]),
-        '$JS.ACK.>',
-        '$JS.FC.>',
-        // Replies to clients that do not use the library.
-        '_INBOX.>',
-      ],
-      subscribe: [`${name}.>`, '_INBOX.>', '$SRV.>'],
-    }
+  const writes = domain === undefined ? '' : `${api}.`
+  return {
+    publish: [
+      `${name}.>`,
+      ...[membersBucket, shardsBucket].map(bucket => `${writes}$KV.${bucket}.>`),
+      `$O.${blobsBucket}.>`,
+      `${api}.INFO`,
+      ...[...streamsOf(names), `OBJ_${blobsBucket}`].flatMap(stream => [
+        `${api}.STREAM.*.${stream}`,
+        `${api}.STREAM.MSG.*.${stream}`,
+        `${api}.DIRECT.GET.${stream}`,
+        `${api}.DIRECT.GET.${stream}.>`,
+        `${api}.CONSUMER.*.${stream}`,
+        `${api}.CONSUMER.*.${stream}.>`,
+        `${api}.CONSUMER.MSG.NEXT.${stream}.*`,
+      ]),
+      '$JS.ACK.>',
+      '$JS.FC.>',
+      // Replies to clients that do not use the library.
+      '_INBOX.>',
+    ],
+    subscribe: [`${name}.>`, '_INBOX.>', '$SRV.>'],
+  }
 }
 
 function streamsOf(names: Names): readonly string[] {

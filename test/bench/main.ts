@@ -11,6 +11,7 @@ import type { Bench, BenchOptions, Line } from './bench.js'
 import { childrenBench } from './children.js'
 import { clusterBench } from './cluster/cluster.js'
 import { coldBench } from './cluster/cold.js'
+import { sizingBench } from './cluster/sizing.js'
 import { conversationBench } from './conversation.js'
 import { decisionBench } from './decision.js'
 import { executorBench } from './executor.js'
@@ -52,6 +53,7 @@ const benches: readonly Bench[] = [
   goalsBench,
   clusterBench,
   coldBench,
+  sizingBench,
 ]
 
 interface Flags extends Omit<BenchOptions, 'directory' | 'progress'> {

@@ -196,7 +196,7 @@ const TICKS_PER_SECOND = 100
 /** The indexes of user and system time among the fields after the program's name in /proc/PID/stat. */
 const CPU_FIELDS = [11, 12] as const
 
-function cpuSeconds(pid: number, of = ''): number {
+export function cpuSeconds(pid: number, of = ''): number {
   const stat = readFileSync(`/proc/${pid}/${of}/stat`, 'utf8')
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   return CPU_FIELDS.reduce((sum, field) => sum + Number(fields[field]), 0) / TICKS_PER_SECOND
