@@ -175,7 +175,7 @@ export const contract = {
     waits: true,
     servedBy: 'inbox',
   },
-  /** Durable and applied when it resolves. */
+  /** `send` for users; `tell` is its released name on the wire. Durable and applied when it resolves. */
   tell: {
     summary: 'Sends an event; responds when it is durable and applied.',
     input: object({ address, event: Event }, message),

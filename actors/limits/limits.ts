@@ -158,7 +158,7 @@ export const documentedLimits = {
   retryAttempts: 10,
   /** Time for one attempt of an activity: set its `attemptMs`. A runtime's value applies only to consumers of groups. */
   attemptMs: 60_000,
-  /** Time for all attempts of an activity together: set its `overallMs`. */
+  /** Time for all attempts of an activity together: set its `overallMs`. With `attempts: Infinity` there is no default. */
   overallMs: 7 * 24 * 3600_000,
   /** Items of one `each` that are processed at a time: set its `concurrency`. */
   eachConcurrency: 16,

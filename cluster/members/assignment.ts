@@ -1,6 +1,6 @@
 /**
  * Decides which member should own each shard and which should stand by, by rendezvous hashing (highest random weight): every
- * member gets a score forevery shard from a hash of both; the highest owns the shard, the next stands by. The same members, in
+ * member gets a score for every shard from a hash of both; the highest owns the shard, the next stands by. The same members, in
  * any order, give the same result everywhere, so no member has to be asked. Claiming a shard is the work of owned-shards.ts.
  *
  * Invariants: a new member takes shards and moves none between others; when a member leaves, each of its shards goes to that

@@ -55,8 +55,9 @@ export class Unwinding {
   #running: Step<unknown>
   /** Where the last of the frames waits for `#running` in a `finally` block. */
   #cleanUp: Frame | undefined
-  /** Offsets of `finally` blocks of the last frame: the one that has last yielded, and the last that must not run again. */
+  /** Source offset of the innermost frame's `finally` block that yielded most recently. */
   #blockStart = 0
+  /** Source offset of its latest `finally` block that must not run again. */
   #finishedStart = 0
   #escapes = 0
   /** The error that was last thrown into the last frame. */

@@ -67,9 +67,10 @@ export class Writer {
   readonly #cleanSlice: () => boolean
   /** Number of the last materialized commit. */
   #materialized: number
-  /** `#materialized` when the cleaner's running pass began, and when its last complete pass did. */
-  #cleaning: number | undefined
-  #cleaned = -1
+  /** `#materialized` when the cleaner's running pass began. */
+  #cleaningUpTo: number | undefined
+  /** The same for its last complete pass. */
+  #cleanedUpTo = -1
   /** The commit up to which a compaction waits for removals. */
   #compactsUpTo: number | undefined
   #end: ReturnType<typeof endOf>
@@ -371,22 +372,22 @@ export class Writer {
    * any.
    */
   #clean(): boolean {
-    if (this.#compactsUpTo !== undefined && this.#cleaned >= this.#compactsUpTo) {
+    if (this.#compactsUpTo !== undefined && this.#cleanedUpTo >= this.#compactsUpTo) {
       this.#compactsUpTo = undefined
       this.#materializer.keepsRecords = true
       this.#deps.notify({ kind: 'cleaned' })
     }
-    if (this.#materializer.keepsRecords || this.#cleaned === this.#materialized) return false
-    if (this.#cleaning === undefined && !this.#cleaner.hasWork) {
-      this.#cleaned = this.#materialized
+    if (this.#materializer.keepsRecords || this.#cleanedUpTo === this.#materialized) return false
+    if (this.#cleaningUpTo === undefined && !this.#cleaner.hasWork) {
+      this.#cleanedUpTo = this.#materialized
       return true
     }
-    this.#cleaning ??= this.#materialized
+    this.#cleaningUpTo ??= this.#materialized
     this.#setSynchronous('normal')
     try {
       if (this.#cleanSlice()) {
-        this.#cleaned = this.#cleaning
-        this.#cleaning = undefined
+        this.#cleanedUpTo = this.#cleaningUpTo
+        this.#cleaningUpTo = undefined
         this.#deps.notify({ kind: 'freed' })
       }
     } catch (error) {

@@ -41,6 +41,7 @@ export class Retention {
    */
   readonly #reached = new Map<string, number>()
   #rescanAt = 0
+  /** By type, the position from which a consumer group still needs events. Their actors are kept. */
   #unread: ReadonlyMap<string, number> | undefined
   #nextAt: number
   #lastAt = 0

@@ -8,8 +8,8 @@
  * group.
  *
  * A large group needs the fourth because a crash during a solo step may have an unrelated cause, and the log only shows
- * that nothing was committed. Two solo crashes count as proof, one does not. The first crash is unmarked, so three
- * suffice only if the second is already solo.
+ * that nothing was committed. Two solo crashes count as proof, one does not. The first crash is never solo, so three
+ * suffice only if the second is.
  *
  * Invariants:
  * - While suspects are stepped, only the first durable pending command can have begun its step.

@@ -1,6 +1,6 @@
 /**
- * Applies a result to its invocation: ends it, schedules the next attempt, or continues an `each`. apply-command.ts
- * drops a result for which `awaits` is false.
+ * Applies a result to its invocation: ends it, decides on a retry and its backoff, or continues an `each`.
+ * apply-command.ts drops a result for which `awaits` is false.
  */
 
 import { createHash } from 'node:crypto'
@@ -19,7 +19,7 @@ import { taskSource } from './policies.js'
 /** What follows from a result: a stimulus for the actor's logic, or only a change in the record. */
 export type ResultMeaning = { readonly stimulus: Stimulus } | 'bookkeeping'
 
-const RUNNING: ReadonlySet<Task['state']> = new Set([
+const AWAITED: ReadonlySet<Task['state']> = new Set([
   'offered',
   'ready',
   'started',
@@ -47,7 +47,7 @@ export function currentTask(invocations: readonly Invocation[], token: Invocatio
   if (invocation === undefined) return undefined
   if (invocation.tasks.length === 0) return EMPTY
   const task = invocation.tasks[token.task]
-  return task !== undefined && task.attempt === token.attempt && RUNNING.has(task.state) ? task : undefined
+  return task !== undefined && task.attempt === token.attempt && AWAITED.has(task.state) ? task : undefined
 }
 
 /** Whether the invocation of a token was stopped, and only waits for the end of its attempts. */
@@ -102,6 +102,7 @@ function ended(id: string, outcome: Outcome): Stimulus {
 function retry(draft: Draft, invocation: Invocation, index: number, failure: Failure): boolean {
   const of = draft.taskSource(invocation.src, ['attempts', 'initialMs', 'factor', 'maxMs', 'nonRetryable'])
   if (of?.kind !== 'activity') return false
+  // These three fields belong to the attempt that has failed.
   const { away: _, endsAt: __, lease: ___, ...task } = withoutCrashCount(invocation.tasks[index]!)
   if (task.attempt >= of.policy.attempts || isFinal(of.policy, failure.error)) return false
   const { retryAfterMs = 0 } = failure
@@ -179,10 +180,10 @@ export function parkResult(draft: Draft, token: InvocationToken): void {
  * of it. The jitter is a hash of the attempt's identity, so a replay gives the same wait, and attempts that failed
  * together are retried at different times.
  */
-export function backoffMs(policy: ActivityPolicy, invocation: string, attempt: number): number {
+export function backoffMs(policy: ActivityPolicy, jitterKey: string, attempt: number): number {
   // After some thousand attempts the power is Infinity, and 0 times that is NaN.
   if (policy.initialMs === 0) return 0
   const boundedMs = Math.min(policy.maxMs, policy.initialMs * policy.factor ** (attempt - 1))
-  const hash = createHash('sha1').update(`${invocation}.${attempt}`).digest().readUInt32BE(0)
+  const hash = createHash('sha1').update(`${jitterKey}.${attempt}`).digest().readUInt32BE(0)
   return Math.round(boundedMs * (0.5 + hash / 2 ** 33))
 }

@@ -75,7 +75,7 @@ interface Round {
   wakeAt: number
 }
 
-const NONE = Number.POSITIVE_INFINITY
+const UNBOUNDED = Number.POSITIVE_INFINITY
 /** Bounds the size of a sync and of its reply. */
 const KEY_GRANTS_MAX = 500
 
@@ -154,7 +154,7 @@ export class Coordinator {
     }
     this.#cancelTimer?.()
     this.#cancelTimer =
-      round.wakeAt === NONE
+      round.wakeAt === UNBOUNDED
         ? undefined
         : this.#deps.clock.after(Math.ceil(round.wakeAt - round.now), () => this.#schedule())
   }
@@ -213,7 +213,12 @@ export class Coordinator {
 
   #newRound(): Round {
     const isComplete = this.#shards.every(({ reply }) => reply?.isComplete)
-    const round: Round = { now: this.#deps.clock.elapsed(), isComplete, running: new Map(), wakeAt: NONE }
+    const round: Round = {
+      now: this.#deps.clock.elapsed(),
+      isComplete,
+      running: new Map(),
+      wakeAt: UNBOUNDED,
+    }
     for (const view of this.#shards) {
       this.#noteLeases(view)
       for (const { activity, running } of view.reply?.backlogs ?? []) this.#count(activity, running, round)
@@ -236,11 +241,14 @@ export class Coordinator {
   #limitsOf({ queue, queueOptions, throttle }: QueuedActivity): Limit[] {
     const limits: Limit[] = []
     if (queue !== undefined) {
-      const perSecond = Math.min(queueOptions.perSecond ?? NONE, this.#workers.perSecond(queue) ?? NONE)
-      limits.push({ key: `queue ${queue}`, concurrency: queueOptions.concurrency ?? NONE, perSecond })
+      const perSecond = Math.min(
+        queueOptions.perSecond ?? UNBOUNDED,
+        this.#workers.perSecond(queue) ?? UNBOUNDED,
+      )
+      limits.push({ key: `queue ${queue}`, concurrency: queueOptions.concurrency ?? UNBOUNDED, perSecond })
     }
     if (throttle !== undefined && throttle.isPerKey !== true) {
-      const { key, concurrency = NONE, perSecond = NONE } = throttle
+      const { key, concurrency = UNBOUNDED, perSecond = UNBOUNDED } = throttle
       limits.push({ key: `activity ${key}`, concurrency, perSecond })
     }
     return limits
@@ -285,9 +293,9 @@ export class Coordinator {
     const limits = this.#limitsOf(activity)
     let free = wanted
     for (const { key, concurrency } of limits)
-      if (concurrency !== NONE)
+      if (concurrency !== UNBOUNDED)
         free = Math.min(free, round.isComplete ? concurrency - (round.running.get(key) ?? 0) : 0)
-    const rates = limits.filter(({ perSecond }) => perSecond !== NONE)
+    const rates = limits.filter(({ perSecond }) => perSecond !== UNBOUNDED)
     let count = 0
     while (count < free && this.#takeStart(rates, round)) count++
     if (count === 0) return 0
