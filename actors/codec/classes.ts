@@ -67,11 +67,7 @@ export function encodeInstance(value: object): OpaqueEntries | undefined {
   for (const [name, definitions] of classes) {
     const found = definitions.find(one => isInstance(one, value))
     if (found === undefined) continue
-    return [
-      ['class', name],
-      ['value', encoded(name, found, value)],
-      [MARKER, undefined],
-    ]
+    return opaqueEntries(name, encoded(name, found, value))
   }
   return undefined
 }
@@ -117,4 +113,12 @@ export function decodeInstance(entries: unknown): unknown {
     warnOnce(`class ${name}`, message, { class: name })
     return undefined
   }
+}
+
+export function opaqueEntries(name: string, value: unknown): OpaqueEntries {
+  return [
+    ['class', name],
+    ['value', value],
+    [MARKER, undefined],
+  ]
 }

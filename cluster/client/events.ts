@@ -3,6 +3,7 @@
  */
 import type { MsgHdrs, NatsConnection } from '@nats-io/transport-node'
 import { decode, encode } from '../../actors/codec/codec.js'
+import { fromTaggedJson } from '../../actors/codec/tagged-json.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { onAbort } from '../../actors/util/on-abort.js'
@@ -49,7 +50,7 @@ export function sourceOf(head: MsgHdrs): { incarnation: number; sequence: number
 
 export function eventIn(body: Uint8Array, head: MsgHdrs): ActorEvent {
   const isPacked = head.get(HEADER.contentType) === 'application/msgpack'
-  return (isPacked ? decode(body) : JSON.parse(Buffer.from(body).toString('utf8'))) as ActorEvent
+  return (isPacked ? decode(body) : fromTaggedJson(Buffer.from(body).toString('utf8'))) as ActorEvent
 }
 
 /** Events that running activities emit, as core NATS messages: they reach current subscribers and are not stored. */

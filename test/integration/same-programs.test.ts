@@ -62,11 +62,11 @@ const cart = workflow({
 const payroll = workflow({
   type: 'payroll',
   version: '1',
-  types: { emitted: {} as { type: 'paid'; n: number } },
+  types: { emitted: {} as { type: 'paid'; n: number; at: Date; fee: Decimal } },
   actors: { double },
   *run({ double, all, emit }, people: number) {
     const amounts = yield* all(range(people).map(n => double(n)))
-    for (const n of amounts) emit({ type: 'paid', n })
+    for (const n of amounts) emit({ type: 'paid', n, at: new Date(n), fee: new Decimal(n) })
     return amounts.length
   },
 })
@@ -166,14 +166,14 @@ for (const members of [0, 3])
 
     test('a step starts 999 activities, and one publishes 999 events, which a group handles in order', async () => {
       const group = await runtime.consumerGroup('bank', payroll)
-      const paid: number[] = []
-      await using _ = group.consume(({ event }) => void paid.push(event.n), { leaseMs: '10m' })
+      const paid: unknown[] = []
+      await using _ = group.consume(({ event }) => void paid.push(event), { leaseMs: '10m' })
       await runtime.actor(payroll, 'may').start(999)
       assert.equal(await runtime.actor(payroll, 'may').output(), 999)
       await until(() => paid.length >= 999 || undefined)
       assert.deepEqual(
         paid,
-        range(999).map(n => 2 * n),
+        range(999).map(n => ({ type: 'paid', n: 2 * n, at: new Date(2 * n), fee: new Decimal(2 * n) })),
       )
     })
 

@@ -1,0 +1,42 @@
+/** Reads the JSON of `toJson` and `toReplyJson` back into values. Only for text that Perdure has written: users' JSON has no tags. */
+import { reviveJsonBlobs } from './blob.js'
+import { opaqueEntries } from './classes.js'
+import { assemble, setOwn } from './special.js'
+
+export function fromTaggedJson(json: string): unknown {
+  const parsed: unknown = JSON.parse(json)
+  return json.includes('"$') ? revive(parsed) : parsed
+}
+
+function revive(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(revive)
+  const fields = value as Readonly<Record<string, unknown>>
+  const tag = Object.keys(fields).find(key => key.startsWith('$') && !key.startsWith('$$'))
+  if (tag !== undefined) return reviveTagged(tag.slice(1), fields[tag], fields)
+  const object = {}
+  for (const [key, field] of Object.entries(fields))
+    setOwn(object, key.startsWith('$') ? key.slice(1) : key, revive(field))
+  return object
+}
+
+function reviveTagged(kind: string, parts: unknown, fields: Readonly<Record<string, unknown>>): unknown {
+  switch (kind) {
+    case 'undefined':
+      return undefined
+    case 'number':
+      return Number(parts)
+    case 'date':
+      return assemble(kind, Date.parse(parts as string))
+    case 'class':
+      return assemble('bare', opaqueEntries(parts as string, revive(fields.value)))
+    case 'blob':
+      return reviveJsonBlobs(fields)
+    case 'ref':
+      return assemble(kind, fields.instance === undefined ? parts : [parts, fields.instance])
+    case 'bigint':
+      return assemble(kind, parts)
+    default:
+      return assemble(kind, typeof parts === 'string' ? Buffer.from(parts, 'base64') : revive(parts))
+  }
+}
