@@ -219,7 +219,17 @@ test('the chat page', async t => {
     await page.emulateMedia({ colorScheme: 'dark' })
     await tab.screenshot('error')
     await tab.click('Retry')
-    await tab.shows([...texts, 'Bye', 'Goodbye!'])
+    texts.push('Bye', 'Goodbye!')
+    await tab.shows(texts)
+  })
+
+  await t.test('shows a call as denied after a message in place of its approval', async () => {
+    answers.push(callsTools(['refund', { id: 'o-2', amount: 90 }]), says('All right.'))
+    await tab.send('Refund o-2')
+    await page.getByText('Needs approval').waitFor()
+    await tab.send('Never mind')
+    await page.getByText('Denied').waitFor()
+    await tab.shows([...texts, 'Refund o-2', 'Never mind', 'All right.'])
   })
 
   assert.deepEqual([model.requests.length, tabs.flatMap(one => one.errors)], [answers.length, []])

@@ -49,6 +49,15 @@ export function useConversation(id: string) {
     await chat.resumeStream()
   }
 
+  /** A message denies the calls that wait for approval, but its stream cannot update the answer before it. */
+  async function sendMessage(message: Parameters<typeof chat.sendMessage>[0]) {
+    const wasWaiting = chat.messages
+      .at(-1)
+      ?.parts.some(part => 'approval' in part && part.state === 'approval-requested')
+    await chat.sendMessage(message)
+    if (wasWaiting) setStale(true)
+  }
+
   useEffect(() => {
     tabs.onmessage = () => setStale(true)
     if (!isStale || isLoading || isAnswering) return
@@ -62,6 +71,7 @@ export function useConversation(id: string) {
 
   return {
     ...chat,
+    sendMessage,
     isOffline,
     isAnswering,
     isBusy: isStale || isLoading || isAnswering,
