@@ -19,10 +19,11 @@ import { ShardHost } from '../../../runtime/engine/shard-host.js'
 import { Followers } from '../../../runtime/engine/shared/followers.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { shardFeatures } from '../../../runtime/features/built-in.js'
-import { defineActor, PerdureError, ref } from '../../../runtime/index.js'
+import { defineActor, ref } from '../../../runtime/index.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
 import { createRuntime } from '../../support/runtime-here.js'
+import { until } from '../../support/until.js'
 
 const note = defineActor({
   version: '1',
@@ -35,6 +36,8 @@ const note = defineActor({
     on: { WRITE: { actions: assign({ text: ({ event }) => event.text }) } },
   }),
 })
+
+const textOf = (n: number) => `${n}`.padEnd(24_000, '.')
 
 suite('a shard host', () => {
   let path: string
@@ -61,25 +64,15 @@ suite('a shard host', () => {
         openJournal({
           path,
           limits: bounds,
-          bytesMax: 1_000_000,
+          bytesMax: 6_000_000,
           holder: { pid: 1, host: 'here', program: 'test', since: 0 },
         }),
       onFailed: failed,
     })
-    const kept: string[] = []
-    for (let n = 0; n < 500 && !warnings.includes('no disk space to update the tables of the journal'); n++) {
-      try {
-        await runtime.actor(note, `k${n}`).send({ type: 'WRITE', text: `${n}`.repeat(2_000) })
-        kept.push(`k${n}`)
-      } catch (error) {
-        assert.ok(error instanceof PerdureError && error.code === 'Unavailable' && error.retryable)
-        assert.match(error.message, new RegExp(`^note/k${n}: the commit failed: no room`))
-      }
-      // A pause lets the journal materialize.
-      await new Promise(resolve => setTimeout(resolve, 2))
-    }
-    assert.ok(warnings.includes('no disk space to update the tables of the journal'))
-    assert.ok(kept.length > 10)
+    // The commits hold each text twice, in its event and in the state, and fit. A third copy in the tables does not.
+    const kept = Array.from({ length: 100 }, (_, n) => `k${n}`)
+    await Promise.all(kept.map((key, n) => runtime.actor(note, key).send({ type: 'WRITE', text: textOf(n) })))
+    await until(() => warnings.includes('no disk space to update the tables of the journal') || undefined)
     await runtime.stop()
 
     const roomy = await createRuntime({ actors: [note], path, logger })
