@@ -251,6 +251,12 @@ export class Membership {
     return { own, standby }
   }
 
+  /** The members that should own the shard and stand by for it. */
+  assignedTo(shard: number): readonly string[] {
+    const { owner, standby } = this.#assignment()[shard] ?? {}
+    return [owner, standby].filter(member => member !== undefined)
+  }
+
   /** Shards that can be claimed now: those this member should own, and those that were released to it when it should have. */
   claimable(): readonly number[] {
     if (!this.isValid()) return []

@@ -27,7 +27,9 @@ import { type Grace, graceOf, NO_GRACE, type StopOptions } from '../engine/share
 import { PoisonLock } from '../engine/shared/poison-lock.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import type { MemberActors } from './api/member-actors.js'
+import type { Drained } from './api/member-views.js'
 import { ShardEndpoints, type ShardEndpointsDeps } from './api/shard-endpoints.js'
+import type { HistoryKeeper } from './history/history-keeper.js'
 import { MemberCounts, memberHealth } from './member-health.js'
 import type { MemberMetrics } from './member-metrics.js'
 import type { ColdStart } from './repair/cold-start.js'
@@ -66,6 +68,7 @@ export interface ClusterMemberDeps
   readonly repair: ShardRepair
   readonly coldStart: ColdStart
   readonly keeper: CheckpointKeeper
+  readonly historyKeeper: HistoryKeeper
   readonly service: RemoteService
   readonly api: Api
   readonly metrics?: MemberMetrics
@@ -127,6 +130,11 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const { membership, connection, recreatedLog } = this.#deps
     await membership.join()
     const reconcile = () => this.#reconcile()
+    this.historyKeeper.start({
+      shards: () => this.shards,
+      reopen: (shard, install) => this.#reopen(shard, install),
+      onChange: reconcile,
+    })
     this.#ends.push(
       membership.onChange(reconcile),
       recreatedLog.onReady(reconcile),
@@ -143,6 +151,10 @@ export class ClusterMember extends RemoteClient implements Runtime {
 
   get membership(): Membership {
     return this.#deps.membership
+  }
+
+  get historyKeeper(): HistoryKeeper {
+    return this.#deps.historyKeeper
   }
 
   /** Shards that this member owns and steps now. */
@@ -195,13 +207,15 @@ export class ClusterMember extends RemoteClient implements Runtime {
   #reconcile(): void {
     if (this.#isStopping) return
     this.#noteSessions()
+    this.historyKeeper.review()
     const { membership, shards, recreatedLog } = this.#deps
     const { own, standby } = membership.wanted()
     const claimable = new Set(recreatedLog.isWaiting ? [] : membership.claimable())
     const leaving = new Map(membership.handOvers().map(({ shard, to }) => [shard, to]))
     for (let number = 0; number < shards; number++) {
       if (this.#busy.has(number) || this.broken.has(number)) continue
-      const isWanted = own.has(number) || standby.has(number)
+      const isWanted =
+        own.has(number) || standby.has(number) || this.historyKeeper.retains(number, this.#shards.get(number))
       const step = this.#stepOf(number, { isWanted, isOwn: own.has(number), claimable, leaving })
       if (step !== undefined) this.#do(number, step)
     }
@@ -233,7 +247,8 @@ export class ClusterMember extends RemoteClient implements Runtime {
     if (!wanted.isWanted) return shard === undefined ? undefined : () => this.#drop(number)
     if (shard === undefined) return () => this.#standby(number)
     if (!wanted.isOwn || isOrphan || shard.isReady || shard.isOfEarlierLog) return undefined
-    return () => this.#requestHandOver(number)
+    // The present owner can still answer requests for the history.
+    return this.historyKeeper.isFetching(shard) ? undefined : () => this.#requestHandOver(number)
   }
 
   #do(number: number, step: Step): void {
@@ -361,6 +376,18 @@ export class ClusterMember extends RemoteClient implements Runtime {
     this.counts.given++
   }
 
+  /** An owner releases the shard first, and takes it again like any other. */
+  #reopen(shard: MemberShard, install: () => Promise<void>): Promise<void> {
+    const { number } = shard
+    const step = async () => {
+      if (this.#isStopping || this.#shards.get(number) !== shard) return
+      if (shard.isOwned) await this.#handOver(number, undefined)
+      await this.#drop(number)
+      await install()
+    }
+    return new Promise((resolve, reject) => this.#do(number, () => step().then(resolve, reject)))
+  }
+
   async #drop(number: number): Promise<void> {
     this.#shardEndpoints.leave(number)
     const shard = this.#shards.get(number)
@@ -376,6 +403,15 @@ export class ClusterMember extends RemoteClient implements Runtime {
       if (this.#deps.membership.held.has(number)) await this.#deps.membership.release(number).catch(() => {})
       throw error
     })
+  }
+
+  /** Gives its shards and their histories to other members, and waits for that at most `leaveMsMax`. */
+  async drain(): Promise<Drained> {
+    const { membership, limits, clock } = this.#deps
+    const deadline = clock.elapsed() + limits.leaveMsMax
+    const areTaken = await membership.drain(limits.leaveMsMax)
+    const left = await this.historyKeeper.handOver(deadline - clock.elapsed())
+    return { drained: areTaken && left.histories.length === 0, ...left }
   }
 
   async stop(options?: StopOptions): Promise<void> {
@@ -423,16 +459,14 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const { membership, limits, keeper } = this.#deps
     await Promise.race([keeper.stop(), outage.lasted])
     for (const endpoint of this.#endpoints) endpoint.retire()
-    await Promise.race([membership.drain(limits.leaveMsMax), outage.lasted])
+    const drained = await Promise.race([this.drain(), outage.lasted])
     this.#isStopping = true
     for (const end of this.#ends) end()
     await Promise.all(this.#busy.values())
-    await Promise.all(
-      [...this.#shards.keys()].map(async number => {
-        if (this.#shards.get(number)?.isOwned) await this.#handOver(number, undefined).catch(() => {})
-        await this.#drop(number)
-      }),
-    )
+    await Promise.all(this.owned.map(number => this.#handOver(number, undefined).catch(() => {})))
+    if (drained?.lastCopies?.length) await Promise.race([this.historyKeeper.sendLastCopies(), outage.lasted])
+    await this.historyKeeper.stop()
+    await Promise.all([...this.#shards.keys()].map(number => this.#drop(number)))
     // Attempts that outlived their shards run here until now.
     await Promise.race([this.#detachedAttempts.end(limits.stopMsMax, graceLeft()), outage.lasted])
     this.#detachedAttempts.close()

@@ -54,11 +54,12 @@ import { assertMode, readMemberFile } from '../shard/directory-mode.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { type AdmittedDirectory, admitDirectory } from './admit-directory.js'
 import { AnnouncedCode } from './announced-code.js'
-import { ClusterErasure, type ClusterErasureDeps } from './api/cluster-erasure.js'
+import { ClusterErasure } from './api/cluster-erasure.js'
 import { JournalTransfers } from './api/journal-transfer.js'
 import { openMemberEndpoints } from './api/member-endpoints.js'
 import { viewsOf } from './api/member-views.js'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
+import { HistoryKeeper } from './history/history-keeper.js'
 import { MemberMetrics } from './member-metrics.js'
 import { ColdStart } from './repair/cold-start.js'
 import { EmptyShards } from './repair/empty-shards.js'
@@ -184,7 +185,8 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const metrics = await metricsOf(parts)
   const deps = { connection, layout, form: commitForm, clock, limits }
   const log = new ClusterCommitLog({ ...deps, member: id, storage, observer: metrics?.cluster })
-  const checkpointing = checkpointingOf({ ...parts, membership, client, shards: () => member.shards })
+  const streams = (shard: number) => streamsOf(shard, { ...parts, log, client, deploy })
+  const checkpointing = checkpointingOf({ ...parts, membership, client, streams, member: () => member })
   const recovery = await recoveryOf(id, parts, log)
   const member: ClusterMember = new ClusterMember({
     ...checkpointing,
@@ -214,7 +216,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     queues: parts.queues,
     hooks: parts.hooks,
     verbsOf: shard => layout.names.owner(shard, '*'),
-    streamsOf: shard => streamsOf(shard, { ...parts, log, client, deploy }),
+    streamsOf: streams,
     repair: repairOf({ ...parts, member: id }, checkpointing.coldStart, recovery.emptyShards),
     openJournal: shard => openShard(shard, parts),
     isHere: (shard, address) => shardOf(address, layout.shards) === shard,
@@ -227,7 +229,6 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
       ...parts,
       ...checkpointing,
       api,
-      transfers: new JournalTransfers({ ...parts, journalOf: shard => member.shard(shard)?.journal }),
       views: viewsOf(member, layout.shards, storage),
       member: id,
       version: parts.about.perdure,
@@ -376,11 +377,15 @@ function checkpointingOf(
     connection: ClusterConnection
     layout: ClusterLayout
     membership: Membership
-  } & Pick<ClusterErasureDeps, 'client' | 'shards'> &
-    Pick<AdmittedDirectory, 'notes'>,
-): Pick<ClusterMemberDeps, 'coldStart' | 'keeper' | 'eraseCopies' | 'blobCollector'> & {
+    client: ClusterClient
+    streams(shard: number): ShardStreams
+    member(): ClusterMember
+  } & Pick<AdmittedDirectory, 'notes'>,
+): Pick<ClusterMemberDeps, 'coldStart' | 'keeper' | 'historyKeeper' | 'eraseCopies' | 'blobCollector'> & {
   readonly erasure: ClusterErasure
+  readonly transfers: JournalTransfers
 } {
+  const shards = () => parts.member().shards
   const { connection, layout, clock, limits, logger, path, membership } = parts
   const checkpoints = new CheckpointStore({ connection, layout, clock, limits })
   const deps = {
@@ -402,9 +407,20 @@ function checkpointingOf(
     membership,
     clock,
   })
-  const blobCollector = new BlobCollector({ ...parts, isHeldByBackup: what => isHeldByBackup(what, parts) })
+  const transfers = new JournalTransfers({
+    ...parts,
+    journalOf: shard => parts.member().shard(shard)?.journal,
+  })
+  const historyKeeper = new HistoryKeeper({ ...parts, streamsOf: parts.streams, keeper, transfers })
+  const blobCollector = new BlobCollector({
+    ...parts,
+    shards,
+    isHeldByBackup: what => isHeldByBackup(what, parts),
+  })
   const erasure = new ClusterErasure({
     ...parts,
+    shards,
+    discardCopies: shard => historyKeeper.discardCopies(shard),
     blobCollector,
     floors: new LogFloors(connection.slow, layout),
     keeper,
@@ -414,6 +430,8 @@ function checkpointingOf(
   return {
     coldStart: new ColdStart({ ...deps, stream: layout.names.journalStream }),
     keeper,
+    historyKeeper,
+    transfers,
     blobCollector,
     erasure,
     eraseCopies: (root, position) => erasure.complete(root, position),

@@ -11,11 +11,15 @@ export interface WatchedMember {
   readonly shards: readonly MemberShard[]
   /** By number: shards that cannot be started here. */
   readonly broken: ReadonlyMap<number, unknown>
+  readonly historyKeeper: { readonly unready: string | undefined }
   readonly isConnected: boolean
   readonly isStopping: boolean
 }
 
-/** Ready means: connected, the lease holds, commits can be stored, and all shards that the member should own are running. */
+/**
+ * Ready means: connected, the lease holds, commits can be stored, all shards that the member should own are running, and it has got
+ * the histories that it lacked at its start.
+ */
 export function memberHealth(member: WatchedMember, storage: StorageHealth): Health {
   const { membership, shards, broken, isConnected, isStopping } = member
   if (isStopping) return { unready: 'the member is stopping' }
@@ -31,7 +35,8 @@ export function memberHealth(member: WatchedMember, storage: StorageHealth): Hea
   const missing = [...membership.wanted().own].filter(shard => !owned.has(shard))
   if (missing.length > 0)
     return { unready: `shards assigned to this member that are not running yet: ${missing.join(', ')}` }
-  return {}
+  const { unready } = member.historyKeeper
+  return unready === undefined ? {} : { unready }
 }
 
 /** Counts how often shards came to this member and left it, for metrics. */

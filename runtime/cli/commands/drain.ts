@@ -23,7 +23,7 @@ export function drainCommand(): Command {
   const command = new Command('drain')
     .summary("move a member's shards to other members")
     .description(
-      'Move all shards of a member to others. It takes no new ones, but stays a member until it is stopped. Stopping a ' +
+      'Move all shards of a member, with their histories, to others. It takes no new ones, but stays a member until it is stopped. Stopping a ' +
         'member (SIGTERM) drains it too; use this command to drain it first and check the result.',
     )
     .argument('[member]', "as 'perdure members' lists it; default: the one that uses --path")
@@ -37,15 +37,33 @@ async function drain(named: string | undefined, flags: Flags): Promise<void> {
     import('../sources/cluster.js'),
     import('../../member/api/member-replies.js'),
   ])
-  const { member, isDrained } = await withCluster(flags, async cluster => {
+  const {
+    member,
+    drained,
+    histories = [],
+    lastCopies = [],
+  } = await withCluster(flags, async cluster => {
     const { members } = await cluster.tables()
     const member = selectedMember(named, members, flags)
-    return { member, isDrained: await drainMember(cluster, member) }
+    for (;;) {
+      const result = await drainMember(cluster, member)
+      if (result.drained || !result.fetched?.length) return { member, ...result }
+      if (!flags.json)
+        printLine(`waiting for the histories of shards ${result.fetched.join(', ')} to be copied`)
+    }
   })
-  if (!isDrained) process.exitCode = exitCodes.no
-  if (flags.json) return printJson({ member, drained: isDrained })
+  if (!drained) process.exitCode = exitCodes.no
+  if (flags.json) return printJson({ member, drained, ...(histories.length > 0 && { histories }) })
+  if (lastCopies.length > 0)
+    return printLine(
+      `${member} takes no new shards, but no other member has the histories of shards ${lastCopies.join(', ')}: keep its directory, and repeat the command when another member can take them`,
+    )
+  if (histories.length > 0)
+    return printLine(
+      `${member} takes no new shards, but the histories of shards ${histories.join(', ')} have not reached their owner and standby yet: repeat the command`,
+    )
   printLine(
-    isDrained
+    drained
       ? `${member} owns no shards any more, and accepts no new ones`
       : `${member} takes no new shards, but still owns some that no other member has taken over: 'perdure shards' lists them`,
   )

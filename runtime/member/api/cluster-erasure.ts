@@ -51,6 +51,8 @@ export interface ClusterErasureDeps extends ShardDirectoryDeps {
   readonly keeper: CheckpointKeeper
   readonly blobCollector: BlobCollector
   shards(): readonly MemberShard[]
+  /** Deletes the copies of a shard that are on their way between members. */
+  discardCopies(shard: number): Promise<void>
   /** Sends a command through a shard's inbox for other shards. */
   send(shard: number, command: Command): Promise<void>
   mintId(): string
@@ -158,7 +160,10 @@ export class ClusterErasure {
   async #clean(root: Address): Promise<void> {
     const deps = this.#deps
     const number = deps.client.shardOf(root)
+    await deps.discardCopies(number)
     const shard = deps.shards().find(one => one.number === number)
+    // Its journal may have been replaced by a fetched one since it caught up.
+    await shard?.followedToEnd()
     if (shard === undefined && hasJournal(number, deps)) setAside(number, 'erasure', deps)
     if (shard?.journal?.hasErasure === true) await shard.journal.compact()
     // A checkpoint in progress may be of the journal as it was.

@@ -12,6 +12,7 @@ import { UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import { onAbort } from '../../../actors/util/on-abort.js'
 import type { ClusterClient, ClusterLayout } from '../../../cluster/index.js'
 import { backupJournal, journalFiles, manifestFile, readManifest } from '../../../journal/index.js'
 import { mintCommandId } from '../../util/command-id.js'
@@ -48,6 +49,7 @@ type Reply =
   | { readonly ok: false; readonly message: string }
 
 interface Transfer {
+  readonly shard: number
   readonly directory: string
   readonly copied: Promise<unknown>
   readonly aborting: AbortController
@@ -85,6 +87,11 @@ export class JournalTransfers {
     }
   }
 
+  /** Ends the transfers of a shard, and deletes their copies. */
+  async endAll(shard: number): Promise<void> {
+    await Promise.all([...this.#transfers].flatMap(([id, one]) => (one.shard === shard ? this.#end(id) : [])))
+  }
+
   async close(): Promise<void> {
     await Promise.all([...this.#transfers.keys()].map(id => this.#end(id)))
     await remove(this.#directory)
@@ -119,7 +126,7 @@ export class JournalTransfers {
     const copied = this.#cleaned.then(() =>
       backupJournal(shardDirectory(shard, this.#deps), directory, aborting),
     )
-    const transfer = { directory, copied, aborting, cancelExpiry: noop }
+    const transfer = { shard, directory, copied, aborting, cancelExpiry: noop }
     this.#transfers.set(id, transfer)
     return transfer
   }
@@ -185,19 +192,23 @@ export async function fetchJournal(
     throw error
   } finally {
     // Otherwise the member deletes its copy when that expires.
-    await request({ offset: 0 }).catch(noop)
+    const ended = ask(member, { id, shard, offset: 0 }, { ...deps, signal: undefined }).catch(noop)
+    if (deps.signal?.aborted !== true) await ended
   }
 }
 
 async function ask(
   member: string,
   request: Request,
-  { client, layout, limits }: FetchDeps,
+  { client, layout, limits, signal }: FetchDeps,
 ): Promise<Uint8Array | undefined> {
   const subject = layout.names.member(member, TRANSFER_VERB)
   const timeoutMs = POLL_MS + limits.remoteReplyMsMax
   const pending = client.requests.ask(subject, `member ${member}`, encode(request), timeoutMs)
-  const reply = decode(await pending.reply) as Reply
+  const bytes = await new Promise<Uint8Array>((resolve, reject) => {
+    pending.reply.then(resolve, reject).finally(signal && onAbort(signal, () => reject(signal.reason)))
+  })
+  const reply = decode(bytes) as Reply
   if (reply.ok) return reply.chunk
   throw new UnavailableError(
     `member ${member} cannot send its journal of shard ${request.shard}: ${reply.message}`,

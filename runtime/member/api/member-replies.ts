@@ -5,7 +5,7 @@ import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { ClusterAccess } from '../../client/cluster/connect-cluster.js'
-import { type LocalShard, type MemberReply, readMemberReply } from './member-views.js'
+import { type Drained, type LocalShard, type MemberReply, readMemberReply } from './member-views.js'
 
 type ConnectedCluster = Pick<ClusterAccess, 'client' | 'layout'>
 
@@ -16,6 +16,7 @@ export interface MemberCopies {
   readonly requestError?: string
   /** The reason why the member cannot store commits. */
   readonly trouble?: string
+  readonly fetchesHistories?: true
 }
 
 /** Milliseconds within which a running member replies to requests that it answers from memory. */
@@ -30,8 +31,8 @@ export async function copiesOf(
       try {
         const reply = await requestMember(cluster, member, 'shards')
         if (reply.ok && 'shards' in reply) {
-          const { shards: copies, trouble } = reply
-          return { member, copies, trouble }
+          const { shards: copies, trouble, fetchesHistories } = reply
+          return { member, copies, trouble, fetchesHistories }
         }
         return {
           member,
@@ -45,11 +46,11 @@ export async function copiesOf(
   )
 }
 
-/** Whether other members have taken over all shards of the member. @throws UnavailableError */
-export async function drainMember(cluster: ConnectedCluster, member: string): Promise<boolean> {
+/** Asks a member to drain, and waits for that at most `leaveMsMax`. @throws UnavailableError */
+export async function drainMember(cluster: ConnectedCluster, member: string): Promise<Drained> {
   const waitMs = limits.leaveMsMax + limits.remoteReplyMsMax
   const reply = await requestMember(cluster, member, 'drain', { waitMs })
-  if (reply.ok && 'drained' in reply) return reply.drained
+  if (reply.ok && 'drained' in reply) return reply
   throw new UnavailableError(
     `member ${member}: expected its drain status, found ${reply.ok ? Object.keys(reply)[1] : reply.message}`,
     undefined,

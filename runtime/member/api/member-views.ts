@@ -28,17 +28,31 @@ export interface LocalShard {
   readonly held?: readonly HeldSummary[]
   /** Position of the first entry it has; absent: the shard's very first. */
   readonly historyFrom?: number
+  /** Whether it is getting the earlier entries from elsewhere. */
+  readonly isFetching?: true
   /** Why the shard cannot run here. */
   readonly error?: string
   /** Why its commits cannot be stored right now. */
   readonly noSpace?: string
 }
 
+/** The lists are of shards. Members of earlier releases send none. */
+export interface Drained {
+  /** Whether other members have taken all shards and their histories. */
+  readonly drained: boolean
+  /** Histories that other members have yet to get from this one. */
+  readonly histories?: readonly number[]
+  /** Those of them that no other member has. */
+  readonly lastCopies?: readonly number[]
+  /** Those of them that a member is fetching now. */
+  readonly fetched?: readonly number[]
+}
+
 export interface MemberViews {
   localShards(): readonly LocalShard[]
   readonly trouble: string | undefined
-  /** Hands all shards over to other members and takes no new ones. Returns whether all were taken in time. It stays a member. */
-  drain(): Promise<boolean>
+  /** Hands all shards over to other members and takes no new ones. Waits for that at most `leaveMsMax`. It stays a member. */
+  drain(): Promise<Drained>
   /** @throws UnavailableError when the shard has no copy on this member. */
   digestOf(request: DigestRequest): CopyDigest
 }
@@ -46,9 +60,15 @@ export interface MemberViews {
 /** Reply to the verbs `shards`, `drain` and `digest`. */
 export type MemberReply =
   | { readonly ok: true; readonly digest: CopyDigest }
-  /** `trouble`: why commits cannot be stored there. */
-  | { readonly ok: true; readonly shards: readonly LocalShard[]; readonly trouble?: string }
-  | { readonly ok: true; readonly drained: boolean }
+  | {
+      readonly ok: true
+      readonly shards: readonly LocalShard[]
+      /** Why commits cannot be stored there. */
+      readonly trouble?: string
+      /** Absent in releases that neither send nor fetch histories. */
+      readonly fetchesHistories?: true
+    }
+  | ({ readonly ok: true } & Drained)
   | { readonly ok: false; readonly message: string }
 
 /** Never rejects. */
@@ -68,9 +88,9 @@ async function replyTo(views: MemberViews, verb: string, body: Uint8Array): Prom
   try {
     if (verb === 'shards') {
       const { trouble } = views
-      return { ok: true, shards: views.localShards(), ...defined({ trouble }) }
+      return { ok: true, shards: views.localShards(), fetchesHistories: true, ...defined({ trouble }) }
     }
-    if (verb === 'drain') return { ok: true, drained: await views.drain() }
+    if (verb === 'drain') return { ok: true, ...(await views.drain()) }
     if (verb === 'digest') return { ok: true, digest: views.digestOf(decode(body) as DigestRequest) }
     return { ok: false, message: `expected the verb shards, drain or digest, found '${verb}'` }
   } catch (error) {
@@ -81,11 +101,12 @@ async function replyTo(views: MemberViews, verb: string, body: Uint8Array): Prom
 interface ViewedMember {
   readonly membership: Membership
   readonly broken: ReadonlyMap<number, unknown>
+  readonly historyKeeper: { isFetching(shard: MemberShard): boolean }
   shard(number: number): MemberShard | undefined
+  drain(): Promise<Drained>
 }
 
 export function viewsOf(member: ViewedMember, shards: number, storage: StorageHealth): MemberViews {
-  const { membership } = member
   return {
     localShards: () =>
       Array.from({ length: shards }, (_, shard) => localShard(member, shard, storage)).filter(
@@ -94,7 +115,7 @@ export function viewsOf(member: ViewedMember, shards: number, storage: StorageHe
     get trouble() {
       return storage.trouble
     },
-    drain: () => membership.drain(),
+    drain: () => member.drain(),
     digestOf: ({ shard, ...range }) => {
       const journal = member.shard(shard)?.journal
       if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy on this member`)
@@ -126,6 +147,7 @@ function localShard(member: ViewedMember, shard: number, storage: StorageHealth)
       held: held?.length ? held : undefined,
     }),
     ...((journal?.historyFrom ?? 1) > 1 ? { historyFrom: journal?.historyFrom } : {}),
+    ...(copy !== undefined && member.historyKeeper.isFetching(copy) && { isFetching: true }),
     ...defined({ error: error === undefined ? undefined : toErrorValue(error).message, noSpace }),
   }
 }

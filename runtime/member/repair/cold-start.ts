@@ -60,7 +60,7 @@ export class ColdStart {
       if (historyFrom > 1)
         this.#deps.logger.warn(
           fields,
-          'a shard was restored from a checkpoint image: this member does not have its earlier history',
+          'a shard was restored from a checkpoint image: its earlier history will be fetched from a member that has it',
         )
     } catch (error) {
       // The log may have everything. If not, reading it will show that, and `begin` is called again.
