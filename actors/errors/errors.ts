@@ -112,7 +112,7 @@ export class HistoryBeforeCheckpointError extends PerdureError {
   constructor(actorId: string, after: number, lastSeq: number, historyFrom: number) {
     super(
       'NotFound',
-      `${actorId}: entries ${after + 1} to ${lastSeq} are not in this journal, which was started from a checkpoint and begins at position ${historyFrom}: read them from another member or from a backup`,
+      `${actorId}: entries ${after + 1} to ${lastSeq} are not in this journal, which was started from a checkpoint: the history begins at entry ${lastSeq + 1}. Read from there (afterSeq: ${lastSeq}, --after ${lastSeq}), or run 'perdure doctor' to see whether another member has the earlier entries`,
       { actorId, details: { after, lastSeq, historyFrom } },
     )
   }

@@ -145,7 +145,7 @@ export const documentedLimits = {
   shardMovesMax: 4,
   /** How long a request waits for a shard that has no owner. */
   shardAwayMsMax: 5_000,
-  /** How long a leaving member waits until others have taken its shards. */
+  /** How long a leaving member waits until others have taken its shards and their histories. */
   leaveMsMax: 10_000,
   /** Minimum number of entries between two checkpoints of a shard. */
   imageEntriesMin: 50_000,

@@ -17,7 +17,7 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { forwardingApi } from './common/forwarding-api.js'
 import { offlineView } from './common/offline-view.js'
 import { publishedPage } from './common/published-page.js'
-import { assertNoneElsewhere, letterView, typeView } from './common/views.js'
+import { assertHistoryAfter, letterView, typeView } from './common/views.js'
 import { counted, type ListingDeps, listed } from './listing.js'
 
 export interface OfflineDeps {
@@ -56,9 +56,8 @@ export function offlineApi(deps: OfflineDeps): Api {
     }),
     get: async ({ address, atSeq }) => offlineView(address, atSeq, deps),
     history: async ({ address, after = 0, limit }) => {
-      const entries = journal.entries(address, after, rows(limit))
-      if (entries.length === 0) assertNoneElsewhere(address, after, journal)
-      return entries
+      assertHistoryAfter(address, after, journal)
+      return journal.entries(address, after, rows(limit))
     },
     published: async request => {
       if (bindings === undefined) throw withoutDefinition(request.address)

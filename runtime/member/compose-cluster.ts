@@ -399,8 +399,9 @@ function checkpointingOf(
       verifyPosition({ connection, layout, clock, limits }, shard, at),
   }
   const floors = new LogFloors(connection, layout)
-  const keeper = new CheckpointKeeper({
+  const keeper: CheckpointKeeper = new CheckpointKeeper({
     ...deps,
+    isFetched: shard => historyKeeper.isFetched(shard),
     floors,
     sent: new SentRetention(connection, layout),
     isHeldByBackup: what => isHeldByBackup(what, parts),

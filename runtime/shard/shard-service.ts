@@ -24,7 +24,7 @@ import { isWorkflowMistake } from '../../machines/index.js'
 import { type EventSource, queuedEvents } from '../api/common/event-queue.js'
 import { publishedPage } from '../api/common/published-page.js'
 import {
-  assertNoneElsewhere,
+  assertHistoryAfter,
   assertNotPruned,
   heartbeatsIn,
   quarantineIn,
@@ -245,10 +245,13 @@ export class ShardService implements ActorService {
     const { bindings, limits } = this.#deps
     const fold = foldTowards(address, seq, this.journal, bindings, limits)
     if (fold.seq >= seq) return fold.instance
-    for await (const entry of this.entries(address, fold.seq, seq - fold.seq)) {
+    for await (const entry of this.#keptEntries(address, fold.seq, seq - fold.seq)) {
       if (entry.seq > seq || !fold.take(entry)) break
     }
-    if (fold.seq < seq) assertNotPruned(address, seq, this.journal)
+    if (fold.seq < seq) {
+      assertHistoryAfter(address, Math.max(0, seq - 1), this.journal)
+      assertNotPruned(address, seq, this.journal)
+    }
     return fold.instance
   }
 
@@ -306,7 +309,7 @@ export class ShardService implements ActorService {
     } else if ((this.readSync(address)?.seq ?? 0) <= after) return
     let instance = await this.#stateToResumeFrom(address, after)
     if (instance !== undefined && instance.record.seq > after) yield stateOf(instance)
-    for await (const entry of this.entries(address, instance?.record.seq ?? 0)) {
+    for await (const entry of this.#keptEntries(address, instance?.record.seq ?? 0)) {
       // Pruning has overtaken a slow reader.
       if (instance !== undefined && entry.seq > instance.record.seq + 1)
         assertNotPruned(address, instance.record.seq + 1, this.journal)
@@ -326,8 +329,14 @@ export class ShardService implements ActorService {
     return known && revive(known, bindings.of(known))
   }
 
-  /** @param limit most entries to return. */
-  async *entries(
+  /** @param limit most entries to return. @throws HistoryBeforeCheckpointError */
+  async *entries(address: Address, after: number, limit?: number): AsyncGenerator<JournalEntry> {
+    assertHistoryAfter(address, after, this.#open().journal)
+    yield* this.#keptEntries(address, after, limit)
+  }
+
+  /** Begins later than `after` if the journal does. */
+  async *#keptEntries(
     address: Address,
     after: number,
     limit = Number.POSITIVE_INFINITY,
@@ -341,7 +350,7 @@ export class ShardService implements ActorService {
       // The shard is looked up for each page: a reader may be slow, and the shard may have stopped or restarted meanwhile.
       const page = this.#open().journal.entries(address, last, rows, readAheadBytesMax)
       if (page.length === 0) {
-        if (read === 0) assertNoneElsewhere(address, last, this.#open().journal)
+        if (read === 0) assertHistoryAfter(address, last, this.#open().journal)
         return
       }
       for (const [index, entry] of page.entries()) {

@@ -23,14 +23,19 @@ export async function deployments(t: TestContext, limits: Partial<Limits> = {}) 
     await rm(root, { recursive: true, force: true, maxRetries: 20 })
   })
   const { url } = await serverFor(t)
-  const deploy = async (name: string, actors: readonly AnyDefinition[], { hasId = true } = {}) => {
+  const deploy = async (
+    name: string,
+    actors: readonly AnyDefinition[],
+    { hasId = true, isEmpty = false, own = {} as Partial<Limits> } = {},
+  ) => {
+    if (isEmpty) await rm(join(root, name), { recursive: true, maxRetries: 20 })
     const member = (await createRuntime({
       actors,
       path: join(root, name),
       cluster: { servers: url, shards: SHARDS, ...(hasId && { member: name }) },
       control: false,
       metrics: true,
-      limits: { ...testLimits, ...limits },
+      limits: { ...testLimits, ...limits, ...own },
       logger: { warn() {}, error() {} },
     })) as ClusterMember
     members.push(member)

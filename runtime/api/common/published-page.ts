@@ -18,6 +18,7 @@ import { type ActorInstance, revive } from '../../engine/step/actor-instance.js'
 import { replay } from '../../engine/step/apply-command.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { isStartEntry, pinned } from '../../engine/step/history.js'
+import { assertHistoryAfter } from './views.js'
 
 export interface PublishedDeps {
   /** The journal at this moment: it may be closed and opened again between two calls. */
@@ -29,7 +30,8 @@ export interface PublishedDeps {
 
 /**
  * Events published by the entries after `after`, each with the entry's `seq` and `at`; none for an actor that does not exist.
- * @throws UnavailableError when the actor's version is not among `bindings`, or an entry cannot be folded again.
+ * @throws UnavailableError when the actor's version is not among `bindings`, or an entry cannot be folded again;
+ * HistoryBeforeCheckpointError.
  */
 export async function publishedPage(
   { address, after = 0, limit }: Input<'published'>,
@@ -37,6 +39,7 @@ export async function publishedPage(
 ): Promise<PublishedPage> {
   const { pageRowsMax, pageBytesMax, readShareEntriesMax, readAheadBytesMax } = deps.limits
   const eventsMax = Math.min(limit ?? pageRowsMax, pageRowsMax)
+  assertHistoryAfter(address, after, deps.journal())
   const base = deps.journal().recordAt(address, after)
   let instance = base && revive(base, deps.bindings.of(base))
   const events: PublishedView[] = []

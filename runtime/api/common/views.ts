@@ -21,6 +21,7 @@ import { stateHashOf, stateNames } from '../../../machines/index.js'
 import type { CommittedState } from '../../client/handle/service.js'
 import { queuesOf } from '../../engine/step/activity-names.js'
 import type { Bindings } from '../../engine/step/bindings.js'
+import { lastEntryLost } from '../../engine/step/history.js'
 import { taskSource } from '../../engine/step/policies.js'
 
 /** Copies nothing, since callers encode the view at once. */
@@ -176,18 +177,13 @@ function timerView({ id, event, dueAt, to }: ActorRecord['timers'][number]): Tim
 }
 
 /**
- * To be called when the journal has no entries of an actor after `after`.
- * @throws HistoryBeforeCheckpointError when there were some, which the journal lacks because it began with a checkpoint.
+ * @throws HistoryBeforeCheckpointError when the journal lacks entries of an actor after `after`, because it began with a checkpoint.
+ * Pruned entries are no error.
  */
-export function assertNoneElsewhere(
-  address: Address,
-  after: number,
-  journal: Pick<Journal, 'historyFrom' | 'read'>,
-): void {
-  if (journal.historyFrom === 1) return
-  const stored = journal.read(address)
-  const seq = stored?.stale?.seq ?? stored?.record.seq ?? 0
-  if (seq > after) throw new HistoryBeforeCheckpointError(address, after, seq, journal.historyFrom)
+export function assertHistoryAfter(address: Address, after: number, journal: Journal): void {
+  const lastSeq = lastEntryLost(address, after, journal)
+  if (lastSeq !== undefined)
+    throw new HistoryBeforeCheckpointError(address, after, lastSeq, journal.historyFrom)
 }
 
 /** To be called when the state after an entry could not be folded. @throws HistoryPrunedError when the history begins later. */

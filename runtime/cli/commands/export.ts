@@ -14,7 +14,7 @@ import { withHelp } from '../input/with-help.js'
 import { historyLine } from '../output/history.js'
 import { interruptible } from '../output/interruption.js'
 import { printJson, printText } from '../output/output.js'
-import { pagesOf, pathOption, type SourceFlags, withApi } from '../sources/source.js'
+import { pagesOf, type SourceFlags, withApi, withSource } from '../sources/source.js'
 
 type Machines = 'mermaid' | 'stately'
 type Lines = 'ndjson' | 'audit'
@@ -42,13 +42,14 @@ export function exportCommand(): Command {
       ]),
     )
     .option('--type <type>', "which of the module's machines to export")
-    .addOption(pathOption())
+  withSource(command)
     .option('--actors <module>', 'the module with the definition of an actor or a type')
     .action(runExport)
   return withHelp(command, [
     'export order/o-1 > o-1.ndjson',
     'export order --format ndjson | gzip > orders.ndjson.gz',
     'export order/o-1 --format audit',
+    'export order --nats nats://127.0.0.1:4222',
     'export ./orders.ts --type order --format mermaid',
   ])
 }
@@ -65,16 +66,16 @@ async function runExport(what: string, flags: Flags): Promise<void> {
   await interruptible(signal => withApi(flags, api => exportLines(what, linesOf[format], api), signal))
 }
 
-/** The lines to write for one actor. */
-const linesOf: Readonly<Record<Lines, (api: Api, actor: Address) => AsyncGenerator<object>>> = {
-  async *ndjson(api, actor) {
+/** The lines to write for one actor, from the entry after `from`. */
+const linesOf: Readonly<Record<Lines, (api: Api, actor: Address, from: number) => AsyncGenerator<object>>> = {
+  async *ndjson(api, actor, from) {
     for await (const entry of pagesOf<JournalEntry>(last =>
-      api.history({ address: actor, after: last?.seq ?? 0 }),
+      api.history({ address: actor, after: last?.seq ?? from }),
     ))
       yield historyLine(entry)
   },
-  async *audit(api, actor) {
-    for (let after: number | undefined = 0; after !== undefined; ) {
+  async *audit(api, actor, from) {
+    for (let after: number | undefined = from; after !== undefined; ) {
       const page: PublishedPage = await api.published({ address: actor, after })
       for (const { event } of page.events) yield event
       after = page.next
@@ -84,10 +85,28 @@ const linesOf: Readonly<Record<Lines, (api: Api, actor: Address) => AsyncGenerat
 
 async function exportLines(what: string, lines: (typeof linesOf)[Lines], api: Api): Promise<void> {
   let exists = false
+  let incomplete = 0
+  let example = ''
   for await (const actor of actorsOf(what, api)) {
     exists = true
-    for await (const line of lines(api, actor)) printJson(line)
+    let hasWritten = false
+    try {
+      for await (const line of lines(api, actor, 0)) {
+        printJson(line)
+        hasWritten = true
+      }
+    } catch (error) {
+      const lastSeq = lastLostIn(error)
+      if (lastSeq === undefined || hasWritten) throw error
+      if (incomplete++ === 0) example = `the history of ${actor} begins at entry ${lastSeq + 1}`
+      for await (const line of lines(api, actor, lastSeq)) printJson(line)
+    }
   }
+  if (incomplete > 0)
+    throw new PerdureError(
+      'NotFound',
+      `the export lacks the first entries of ${incomplete} ${incomplete === 1 ? 'actor' : 'actors'}, whose journal was started from a checkpoint: ${example}. Run 'perdure doctor' to see whether another member has them`,
+    )
   if (!exists)
     throw new PerdureError(
       'NotFound',
@@ -95,10 +114,20 @@ async function exportLines(what: string, lines: (typeof linesOf)[Lines], api: Ap
     )
 }
 
+/** For the error of a history that begins at a checkpoint: the last entry that is missing. */
+function lastLostIn(error: unknown): number | undefined {
+  const details = error instanceof PerdureError ? error.details : undefined
+  return details?.historyFrom === undefined ? undefined : (details.lastSeq as number)
+}
+
 async function* actorsOf(what: string, api: Api): AsyncGenerator<Address> {
   if (what.includes('/')) {
     const actor = address(what)
-    if ((await api.history({ address: actor, limit: 1 })).length > 0) yield actor
+    const exists = await api.history({ address: actor, limit: 1 }).then(
+      entries => entries.length > 0,
+      (error: unknown) => lastLostIn(error) !== undefined || Promise.reject(error),
+    )
+    if (exists) yield actor
     return
   }
   for await (const { id } of pagesOf<ListedView>(last => api.list({ type: what, after: last?.id }))) yield id

@@ -65,6 +65,10 @@ async function verify(directory: string, flags: Flags): Promise<void> {
     printLine(
       `${withoutCode} ended actors were not replayed: the definitions do not include the code that they ran`,
     )
+  if (report.incomplete !== undefined)
+    printLine(
+      `${report.incomplete.actors} actors lack the beginning of their history, which was not verified: the journal was started from a checkpoint, and begins at position ${report.incomplete.historyFrom}`,
+    )
   if (effects.compared < effects.entries)
     printLine(
       `effects (activities, messages, timers) compared at ${effects.compared} of the ${effects.entries} entries that had any`,

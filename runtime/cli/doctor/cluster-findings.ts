@@ -54,7 +54,7 @@ export async function clusterFindings(
     ...memberFindings(tables, memberCopies),
     ...heldFindings(memberCopies),
     ...(await journalFindings(cluster, tables, memberCopies)),
-    ...(await checkpointFindings(cluster, memberCopies)),
+    ...(await checkpointFindings(cluster, memberCopies, tables.members)),
     ...(await copyFindings(cluster, memberCopies)),
   ]
 }

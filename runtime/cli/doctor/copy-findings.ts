@@ -4,7 +4,7 @@
  */
 import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { limits } from '../../../actors/limits/limits.js'
-import { type CheckpointRow, readCheckpoints } from '../../../cluster/index.js'
+import { type CheckpointRow, type MemberRow, readCheckpoints } from '../../../cluster/index.js'
 import { type MemberCopies, requestMember } from '../../member/api/member-replies.js'
 import type { CopyDigest, DigestRequest } from '../../member/shards/copy-digest.js'
 import type { ConnectedCluster } from '../sources/cluster.js'
@@ -115,18 +115,19 @@ async function digestOf(
 const OVERDUE = 2 * limits.imagePatience
 
 /**
- * Checks the checkpoints of shards, and how much of the log is kept because of them.
+ * Checks the checkpoints of shards, how much of the log is kept because of them, and the copies of the histories before them.
  */
 export async function checkpointFindings(
   cluster: ConnectedCluster,
   memberCopies: readonly MemberCopies[],
+  members: readonly MemberRow[],
 ): Promise<Finding[]> {
   const rows = await readCheckpoints({ ...cluster, limits })
   const now = cluster.clock.now()
   return [
     freshnessFinding(rows, memberCopies, now),
     floorFinding(rows, now),
-    ...historyFindings(memberCopies),
+    ...historyFindings(rows, memberCopies, members.filter(one => !one.draining).length),
   ]
 }
 
@@ -186,21 +187,48 @@ function floorFinding(rows: readonly CheckpointRow[], now: number): Finding {
   return { about, verdict: 'good', found }
 }
 
-/** An incomplete history in one copy is normal. It is a problem when no copy is complete. */
-function historyFindings(memberCopies: readonly MemberCopies[]): Finding[] {
-  const copies = memberCopies.flatMap(one => one.copies)
-  const late = [...new Set(copies.filter(one => one.historyFrom !== undefined).map(one => one.shard))]
-  const lost = late.filter(shard => copies.every(one => one.shard !== shard || one.historyFrom !== undefined))
-  if (lost.length === 0) return []
-  return [
-    {
-      about: 'history',
-      verdict: 'note',
-      found: `starts at a checkpoint on every member: shards ${lost.join(', ')}`,
+/** @param members how many may hold shards. */
+function historyFindings(
+  rows: readonly CheckpointRow[],
+  memberCopies: readonly MemberCopies[],
+  members: number,
+): Finding[] {
+  const about = 'history'
+  const all = memberCopies.flatMap(one => one.copies).filter(one => one.role !== 'broken')
+  const shards = rows.flatMap(({ shard, floor }) => {
+    const copies = all.filter(one => one.shard === shard)
+    // The log has all of it, and a new copy is read from there.
+    if (floor === undefined && copies.every(one => one.historyFrom === undefined)) return []
+    const whole = copies.filter(
+      one => one.historyFrom === undefined && one.position >= (floor?.position ?? 0),
+    )
+    return { shard, whole: whole.length, copies }
+  })
+  const findings: Finding[] = []
+  const lost = shards.filter(({ whole }) => whole === 0)
+  const beginning = ({ shard, copies }: (typeof shards)[number]) => {
+    const from = copies.flatMap(one => one.historyFrom ?? [])
+    return from.length === 0 ? `${shard}` : `${shard} (begins at position ${Math.min(...from)})`
+  }
+  if (lost.length > 0)
+    findings.push({
+      about,
+      verdict: 'bad',
+      found: `no running member has the whole history of shards ${lost.map(beginning).join(', ')}`,
       advice:
-        'earlier history exists only in backups, in journals that were set aside, or in the directories of former members',
-    },
-  ]
+        'start a former member on its directory, and the others fetch the history from it. Otherwise the earlier entries exist only in backups and in journals that were set aside',
+    })
+  const single = members > 1 ? shards.filter(({ whole }) => whole === 1) : []
+  if (single.length > 0)
+    findings.push({
+      about,
+      verdict: 'bad',
+      found: `only one member has the whole history of shards ${single.map(({ shard }) => shard).join(', ')}`,
+      advice: single.every(({ copies }) => copies.some(one => one.isFetching))
+        ? 'a second member is fetching it: remove no member until that is done'
+        : "remove no member. A second one fetches it unless either runs an earlier release of Perdure; check the members' logs",
+    })
+  return findings
 }
 
 const UNITS = [

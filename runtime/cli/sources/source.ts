@@ -36,15 +36,19 @@ export function actorsOption(): Option {
   )
 }
 
-/** Adds the options that select the source. */
+/** Adds the options that select the source, and `--json`. */
 export function withSourceOptions(command: Command): Command {
+  return withSource(command).option('--json', 'print JSON instead of text')
+}
+
+/** Adds the options that select the source. */
+export function withSource(command: Command): Command {
   return command
     .addOption(pathOption())
     .addOption(
       natsOption('use the cluster on these NATS servers; an explicit --path takes precedence over NATS_URL'),
     )
     .addOption(clusterNameOption())
-    .option('--json', 'print JSON instead of text')
     .hook('preAction', (_, asked) => preferPath(asked))
 }
 

@@ -35,6 +35,22 @@ export function* entriesOf(
   }
 }
 
+/** The last entry after `after` that the journal lacks because it began with a checkpoint; undefined if there is none. */
+export function lastEntryLost(address: Address, after: number, journal: Journal): number | undefined {
+  if (journal.historyFrom === 1) return undefined
+  const [first] = journal.entries(address, after, 1)
+  if (first === undefined) {
+    const stored = journal.read(address)
+    const seq = stored?.stale?.seq ?? stored?.record.seq ?? 0
+    return seq > after ? seq : undefined
+  }
+  const seq = first.seq - 1
+  if (seq <= after) return undefined
+  // If the entry before was once in this journal, it was pruned.
+  const base = journal.recordAt(address, seq)
+  return base?.seq === seq && base.position >= journal.historyFrom ? undefined : seq
+}
+
 /** The instance after entry `seq`, or after the last entry if the history is shorter. */
 export function foldOnto(
   instance: ActorInstance,

@@ -14,7 +14,7 @@ import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Applied } from '../step/application.js'
 import { replay, versionBegunBy } from '../step/apply-command.js'
 import type { Bindings } from '../step/bindings.js'
-import { entriesOf, isStartEntry, pinned } from '../step/history.js'
+import { entriesOf, isStartEntry, lastEntryLost, pinned } from '../step/history.js'
 
 export interface VerifyReport {
   readonly actors: number
@@ -28,17 +28,20 @@ export interface VerifyReport {
   readonly differences: readonly Difference[]
   /** Ended actors that were not replayed, because their code is not among the definitions. Absent: none. */
   readonly withoutCode?: number
+  /** Actors whose first entries are missing, because the journal was started from a checkpoint. Absent: none. */
+  readonly incomplete?: { readonly actors: number; readonly historyFrom: number }
 }
 
 /** Replays every actor of a journal. */
 export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limits): VerifyReport {
-  let [actors, entries, digests, withoutCode] = [0, 0, 0, 0]
+  let [actors, entries, digests, withoutCode, incomplete] = [0, 0, 0, 0, 0]
   const effects = { entries: 0, compared: 0 }
   const differences: Difference[] = []
   let after: Address | undefined
   for (;;) {
     const page = journal.list({ limit: limits.pageRowsMax, after })
     for (const { address, status } of page) {
+      if (isIncomplete(address, journal)) incomplete++
       // With a type missing altogether, the definitions are more likely the wrong ones.
       if (status !== 'active' && bindings.has(typeOf(address)) && isRetired(address, journal, bindings)) {
         withoutCode++
@@ -53,8 +56,25 @@ export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limi
       if (verified.difference !== undefined) differences.push(verified.difference)
     }
     if (page.length < limits.pageRowsMax)
-      return { actors, entries, digests, effects, differences, ...(withoutCode > 0 && { withoutCode }) }
+      return {
+        actors,
+        entries,
+        digests,
+        effects,
+        differences,
+        ...(withoutCode > 0 && { withoutCode }),
+        ...(incomplete > 0 && { incomplete: { actors: incomplete, historyFrom: journal.historyFrom } }),
+      }
     after = page.at(-1)!.address
+  }
+}
+
+function isIncomplete(address: Address, journal: Journal): boolean {
+  try {
+    return lastEntryLost(address, 0, journal) !== undefined
+  } catch {
+    // The replay reports the damage.
+    return false
   }
 }
 

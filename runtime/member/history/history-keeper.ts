@@ -128,6 +128,19 @@ export class HistoryKeeper {
     return (shard.journal?.historyFrom ?? 1) > 1 && !hasNoSource && failures < FAILURES_MAX
   }
 
+  /** Whether `isFetching` holds for the shard on any member that it is assigned to. */
+  async isFetched(shard: number): Promise<boolean> {
+    const { membership } = this.#deps
+    if (
+      this.#member
+        ?.shards()
+        .some(one => one.number === shard && this.#isAssigned(shard) && this.isFetching(one))
+    )
+      return true
+    const others = membership.assignedTo(shard).filter(member => member !== membership.id)
+    return copiesIn(await copiesOf(this.#deps, others), shard).some(copy => copy.isFetching)
+  }
+
   /** Whether a shard that is not assigned to this member must be followed all the same. */
   retains(number: number, shard: MemberShard | undefined): boolean {
     if (shard === undefined) return this.#needed.has(number)
@@ -220,6 +233,7 @@ export class HistoryKeeper {
   /** Returns whether something waits for other members. */
   async #compare(): Promise<boolean> {
     const { membership, path } = this.#deps
+    if (this.#member === undefined) return false
     const situation = this.#situation
     const isSettled = (number: number) =>
       this.#isAssigned(number) &&

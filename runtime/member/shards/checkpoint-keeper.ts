@@ -46,6 +46,8 @@ export interface CheckpointKeeperDeps {
   readonly limits: Limits
   readonly logger: HostLogger
   isHeldByBackup(what: 'commits' | 'messages'): Promise<boolean>
+  /** Whether a member is fetching the shard's journal, which the log must then continue. */
+  isFetched(shard: number): Promise<boolean>
   /** @throws LogMismatchError when the log does not hold that commit. */
   verify(shard: number, at: LogPosition): Promise<unknown>
 }
@@ -235,7 +237,7 @@ export class CheckpointKeeper {
     const oldest = kept[CHECKPOINTS_KEPT - 1]
     if (oldest === undefined || (this.#floors.get(number) ?? 0) >= oldest.log.sequence) return
     if (!this.#isAlone() && kept.every(one => one.member === membership.id)) return
-    if (await this.#deps.isHeldByBackup('commits')) return
+    if ((await this.#deps.isHeldByBackup('commits')) || (await this.#deps.isFetched(number))) return
     for (const checkpoint of kept) await this.#deps.verify(number, checkpoint.log)
     const { log, position } = oldest
     if (await floors.raise(number, { log, position, at: clock.now(), member: membership.id }))

@@ -225,7 +225,7 @@ World.test('a member started from a checkpoint reports where its history begins'
   await add(second, 's-old', 1)
   await following
   assert.deepEqual(states, [3, 4])
-  const entries = await second.api.history({ address: 'strict/s-old' })
+  const entries = await second.api.history({ address: 'strict/s-old', after: 4 })
   assert.deepEqual(
     entries.map(one => one.seq),
     [5],

@@ -1,13 +1,17 @@
 /** Old and new code side by side: commands wait for a member that has their type or version. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { z } from 'zod'
+import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
+import { namesOf } from '../../../cluster/connection/names.js'
 import { activity, defineActor, starts, workflow } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { attempts, paymentWith } from '../../support/changing-code.js'
+import { connectionFor } from '../../support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '../../support/deployments.js'
+import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const pack = activity(async () => 'packed')
@@ -68,12 +72,37 @@ async function sideBySide(deploy: Awaited<ReturnType<typeof deployments>>) {
   return { old, updated }
 }
 
-test('three members under load are replaced one by one by code with a new type and a new version', async t => {
-  const deploy = await deployments(t)
+/** Runs orders on member `a` until the log lacks the first ones, so that an empty disk starts from checkpoints. Returns their versions by key. */
+async function ordersBeforePurge(t: TestContext, deploy: Awaited<ReturnType<typeof deployments>>) {
+  const member = await deploy('a', OLD, {
+    own: { imageEntriesMin: 5, imageEntriesPerActor: 1, imageLookMs: 50 },
+  })
+  const floors = new LogFloors(await connectionFor(t, deploy.url), { names: namesOf() })
+  const sent = new Map<string, string>()
+  await owningAll(member)
+  await until(async () => {
+    await Promise.all(
+      Array.from({ length: 8 }, async () => {
+        const key = `early-${sent.size}`
+        sent.set(key, '1')
+        await member.actor(orderV1, key).start()
+        await member.actor(orderV1, key).send({ type: 'CONFIRM' })
+      }),
+    )
+    // A checkpoint includes the entries that are not materialized.
+    for (const { journal } of member.shards) journal?.materialize()
+    return (await Promise.all(member.owned.map(shard => floors.get(shard)))).every(Boolean) || undefined
+  })
+  await member.stop()
+  return sent
+}
+
+test('three members under load are replaced one by one, with empty disks and code with a new type and a new version', async t => {
+  const deploy = await deployments(t, { leaveMsMax: TIMEOUT_MS })
+  const sent = await ordersBeforePurge(t, deploy)
   const members = new Map<string, ClusterMember>()
   for (const name of ['a', 'b', 'c']) members.set(name, await deploy(name, OLD))
   await owningAll(...members.values())
-  const sent = new Map<string, string>()
   const loads = new Map<string, () => Promise<void>>()
   let held = 0
   const load = (name: string, definition: typeof orderV1) => {
@@ -101,7 +130,7 @@ test('three members under load are replaced one by one by code with a new type a
     await moreOrders()
     await loads.get(name)!()
     await members.get(name)!.stop()
-    members.set(name, await deploy(name, NEW))
+    members.set(name, await deploy(name, NEW, { isEmpty: true }))
     load(name, order as unknown as typeof orderV1)
     await owningAll(...members.values())
   }
@@ -110,8 +139,13 @@ test('three members under load are replaced one by one by code with a new type a
 
   const member = members.get('a')!
   await until(async () => (await member.count(order, { status: 'done' })) === sent.size || undefined)
-  for (const [key, version] of sent)
-    assert.equal(await member.actor(order, key).output(), version === '2' ? 'shipped' : 'packed', key)
+  for (const [key, version] of sent) {
+    const actor = member.actor(order, key)
+    assert.equal(await actor.output(), version === '2' ? 'shipped' : 'packed', key)
+    const seqs = []
+    for await (const { seq } of actor.history()) seqs.push(seq)
+    assert.ok(seqs.length >= 3 && seqs.every((seq, index) => seq === index + 1), `${key}: ${seqs}`)
+  }
   assert.ok(held > 0, 'some starts had to wait')
   assert.equal((await member.api.stats()).deadLetters, 0)
   assert.deepEqual(await Promise.all([...members.values()].map(heldOn)), [0, 0, 0])

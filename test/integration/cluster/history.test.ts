@@ -1,0 +1,174 @@
+/** Histories outlive the members that wrote them, and a history that is incomplete says so. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { limits as usual } from '../../../actors/limits/limits.js'
+import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
+import { namesOf } from '../../../cluster/connection/names.js'
+import { assign } from '../../../cluster/members/assignment.js'
+import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
+import { defineActor } from '../../../runtime/index.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import { connectionFor } from '../../support/cluster-log.js'
+import { strict } from '../../support/http-world.js'
+import { add, RepairWorld } from '../../support/repair-world.js'
+import { TIMEOUT_MS } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const ticker = defineActor({
+  type: 'ticker',
+  version: '1',
+  create: () => undefined,
+  keep: { entries: 2 },
+  store: { context: { n: 0 }, on: { TICK: ({ n }: { n: number }) => ({ n: n + 1 }) } },
+})
+const MAIN = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
+const LIMITS: Partial<Limits> = { leaseMs: 20_000, leaveMsMax: TIMEOUT_MS, retentionSweepMs: 200 }
+/** Members in the order in which the shard is assigned to them. */
+const [FIRST, SECOND, THIRD] = (() => {
+  const ids = ['m1', 'm2', 'm3']
+  const { owner, standby } = assign(
+    ids.map(id => ({ id })),
+    1,
+  )[0]!
+  return [owner!, standby!, ids.find(id => id !== owner && id !== standby)!] as const
+})()
+
+/** A cluster whose log was purged. Only the stopped member `THIRD` has the first four entries of `old` and `erased`. */
+async function purged(t: TestContext) {
+  // Before the server stops.
+  t.after(() => world.stopAll())
+  const world = await RepairWorld.open(t, [strict, ticker])
+  const floors = new LogFloors(await connectionFor(t, world.server.url), { names: namesOf() })
+  const member = await world.start(THIRD, {}, { ...LIMITS, imageLookMs: 50, imageEntriesMin: 5 })
+  for (const key of ['old', 'erased']) await add(member, key, 3)
+  const journal = member.shard(0)!.journal!
+  // A checkpoint includes the entries that are not materialized.
+  journal.materialize()
+  await until(() => journal.backlog().segments === 0 || undefined)
+  const { position } = journal
+  await until(async () => {
+    await add(member, 'filler', 3)
+    return ((await floors.get(0))?.position ?? 0) > position || undefined
+  })
+  await world.stop(THIRD)
+  const perdure = (...args: string[]) =>
+    new Promise<{ code: unknown; out: string; err: string }>(resolve =>
+      execFile(process.execPath, [MAIN, ...args, '--nats', world.server.url], (error, out, err) =>
+        resolve({ code: error?.code ?? 0, out, err }),
+      ),
+    )
+  return { world, perdure, start: (id: string) => world.start(id, {}, LIMITS) }
+}
+
+async function seqsOf(history: AsyncIterable<{ seq: number }>): Promise<number[]> {
+  const seqs = []
+  for await (const { seq } of history) seqs.push(seq)
+  return seqs
+}
+
+function isWhole(member: ClusterMember): true | undefined {
+  return member.shard(0)?.journal?.historyFrom === 1 || undefined
+}
+
+function ready(member: ClusterMember): Promise<unknown> {
+  return until(async () => (await member.fetch(new Request('http://localhost/readyz'))).ok || undefined)
+}
+
+test('a history that no member has is an error, until a former member comes back with it', async t => {
+  const { world, perdure, start } = await purged(t)
+  const [owner, standby] = [await start(FIRST), await start(SECOND)]
+  await Promise.all([ready(owner), ready(standby)])
+  await add(owner, 'old', 1)
+  const old = owner.actor(strict, 'old')
+  const lost = { code: 'NotFound', message: /entries 1 to 4 are not .* begins at entry 5/ }
+  await assert.rejects(seqsOf(old.history()), lost)
+  await assert.rejects(old.events({ after: '0' })[Symbol.asyncIterator]().next(), lost)
+  assert.deepEqual(await seqsOf(old.history({ afterSeq: 4 })), [5])
+  const [doctor, history, exported] = await Promise.all([
+    perdure('doctor'),
+    perdure('history', 'strict/old'),
+    perdure('export', 'strict/old'),
+  ])
+  assert.match(doctor.out, /bad +history +no running member has the whole history of shards 0 \(begins at/)
+  assert.match(history.err, lost.message)
+  assert.equal(JSON.parse(exported.out).seq, 5)
+  assert.match(exported.err, /the history of strict\/old begins at entry 5/)
+  assert.ok([doctor, history, exported].every(({ code }) => code !== 0))
+  const verified = () => verifyJournal(owner.shard(0)!.journal!, new Bindings([strict, ticker]), usual)
+  assert.equal(verified().incomplete?.actors, 3)
+
+  // The former member's journal knows nothing of this erasure and this pruning.
+  await owner.actor(strict, 'erased').erase()
+  const ticks = owner.actor(ticker, 't')
+  const [oldest = 0] = await until(async () => {
+    await Promise.all(Array.from({ length: 50 }, () => ticks.send({ type: 'TICK' })))
+    const seqs = await seqsOf(ticks.history())
+    return seqs[0] === 1 ? undefined : seqs
+  })
+  assert.ok((await seqsOf(ticks.history()))[0]! >= oldest)
+  const former = await start(THIRD)
+  await until(() => isWhole(owner) && isWhole(standby))
+  assert.equal(await add(owner, 'old', 1), 5)
+  assert.deepEqual(await seqsOf(old.history()), [1, 2, 3, 4, 5, 6])
+  for (const member of [owner, standby]) {
+    await member.shard(0)!.followedToEnd()
+    const journal = member.shard(0)!.journal!
+    assert.deepEqual(journal.entries('strict/erased', 0, 10), [])
+    assert.ok(journal.entries('ticker/t', 0, 1)[0]!.seq >= oldest)
+  }
+  const { differences, incomplete } = verified()
+  assert.deepEqual([differences, incomplete], [[], undefined])
+  await until(() => former.shards.length === 0 || undefined)
+  assert.deepEqual(world.errors, [])
+})
+
+test('readiness, drain and a stop wait for the history', async t => {
+  const { world, perdure, start } = await purged(t)
+  await start(THIRD)
+  const second = await start(SECOND)
+  await ready(second)
+  assert.ok(isWhole(second))
+  await world.stop(THIRD)
+  await rm(world.path(THIRD), { recursive: true })
+
+  const first = await start(FIRST)
+  assert.equal((await second.drain()).drained, true)
+  assert.ok(isWhole(first))
+  await world.stop(SECOND)
+
+  const third = await start(THIRD)
+  await world.stop(FIRST)
+  assert.ok(isWhole(third))
+  assert.deepEqual(await seqsOf(third.actor(strict, 'old').history()), [1, 2, 3, 4])
+  const { code, out } = await perdure('export', 'strict/old')
+  assert.deepEqual([code, out.trim().split('\n').length], [0, 4])
+})
+
+test('the doctor is bad and drain fails while a history cannot be copied', async t => {
+  const { world, perdure, start } = await purged(t)
+  const holder = await world.start(THIRD, {}, { ...LIMITS, leaveMsMax: 500 })
+  await ready(holder)
+  // The member cannot make the copy that it sends.
+  await writeFile(join(world.path(THIRD), 'transfers'), '')
+  const other = await world.start(SECOND, {}, { ...LIMITS, shardRetryMs: 10 })
+  await ready(other)
+  assert.ok(world.warnings.some(({ message }) => /history of a shard could not be fetched/.test(message)))
+  assert.match(
+    (await perdure('doctor')).out,
+    /bad +history +only one member has the whole history of shards 0/,
+  )
+  const drain = await perdure('drain', THIRD)
+  assert.deepEqual([drain.code, /no other member has the histories of shards 0/.test(drain.out)], [1, true])
+  assert.ok(isWhole(holder))
+
+  await rm(join(world.path(THIRD), 'transfers'))
+  await world.stop(SECOND)
+  const again = await start(SECOND)
+  await until(() => isWhole(again) && (holder.shards.length === 0 || undefined))
+})
