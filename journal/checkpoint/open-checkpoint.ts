@@ -36,7 +36,8 @@ export async function openCheckpoint({ file, to, metadata }: OpenTask): Promise<
   await unpack(file, files, metadata)
   const db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
   try {
-    migrate(db, files.journal, false)
+    // Whether the previous release may still use it is decided when the journal is opened.
+    migrate(db, files.journal, false, true)
     const segments = new SegmentTable(db, files.journal)
     const end = endOf(segments.newest())
     const found = {

@@ -16,7 +16,7 @@ import type { PackedSegment } from '../segment/segment.js'
 import { checkHighWater } from './memtable/load.js'
 import { type OpenedFiles, SqliteJournal } from './sqlite-journal.js'
 import type { Damage } from './tables/actor-table.js'
-import { migrate } from './tables/schema.js'
+import { migrate, settleSchema } from './tables/schema.js'
 import { SegmentTable } from './tables/segment-table.js'
 import type { JournalLimits } from './writer/backlog.js'
 import type { JournalThread } from './writer/journal-thread.js'
@@ -50,6 +50,8 @@ export interface WriterOptions extends CommonOptions {
   readonly ownThread?: boolean
   /** A writer thread shared with other journals, used instead of a dedicated one. */
   readonly sharedThread?: JournalThread
+  /** Whether the journal must stay usable by the previous release. Asked when it is opened and when it is closed. */
+  readonly allowsDowngrade?: () => boolean
 }
 
 export interface ReaderOptions extends CommonOptions {
@@ -115,9 +117,12 @@ function openFiles(
   const mark = readHighWater(files.highWater)
   const open = () =>
     connect(files.journal, { readOnly, durability, bytesMax: readOnly ? undefined : options.bytesMax })
+  const allowsDowngrade = readOnly ? undefined : options.allowsDowngrade
+  const isProvisional = allowsDowngrade?.() === true
+  if (isProvisional) cleanup.add(() => cleanup.isOpened && settleSchema(open, allowsDowngrade!()))
   let db = open()
   cleanup.add(() => db.close())
-  migrate(db, files.journal, readOnly)
+  migrate(db, files.journal, readOnly, isProvisional)
   const segments = new SegmentTable(db, files.journal)
   const bounds = { ...limits, ...options.limits }
   const hasThread = !readOnly && (options.ownThread === true || options.sharedThread !== undefined)

@@ -6,8 +6,9 @@
 import type { QueueSettings } from '../../actors/contract/queues.js'
 import { assertForMember, type Limits } from '../../actors/limits/limits.js'
 import type { Command } from '../../actors/model/command.js'
+import { CURRENT_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { LogPosition } from '../../actors/ports/journal.js'
+import type { Journal, LogPosition } from '../../actors/ports/journal.js'
 import {
   CheckpointStore,
   ClusterClient,
@@ -188,6 +189,8 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const streams = (shard: number) => streamsOf(shard, { ...parts, log, client, deploy })
   const checkpointing = checkpointingOf({ ...parts, membership, client, streams, member: () => member })
   const recovery = await recoveryOf(id, parts, log)
+  const openJournal = (shard: number) =>
+    openShard(shard, { ...parts, allowsDowngrade: () => membership.format === CURRENT_FORMAT - 1 })
   const member: ClusterMember = new ClusterMember({
     ...checkpointing,
     ...recovery,
@@ -217,8 +220,8 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     hooks: parts.hooks,
     verbsOf: shard => layout.names.owner(shard, '*'),
     streamsOf: streams,
-    repair: repairOf({ ...parts, member: id }, checkpointing.coldStart, recovery.emptyShards),
-    openJournal: shard => openShard(shard, parts),
+    repair: repairOf({ ...parts, member: id, openJournal }, checkpointing.coldStart, recovery.emptyShards),
+    openJournal,
     isHere: (shard, address) => shardOf(address, layout.shards) === shard,
     watchDisconnect: ms => watchDisconnect(connection, clock, ms),
     disconnect: () => connection.close(),
@@ -445,6 +448,7 @@ function repairOf(
     connection: ClusterConnection
     layout: ClusterLayout
     member: string
+    openJournal(shard: number): Journal
   },
   coldStart: ColdStart,
   emptyShards: EmptyShards,
@@ -459,7 +463,7 @@ function repairOf(
     logger,
     acceptLogLoss: cluster.acceptLogLoss === true,
     wasStartedEmpty: shard => emptyShards.wasStartedEmpty(shard),
-    openJournal: shard => openShard(shard, parts),
+    openJournal: parts.openJournal,
     survey: (shard, own) => surveyLog(deps, shard, own),
     beginWithCheckpoint: (shard, found, makeSpace) => coldStart.begin(shard, found, makeSpace),
     setAside: (shard, position) => setAside(shard, position, parts),

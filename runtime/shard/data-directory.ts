@@ -23,6 +23,8 @@ export interface DataDirectory {
   readonly ownThread?: boolean
   /** A thread that also writes other journals, instead of one of its own. */
   readonly sharedThread?: JournalThread
+  /** Whether a member of the previous release may still be started on it. */
+  readonly allowsDowngrade?: () => boolean
 }
 
 /** The directory is held exclusively until the journal is closed. @throws SetupError */
@@ -54,5 +56,6 @@ export function openDataDirectory(options: DataDirectory): Journal {
     sharedThread,
     durability,
     bytesMax,
+    allowsDowngrade: options.allowsDowngrade,
   })
 }

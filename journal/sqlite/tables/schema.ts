@@ -341,6 +341,13 @@ const blobs = `
   END;
 `
 
+const dropBlobs = `
+  DROP TRIGGER dead_letter_blobs_released;
+  DROP TABLE blob_hold;
+  DROP TABLE blob_chunk;
+  DROP TABLE blob;
+`
+
 /** Lets a read-only connection use the schemas before `blobs`. */
 const withoutBlobs = `
   CREATE TEMP TABLE blob (no, hash, size, expires_at);
@@ -352,6 +359,7 @@ const withoutRemovals = 'CREATE TEMP TABLE history_base (actor, seq, checksum, r
 
 /** The schema of the first release. */
 const SCHEMA_WITHOUT_LISTS = 9
+const SCHEMA_WITHOUT_BLOBS = 11
 /**
  * Lets a read-only connection use that schema. These temporary tables shadow those of the same name in the file, and
  * present every row as having no kind yet.
@@ -386,11 +394,15 @@ export const schemaVersion = migrations.length
 
 /**
  * Migrates the database to the current schema.
+ * @param allowsDowngrade keeps the number of the schema before `blobs`, so that the previous release can still open the file. That
+ *   release ignores the tables of blobs, and none are stored while it may come back.
  * @throws SetupError `JournalTooNew` if a later release wrote it, `JournalTooOld` if a read-only connection would need
  *   a migration, `JournalCorrupt` if it is not a journal.
  */
-export function migrate(db: Connection, file: string, readOnly: boolean): void {
-  const found = db.pragma('user_version', { simple: true }) as number
+export function migrate(db: Connection, file: string, readOnly: boolean, allowsDowngrade = false): void {
+  const marked = db.pragma('user_version', { simple: true }) as number
+  const found = marked === SCHEMA_WITHOUT_BLOBS && hasBlobTables(db) ? marked + 1 : marked
+  const mark = allowsDowngrade ? Math.max(marked, SCHEMA_WITHOUT_BLOBS) : schemaVersion
   const owner = db.pragma('application_id', { simple: true }) as number
   const empty = db.prepare('SELECT count(*) FROM sqlite_schema').pluck().get() === 0
   if (owner !== APPLICATION_ID && !(empty && owner === 0 && !readOnly))
@@ -404,7 +416,7 @@ export function migrate(db: Connection, file: string, readOnly: boolean): void {
       `${file} has schema ${found}, but this version of Perdure supports schemas up to ${schemaVersion}: upgrade Perdure`,
       { file, found, known: schemaVersion },
     )
-  if (found === schemaVersion) return
+  if (found === schemaVersion && (readOnly || marked === mark)) return
   if (readOnly && found >= SCHEMA_WITHOUT_LISTS)
     return void db.exec(
       [withoutLists, withoutRemovals, withoutBlobs].slice(found - SCHEMA_WITHOUT_LISTS).join(''),
@@ -418,6 +430,29 @@ export function migrate(db: Connection, file: string, readOnly: boolean): void {
   db.transaction(() => {
     for (const migration of migrations.slice(found)) db.exec(migration)
     db.pragma(`application_id = ${APPLICATION_ID}`)
-    db.pragma(`user_version = ${schemaVersion}`)
+    db.pragma(`user_version = ${mark}`)
   }).immediate()
+}
+
+/**
+ * For a journal that was opened with `allowsDowngrade` and is closed now: undoes the migration if that still holds, since the previous
+ * release makes no checkpoints of a journal with unknown tables, and otherwise makes it final.
+ */
+export function settleSchema(open: () => Connection, allowsDowngrade: boolean): void {
+  let db: Connection | undefined
+  try {
+    db = open()
+    if (db.pragma('user_version', { simple: true }) !== SCHEMA_WITHOUT_BLOBS) return
+    if (allowsDowngrade && db.prepare('SELECT 1 FROM blob_hold').get() === undefined)
+      db.exec(`BEGIN IMMEDIATE; ${dropBlobs} COMMIT`)
+    else db.pragma(`user_version = ${schemaVersion}`)
+  } catch {
+    // As after a crash, the journal stays as it was opened, which both releases can use.
+  } finally {
+    db?.close()
+  }
+}
+
+function hasBlobTables(db: Connection): boolean {
+  return db.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'blob_hold'").get() !== undefined
 }

@@ -119,6 +119,36 @@ describe('a journal of an older schema', () => {
   })
 })
 
+describe('a journal that the previous release may get back', () => {
+  const assertSchema = (number: number, blobTables: number) =>
+    onDatabase(db => {
+      const tables = "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name LIKE 'blob%'"
+      assert.deepEqual(
+        [db.pragma('user_version', { simple: true }), db.prepare(tables).pluck().get()],
+        [number, blobTables],
+      )
+    })
+
+  it('has the previous schema when it is closed, until the upgrade is final', async () => {
+    let isAllowed = true
+    const open = () => openForTest(directory.path, { allowsDowngrade: () => isAllowed })
+    const first = open()
+    await first.append(new CommitMaker(0).make([{ address: 'order/1' }]))
+    assertSchema(11, 3)
+    assert.equal(checkIntegrity(directory.path).position, 1)
+    first.close()
+    assertSchema(11, 0)
+    const second = open()
+    assert.equal(second.read('order/1')?.record.seq, 1)
+    isAllowed = false
+    second.close()
+    assertSchema(schemaVersion, 3)
+    isAllowed = true
+    open().close()
+    assertSchema(schemaVersion, 3)
+  })
+})
+
 describe('a journal of a newer schema', () => {
   it('is refused, naming both versions, and is not modified', () => {
     openForTest(directory.path).close()
