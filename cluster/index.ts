@@ -30,7 +30,14 @@ export { ClusterCommitLog, sendThroughLog } from './log/commit-log.js'
 export type { CommitForm } from './log/commit-messages.js'
 export { followCommits } from './log/commit-reader.js'
 export type { ClusterObserver, LogAppendReport } from './log/in-flight-commits.js'
-export { type LogSurvey, type LostTail, LostTails, surveyLog } from './log/survey-log.js'
+export {
+  isLongerJournal,
+  type JournalLength,
+  type LogSurvey,
+  type LostTail,
+  LostTails,
+  surveyLog,
+} from './log/survey-log.js'
 export { verifyPosition } from './log/verify-position.js'
 export { ClusterNotes } from './members/buckets.js'
 export {

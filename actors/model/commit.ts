@@ -141,7 +141,7 @@ export interface InboxPosition {
   readonly inbox: 'commands' | 'sends'
   /** Sequence of the last message read, from 1; 0: none. */
   readonly sequence: number
-  /** Hash of that message, which proves later that the stream is the same. */
+  /** Hash of that message, which proves later that the stream is the same. At the start of a recreated log: of the last commit before it. */
   readonly hash: string
   /** How many commands of that message were taken, if not all. Reading continues within it. */
   readonly index?: number

@@ -49,6 +49,8 @@
  *    `readAt` and `missed` in the state of a consumer group.
  *    The request `transfer` to a member, and the keys `backup` and `restore` of the bucket of shards, which older members refuse or ignore.
  *    `fetchesHistories`, `isFetching` and the lists of shards in a member's replies to `shards` and `drain`, which older members ignore.
+ *    `end` in the note of the longest journal, and the hash at the start of a recreated log (runtime/member/shards/replicated-log.ts), which older
+ *    members ignore.
  *    Baggage in trace contexts (trace-context.ts).
  *    `DeadLetter.heldFor`, `Command.callerVersion` and `Command.heldAs`. Older members ignore the header `Perdure-Version` and the `previous`
  *    of a heartbeat, so those are sent at once.

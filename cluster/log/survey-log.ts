@@ -5,6 +5,7 @@
 
 import { LogMismatchError } from '../../actors/errors/errors.js'
 import type { Commit } from '../../actors/model/commit.js'
+import type { LogPosition } from '../../actors/ports/journal.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { ClusterNotes } from '../members/buckets.js'
@@ -94,11 +95,23 @@ class Comparison implements LogSurvey {
   }
 }
 
-export interface LostTail {
+/** Where a journal ends. Commits without entries, such as those of dead letters, advance only `end`. */
+export interface JournalLength {
+  readonly position: number
+  /** Its last commit's place in the log. Absent in the notes of older members. */
+  readonly end?: Pick<LogPosition, 'incarnation' | 'sequence'> | undefined
+}
+
+export function isLongerJournal(one: JournalLength, other: JournalLength): boolean {
+  if (one.position !== other.position) return one.position > other.position
+  if (one.end === undefined || other.end === undefined) return false
+  return (one.end.incarnation - other.end.incarnation || one.end.sequence - other.end.sequence) > 0
+}
+
+export interface LostTail extends JournalLength {
   /** The member that has the lost part. */
   readonly member: string
-  /** Last position in that member's journal, and in the log. */
-  readonly position: number
+  /** Last position in the log. */
   readonly logPosition: number
 }
 
@@ -122,7 +135,7 @@ export class LostTails {
   /** Keeps the note of the longest journal. */
   async note(shard: number, tail: LostTail): Promise<void> {
     await this.#notes.update<LostTail>(key(shard), known =>
-      (known?.position ?? 0) >= tail.position ? undefined : tail,
+      isLongerJournal(tail, known ?? { position: 0 }) ? tail : undefined,
     )
   }
 

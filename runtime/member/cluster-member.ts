@@ -360,7 +360,8 @@ export class ClusterMember extends RemoteClient implements Runtime {
     await shard.caughtUp(end === undefined ? 0 : end.sequence + end.chunks - 1)
     // A journal that has caught up and is still empty, or of the earlier log, has read nothing but claims.
     const isEmpty = end === undefined || shard.isOfEarlierLog || shard.journal?.logPosition === undefined
-    await repair.assertComplete(number, { position: shard.journal?.position ?? 0, isEmpty, tail })
+    const { position = 0, logPosition } = shard.journal ?? {}
+    await repair.assertComplete(number, { position, end: logPosition, isEmpty, tail })
     return end
   }
 

@@ -11,12 +11,14 @@ import { LogMismatchError, UnavailableError } from '../../../actors/errors/error
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import type {
-  ClusterCommitLog,
-  ClusterLayout,
-  LogSurvey,
-  LostTail,
-  LostTails,
+import {
+  type ClusterCommitLog,
+  type ClusterLayout,
+  isLongerJournal,
+  type JournalLength,
+  type LogSurvey,
+  type LostTail,
+  type LostTails,
 } from '../../../cluster/index.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { ShardCopy } from '../shards/shard-directory.js'
@@ -59,10 +61,8 @@ const OF_AN_EMPTY_LOG =
 const OF_ANOTHER_HISTORY =
   'the journal was left unchanged. To continue from the journals, stop all members, delete the streams, remove the newer copies of the shard and start with cluster.acceptLogLoss; to continue from the log, move the directory of the shard away'
 
-/** What is known about a shard before it is taken over. */
-export interface LogCheck {
-  /** Position of the journal here. */
-  readonly position: number
+/** What is known about a shard and the journal here before it is taken over. */
+export interface LogCheck extends JournalLength {
   /** Whether the log has no commit of the shard. */
   readonly isEmpty: boolean
   readonly tail: LostTail | undefined
@@ -158,15 +158,16 @@ export class ShardRepair {
   }
 
   /** @throws UnavailableError while another member has what the log has lost of the shard, and this one does not. */
-  async assertComplete(shard: number, { position, isEmpty, tail }: LogCheck): Promise<void> {
+  async assertComplete(shard: number, { position, end, isEmpty, tail }: LogCheck): Promise<void> {
     const { lostTails, acceptLogLoss, logger } = this.#deps
     if (tail === undefined) return
     const mayGiveUp = acceptLogLoss && !isEmpty
-    if (position < tail.position && !mayGiveUp)
+    const isShorter = isLongerJournal(tail, { position, end })
+    if (isShorter && !mayGiveUp)
       throw new UnavailableError(
         `shard ${shard}: the log has lost its entries ${tail.logPosition + 1} to ${tail.position}, which the journal of member '${tail.member}' holds: ${WHAT_TO_DO}`,
       )
-    if (position < tail.position)
+    if (isShorter)
       logger.error(
         { shard, position, lost: tail },
         'a shard continues without the entries that its log has lost',
@@ -228,8 +229,8 @@ export class RecreatedLog {
   readonly #deps: RecreatedLogDeps
   /** Time on the monotonic clock from which shards may be owned, in ms. */
   readonly #ownedFrom: number
-  /** Positions of the journals here that are from a previous log and may be the longest, by shard. */
-  readonly #candidates = new Map<number, number>()
+  /** The journals here that are from a previous log and may be the longest, by shard. */
+  readonly #candidates = new Map<number, JournalLength>()
 
   constructor(deps: RecreatedLogDeps) {
     const { layout, clock, limits } = deps
@@ -256,9 +257,10 @@ export class RecreatedLog {
       copies.map(async ({ shard, position, logPosition }) => {
         if (position === 0 || logPosition === undefined || logPosition.incarnation >= layout.incarnation)
           return
-        this.#candidates.set(shard, position)
+        const length = { position, end: logPosition }
+        this.#candidates.set(shard, length)
         if ((await log.last(shard)) === undefined)
-          await lostTails.note(shard, { member, position, logPosition: 0 })
+          await lostTails.note(shard, { member, ...length, logPosition: 0 })
       }),
     )
   }
@@ -271,7 +273,8 @@ export class RecreatedLog {
   /** Whether the shard still waits for the longest journal, and the one here is as long. */
   async hasLongest(shard: number): Promise<boolean> {
     const longest = await this.#deps.lostTails.get(shard)
-    if (longest !== undefined && longest.position <= (this.#candidates.get(shard) ?? 0)) return true
+    if (longest !== undefined && !isLongerJournal(longest, this.#candidates.get(shard) ?? { position: 0 }))
+      return true
     this.#candidates.delete(shard)
     return false
   }

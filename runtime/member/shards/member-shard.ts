@@ -28,8 +28,10 @@ import type { DetachedAttempts } from './detached-attempts.js'
 import { MemberInbox } from './inbox.js'
 import {
   appendToReplica,
+  assertContinues,
   assertNext,
   type CopyDeps,
+  namingEnd,
   ReplicatedLog,
   type SharedLog,
 } from './replicated-log.js'
@@ -213,6 +215,7 @@ export class MemberShard {
       if (commit !== undefined) {
         const log = { stream: this.#deps.streams.log, shard: this.number }
         assertNext(commit, journal, log)
+        if (this.isOfEarlierLog) assertContinues(commit, journal, log)
         const whole = commit.whole(address => journal.stateOf(address), log)
         await appendToReplica(this.number, journal, { commit: whole, at }, this.#deps)
       }
@@ -271,7 +274,7 @@ export class MemberShard {
       published: [],
       deadLetters: [],
       settledLetters: [],
-      taken,
+      taken: this.isOfEarlierLog ? namingEnd(taken, journal) : taken,
     }
     await new ReplicatedLog(this.number, log, journal, this.#deps).append(commit)
     const { position } = journal

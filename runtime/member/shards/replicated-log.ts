@@ -8,7 +8,7 @@
 
 import { isJournalFull, LogMismatchError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import type { Commit, StatesBefore } from '../../../actors/model/commit.js'
+import type { Commit, InboxPosition, StatesBefore } from '../../../actors/model/commit.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { CommitLog, Journal, LogPosition } from '../../../actors/ports/journal.js'
 import type { StorageHealth } from '../../engine/shared/storage-health.js'
@@ -96,6 +96,35 @@ export function assertNext(
       `entries from ${position + 1} on, which follow those of the journal here`,
       `entries from ${first} on: the log was continued from another member's journal`,
     )
+}
+
+/** For the first commit in a recreated log: the place before its first message gets the hash of the journal's last commit. */
+export function namingEnd(taken: readonly InboxPosition[], { logPosition }: Journal): InboxPosition[] {
+  return taken.map(one => (isLogStart(one) ? { ...one, hash: logPosition?.hash ?? '' } : one))
+}
+
+/**
+ * Journals with the same position may differ in commits without entries, and so in their dead letters and held commands.
+ * @throws LogMismatchError when a recreated log continues another journal than this one.
+ */
+export function assertContinues(
+  { taken }: Pick<Commit, 'taken'>,
+  { position, logPosition }: Journal,
+  where: { readonly stream: string; readonly shard: number },
+): void {
+  // Older members name no journal. One without entries has no checkpoint that could replace it.
+  const hash = taken?.find(isLogStart)?.hash ?? ''
+  if (hash === '' || position === 0 || hash === logPosition?.hash) return
+  throw new LogMismatchError(
+    'another stream',
+    where,
+    `a log that continues the journal here, after the commit ${logPosition?.hash}`,
+    `one that was continued from another member's journal, after the commit ${hash}`,
+  )
+}
+
+function isLogStart({ inbox, sequence }: InboxPosition): boolean {
+  return inbox === 'sends' && sequence === 0
 }
 
 /** The log does not begin with the shard, so it cannot restore it. */

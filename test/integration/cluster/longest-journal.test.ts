@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LostTails } from '../../../cluster/index.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { ShardRepair } from '../../../runtime/member/repair/shard-repair.js'
 import { MemberShard } from '../../../runtime/member/shards/member-shard.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
@@ -35,6 +36,34 @@ test('a shorter journal is still refused after the member with the longest faile
   await assert.rejects(result!, /the journal of member 'long' holds/)
   await world.start('long', accepting, limits)
   assert.equal(await add(short, 's-1', 1), 11)
+})
+
+test('of journals with the same position, one with a further dead letter is the longest', async t => {
+  const world = await RepairWorld.open(t)
+  const connection = await connectionTo(t, world.server.url)
+  const hasLetter = (member: ClusterMember) =>
+    until(() => member.shard(0)?.journal?.countDeadLetters() === 1 || undefined)
+  await world.live('short')
+  const long = await world.start('long')
+  connection.publish('perdure.cmd.strict.s-1', 'no event')
+  await hasLetter(long)
+  await hasLetter(await world.start('same'))
+  await world.stopAll()
+  const jsm = await managerOf(connection)
+  for (const name of await jsm.streams.names().next()) await jsm.streams.delete(name)
+  await world.start('long', accepting, { logRemadeWaitMs: 600_000 })
+  await world.stop('long')
+  const limits = { logRemadeWaitMs: 1 }
+  const checks = t.mock.method(ShardRepair.prototype, 'assertComplete')
+  const short = await world.start('short', accepting, limits)
+  const { result } = await until(async () => checks.mock.calls[0])
+  await assert.rejects(result!, /the journal of member 'long' holds/)
+  await world.start('long', accepting, limits)
+  await hasLetter(short)
+  await world.stop('short')
+  const same = await world.start('same', accepting, limits)
+  await until(() => (same.shard(0)?.journal?.logPosition?.incarnation ?? 1) > 1 || undefined)
+  assert.deepEqual(await world.aside('same'), [])
 })
 
 test('a failed announcement is retried, and of concurrent announcements the longest is kept', async t => {
