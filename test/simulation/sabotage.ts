@@ -4,6 +4,7 @@
  */
 import type { Commit, InboxPosition } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
+import type { Delivery } from '../../actors/ports/inbox.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import type { Kind } from './kinds.js'
 import { withOverrides } from './with-overrides.js'
@@ -16,10 +17,14 @@ export interface Sabotage {
   readonly likelySeed?: number
   /** Whether it keeps a run from ending. */
   readonly stalls?: boolean
+  /** The failure that it must cause, if it is there to prove one check. */
+  readonly failure?: RegExp
   /** Wraps the runtime's journal. */
   journal?(journal: Journal): Journal
   /** Returns a function that alters commits before they reach the cluster's log. Called once for each process and shard. */
   committing?(): (commit: Commit) => Commit
+  /** Alters the deliveries that wait in a shard's inbox, whenever a message has arrived. */
+  arrived?(waiting: Delivery[], inbox: InboxPosition['inbox']): void
   /** The disk loses synced data in a crash. */
   readonly diskLies?: boolean
   /** A workflow's steps depend on a variable outside its body. */
@@ -107,6 +112,7 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'places of inboxes named a second time, when something is stepped of what was read long before',
+    likelySeed: 5,
     in: 'cluster',
     committing: () => {
       let before: readonly InboxPosition[] = []
@@ -141,6 +147,38 @@ export const sabotages: readonly Sabotage[] = [
       commit.sent ? { ...commit, sent: commit.sent.flatMap(one => [one, one]) } : commit,
   },
   {
+    name: 'commands of clients that overtake each other',
+    in: 'cluster',
+    likelySeed: 23,
+    failure: /was given before entry/,
+    arrived: (waiting, inbox) => inbox === 'commands' && overtake(waiting),
+  },
+  {
+    name: 'messages between shards that overtake each other',
+    in: 'cluster',
+    failure: /was stepped before what was sent before it/,
+    arrived: (waiting, inbox) => inbox === 'sends' && overtake(waiting),
+  },
+  {
+    name: 'replies to senders that want none',
+    in: 'cluster',
+    failure: /in a reply that nobody waited for/,
+    arrived: (waiting, inbox) => {
+      if (inbox === 'commands') waiting.push({ ...waiting.pop()!, wantsNoReply: false })
+    },
+  },
+  {
+    name: 'versions of callers forgotten in a deploy',
+    in: 'cluster',
+    likelySeed: 9,
+    failure: /was started by a client with version 2/,
+    arrived: waiting => {
+      const delivery = waiting.pop()!
+      const { callerVersion: _, ...command } = delivery.command
+      waiting.push({ ...delivery, command })
+    },
+  },
+  {
     name: 'actors read as they were before',
     journal: journal =>
       withOverrides(journal, {
@@ -152,6 +190,17 @@ export const sabotages: readonly Sabotage[] = [
       }),
   },
 ]
+
+/** Exchanges the newest delivery with an earlier one for the same counter. The positions in the stream stay in order. */
+function overtake(waiting: Delivery[]): void {
+  const last = waiting.at(-1)!
+  const { target, sender } = last.command
+  const at = waiting.findIndex(({ command }) => command.target === target && command.sender === sender)
+  if (!target.startsWith('counter/')) return
+  const first = waiting[at]!
+  waiting[waiting.length - 1] = { ...first, place: last.place! }
+  waiting[at] = { ...last, place: first.place! }
+}
 
 function reading(journal: Journal, change: (record: ActorRecord) => Partial<ActorRecord>): Journal {
   return withOverrides(journal, {

@@ -16,7 +16,7 @@ import type { SimulationResult } from './simulation.js'
  */
 const FIRST_ROUND = {
   embedded: [1, 2, 7, 9, 25, 49, 51, 70, 72],
-  cluster: [1, 2, 17, 23, 26, 47, 49, 70],
+  cluster: [5, 9, 17, 23, 26, 35, 43, 70],
 }
 const LATER_ROUNDS = seedRange(0, 12).map(round => seedRange(3 + 20 * round, 20))
 /** A run has stalled if it takes this many times the tasks that its seed takes without sabotage. */
@@ -70,6 +70,7 @@ suite('the simulation', () => {
         return await simulate({ seed, sabotage, stepsMax })
       }, sabotage.likelySeed)
       assert.ok(found !== undefined, `${SEEDS_TO_NOTICE} seeds did not notice`)
+      if (sabotage.failure !== undefined) assert.match(found.failure!, sabotage.failure)
       t.diagnostic(`seed ${found.seed}: ${found.failure?.split('\n')[0]}`)
     })
 

@@ -1,6 +1,7 @@
 /** Checks commands that arrived through streams: those between shards, those that want no reply, and invalid ones. */
 import type { Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { Submission } from '../clients.js'
 import type { Sent } from '../cluster/shared-streams.js'
 import type { Broken } from '../cluster/stream-clients.js'
 import { type Evidence, entriesOf } from './evidence.js'
@@ -46,6 +47,21 @@ function nameOf({ commandId, sender, target }: Command): string {
   return `${commandId} from ${sender} to ${target}`
 }
 
+/** A refusal that goes only into a reply is lost if nobody waits for that reply: the command must be a dead letter too. */
+export function checkUnwantedReplies(
+  { of, fail }: Evidence,
+  refused: Iterable<Submission>,
+  broken: readonly Broken[],
+): void {
+  const commands = [
+    ...[...refused].map(({ order, address }) => ({ commandId: order.id, target: address })),
+    ...broken.filter(one => one.wantsNoReply && one.refused).map(one => one.command),
+  ]
+  for (const { commandId, target } of commands)
+    if (!of(target).durableModel.buried.has(`${target} ${commandId}`))
+      fail(`${commandId} to ${target} was refused in a reply that nobody waited for, and not kept`)
+}
+
 /** Every command that wants no reply is stepped or kept as a dead letter. */
 export function checkNoReply(evidence: Evidence): void {
   for (const { order, address, wantsNoReply } of evidence.given) {
@@ -62,12 +78,11 @@ export function checkNoReply(evidence: Evidence): void {
 
 /** A command that failed validation is never stepped. It becomes a dead letter only if its sender wants no reply. */
 export function checkBroken(evidence: Evidence, broken: readonly Broken[]): void {
-  for (const { command, wantsNoReply, refused } of broken) {
+  for (const { command, wantsNoReply } of broken) {
     const { commandId, target } = command
     if (entriesOf(evidence, target).some(entry => entry.command.commandId === commandId))
       evidence.fail(`${commandId} was refused at the door, and stepped`)
     const letters = evidence.of(target).durableModel.buried.get(`${target} ${commandId}`) ?? 0
     if (letters !== (wantsNoReply ? 1 : 0)) evidence.fail(`${commandId} is kept ${letters} times`)
-    if (wantsNoReply && refused) evidence.fail(`${commandId} was answered, and nobody waited`)
   }
 }

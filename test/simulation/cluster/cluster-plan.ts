@@ -34,6 +34,10 @@ export interface ClusterPlan {
   /** Shares of the commands: those that want no reply, and those that fail validation. */
   readonly unheard: number
   readonly broken: number
+  /** Whether the members are replaced one by one with new code. */
+  readonly deploys: boolean
+  /** Whether the log is lost once, and all members start again on their disks. */
+  readonly losesLog: boolean
 }
 
 export function clusterPlanFor(random: Random): ClusterPlan {
@@ -61,6 +65,8 @@ export function clusterPlanFor(random: Random): ClusterPlan {
     readAhead: random.pick([1, 20, 100]),
     unheard: random.pick([0.2, 0.8]),
     broken: random.pick([0, 0.1]),
+    deploys: random.chance(0.3),
+    losesLog: random.chance(0.25) && !poisonous,
   }
 }
 
@@ -78,5 +84,6 @@ function limitsFor(random: Random, poisonous: boolean): Limits {
     commitMessagesMax: random.pick([1, 3, defaults.commitMessagesMax]),
     journalFullRetryMs: 20,
     stopMsMax: 3_000,
+    logRemadeWaitMs: 1_000,
   }
 }

@@ -1,6 +1,7 @@
 /**
  * One simulated run of a cluster: members that each keep copies of all shards and take them over by transfer or
- * failover, with clients and an outside world. When the clients are done, the run continues until it is idle and is
+ * failover, with clients and an outside world. Some runs have a deploy, lost disks or a lost log.
+ * When the clients are done, the run continues until it is idle and is
  * then checked. Actors in different shards exchange messages that are deduplicated only by their stream position.
  *
  * Invariant: the seed determines everything; two runs of one seed have the same trace.
@@ -11,7 +12,7 @@ import { checkAll } from '../checks/all.js'
 import { coveredEvents } from '../checks/coverage.js'
 import type { ShardEvidence } from '../checks/evidence.js'
 import { checkMaintenance } from '../checks/maintenance.js'
-import { checkBroken, checkNoReply, checkSends } from '../checks/streams.js'
+import { checkBroken, checkNoReply, checkSends, checkUnwantedReplies } from '../checks/streams.js'
 import { definitionsFor } from '../definitions.js'
 import { attemptName, DurableModel } from '../durable-model.js'
 import { Maintenance } from '../maintenance.js'
@@ -24,6 +25,7 @@ import type { SimulationOptions, SimulationResult } from '../simulation.js'
 import { Watch } from '../watch.js'
 import { EffectLedger, World } from '../world.js'
 import { type ClusterPlan, clusterPlanFor } from './cluster-plan.js'
+import { Deploy } from './deploy.js'
 import { Members } from './members.js'
 import { SharedStreams } from './shared-streams.js'
 import { StreamClients } from './stream-clients.js'
@@ -75,7 +77,11 @@ class ClusterSimulation {
     })
     const definitions = definitionsFor(world, plan.snapshotEvery)
     this.#watches = this.#truths.map(durableModel => new Watch({ durableModel, definitions, trace, fail }))
-    this.#streams = new SharedStreams(plan.shards, (shard, commit) => this.#truths[shard]!.add(commit))
+    this.#streams = new SharedStreams(plan.shards, (shard, commit) => {
+      this.#truths[shard]!.add(commit)
+      for (const { heldFor } of commit.deadLetters)
+        if (heldFor !== undefined) count(`held for ${heldFor.type}`)
+    })
     this.#members = new Members({
       scheduler,
       random: stream('faults'),
@@ -156,13 +162,15 @@ class ClusterSimulation {
     const maintenance = new Maintenance({ ...deps, ownerOf, hasBuiltIns: false }, this.#plan.busyMs)
     try {
       this.#members.begin()
+      const parts = { plan: this.#plan, members: this.#members, streams: this.#streams }
+      const deploy = new Deploy({ ...deps, ...parts, random: new Random(seed, 'cluster deploy') })
       await this.#runUntil(() => this.#clients.open.length === 0 && this.#isOver)
       this.#record.trace('calm')
       this.#books.kind = true
       this.#members.calm()
       for (const operator of this.#operators) operator.leave()
       await this.#runUntil(() => false)
-      if (this.#record.failure === undefined) this.#check(maintenance)
+      if (this.#record.failure === undefined) this.#check(maintenance, deploy)
     } catch (error) {
       this.#record.fail(error instanceof Error ? String(error.stack) : String(error))
     }
@@ -192,7 +200,7 @@ class ClusterSimulation {
     }
   }
 
-  #check({ acknowledged }: Maintenance): void {
+  #check({ acknowledged }: Maintenance, deploy: Deploy): void {
     const { fail } = this.#record
     const shards: ShardEvidence[] = []
     for (const [number, durableModel] of this.#truths.entries()) {
@@ -203,12 +211,14 @@ class ClusterSimulation {
       shards.push({ journal: owned.journal, service: owned.service, bindings: owner!.bindings, durableModel })
     }
     for (const evidence of shards) for (const what of coveredEvents(evidence)) this.#record.count(what)
-    const { given, broken } = this.#clients
+    const { given, broken, refusedUnheard } = this.#clients
     const of = (address: string) => shards[this.#shardOf(address)]!
     const evidence = { shards, of, limits: this.#plan.limits, given, books: this.#books, fail }
+    deploy.check(evidence)
     checkAll(evidence)
     checkMaintenance(evidence, acknowledged)
     checkSends(evidence, this.#streams.sent)
+    checkUnwantedReplies(evidence, refusedUnheard, broken)
     checkNoReply(evidence)
     checkBroken(evidence, broken)
     this.#checkCopies(shards)

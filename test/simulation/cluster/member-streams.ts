@@ -7,8 +7,14 @@ import { FencedError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Commit, StatesBefore } from '../../../actors/model/commit.js'
 import type { LogPosition } from '../../../actors/ports/journal.js'
 import { commitForm } from '../../../journal/index.js'
-import type { Follower, ShardInboxes, ShardStreams } from '../../../runtime/member/shards/member-shard.js'
+import type {
+  Follower,
+  LogEnd,
+  ShardInboxes,
+  ShardStreams,
+} from '../../../runtime/member/shards/member-shard.js'
 import type { Random } from '../random.js'
+import type { Sabotage } from '../sabotage.js'
 import type { Owner, Scheduler } from '../scheduler.js'
 import { LOG, type Logged, positionOf, type SharedStreams, type Writing } from './shared-streams.js'
 import { SimulatedInbox } from './simulated-inbox.js'
@@ -24,6 +30,7 @@ export interface MemberStreamsDeps {
   readonly shard: number
   readonly streams: SharedStreams
   readonly readAhead: number
+  readonly sabotage: Sabotage | undefined
   appendFault(commit: Commit): AppendFault
   /** Lets a sabotage alter a commit before it is appended. */
   changed(commit: Commit, shard: number): Commit
@@ -38,7 +45,7 @@ export function memberStreams(deps: MemberStreamsDeps): ShardStreams {
   const { streams, scheduler, random, process, shard } = deps
   return {
     log: LOG,
-    incarnation: 1,
+    incarnation: streams.incarnation,
     follow: (after, take) => following(after, take, deps),
     claim: async (epoch, after) => {
       await later(deps, 20)
@@ -52,7 +59,7 @@ export function memberStreams(deps: MemberStreamsDeps): ShardStreams {
       await later(deps, 5)
       return new OwnedLog(deps, epoch, landed.sequence)
     },
-    positionsAfterNewLog: async () => [],
+    positionsAfterNewLog: async () => [{ inbox: 'sends', sequence: 0, hash: '' }],
     positionsAfterLoss: async () => [],
     send: async command => {
       await later(deps, 40)
@@ -84,6 +91,12 @@ export function memberStreams(deps: MemberStreamsDeps): ShardStreams {
       },
     }
   }
+}
+
+export function logEndOf(streams: SharedStreams, shard: number): LogEnd | undefined {
+  const last = streams.last(shard)
+  if (last === undefined) return undefined
+  return { ...positionOf(last), epoch: last.epoch, member: last.member, commitId: '', chunks: 1 }
 }
 
 /** Resolves after a random delay, or never if the process dies first. */

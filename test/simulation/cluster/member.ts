@@ -8,6 +8,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { shardOf } from '../../../cluster/connection/names.js'
+import type { LostTails, Membership } from '../../../cluster/index.js'
 import type { ActorService } from '../../../runtime/client/handle/service.js'
 import { CommitScheduler } from '../../../runtime/engine/shared/commit-scheduler.js'
 import { PoisonLock } from '../../../runtime/engine/shared/poison-lock.js'
@@ -15,11 +16,15 @@ import type { Queues } from '../../../runtime/engine/shared/queues.js'
 import { StorageHealth } from '../../../runtime/engine/shared/storage-health.js'
 import type { AttemptRequest } from '../../../runtime/engine/step/attempt-commands.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { AnnouncedCode } from '../../../runtime/member/announced-code.js'
+import { RecreatedLog, ShardRepair } from '../../../runtime/member/repair/shard-repair.js'
 import { BlobCollector } from '../../../runtime/member/shards/cluster-blobs.js'
 import { DetachedAttempts } from '../../../runtime/member/shards/detached-attempts.js'
+import { checkCommand } from '../../../runtime/member/shards/inbox.js'
 import { MemberShard } from '../../../runtime/member/shards/member-shard.js'
 import { definitionsFor } from '../definitions.js'
 import { MAILING_QUEUES } from '../machines/mailing.js'
+import { RELEASES, type Release } from '../machines/parcel.js'
 import { unreliably } from '../queue-load.js'
 import type { Random } from '../random.js'
 import { formatFields } from '../run-record.js'
@@ -28,7 +33,7 @@ import { withOverrides } from '../with-overrides.js'
 import { type EffectLedger, World } from '../world.js'
 import type { ClusterPlan } from './cluster-plan.js'
 import type { Copy } from './copy.js'
-import { type MemberStreamsDeps, memberStreams } from './member-streams.js'
+import { logEndOf, type MemberStreamsDeps, memberStreams } from './member-streams.js'
 import type { Table } from './table.js'
 
 export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member' | 'shard' | 'die'> {
@@ -40,6 +45,10 @@ export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member'
   /** The random stream of the outside world. */
   readonly worldly: Random
   readonly offsetMs: number
+  readonly release: Release
+  readonly lostTails: Pick<LostTails, 'get' | 'note' | 'forget'>
+  /** The time since the log was created. */
+  readonly logAgeMs: number
   copyOf(shard: number): Copy
   /** The commit as a sabotage altered it, if this member appended it to the log; otherwise the commit itself. */
   asChanged(commit: Commit): Commit
@@ -54,6 +63,8 @@ export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member'
   count(what: string): void
 }
 
+type Announcement = ReturnType<Membership['announcements']>[number]
+
 export class Member implements Owner {
   alive = true
   /** Whether it accepts shards: false once it is leaving. */
@@ -66,6 +77,12 @@ export class Member implements Owner {
   readonly shards = new Map<number, MemberShard>()
   readonly detachedAttempts: DetachedAttempts
   readonly bindings: Bindings
+  readonly release: Release
+  readonly recreatedLog: RecreatedLog
+  readonly repair: Pick<ShardRepair, 'assertComplete' | 'continued'>
+  readonly #deploy: AnnouncedCode
+  #announcements: readonly Announcement[] = []
+  #onAnnouncements = () => {}
   readonly #deps: MemberDeps
   readonly #clock: ProcessClock
   readonly #poisonLock = new PoisonLock()
@@ -89,13 +106,71 @@ export class Member implements Owner {
       },
       books,
     )
-    this.bindings = new Bindings(Object.values(definitionsFor(world, plan.snapshotEvery)))
+    this.bindings = new Bindings([
+      ...Object.values(definitionsFor(world, plan.snapshotEvery)),
+      ...(plan.deploys ? RELEASES[deps.release] : []),
+    ])
+    this.release = deps.release
+    this.#deploy = this.#announcedCode()
+    this.recreatedLog = this.#recreatedLog()
+    // Only its decisions about takeovers are used, which read no journal and no stream.
+    this.repair = new ShardRepair({
+      lostTails: deps.lostTails,
+      acceptLogLoss: true,
+      logger: this.#logger,
+    } as never)
     this.detachedAttempts = new DetachedAttempts({
       clock: this.#clock,
       limits: plan.limits,
       logger: this.#logger,
       lasts: ended => table.lives.has(ended),
     })
+  }
+
+  #announcedCode(): AnnouncedCode {
+    const { bindings } = this
+    const membership = {
+      announcements: () => this.#announcements,
+      sessions: () => this.#deps.table.lives,
+      onChange: (listener: () => void) => {
+        this.#onAnnouncements = listener
+      },
+    }
+    return new AnnouncedCode({
+      membership: membership as never,
+      bindings,
+      clock: this.#clock,
+      limits: this.#deps.plan.limits,
+      validate: command =>
+        checkCommand(command, undefined, bindings, undefined, this.#deploy.startVersionOf(command)),
+      onJoined: async () => {},
+    })
+  }
+
+  #recreatedLog(): RecreatedLog {
+    const { streams, lostTails, logAgeMs, plan } = this.#deps
+    return new RecreatedLog({
+      member: this.name,
+      layout: { incarnation: streams.incarnation, journalAgeMs: logAgeMs },
+      log: { last: async shard => logEndOf(streams, shard) },
+      lostTails: lostTails as LostTails,
+      clock: this.#clock,
+      limits: plan.limits,
+    })
+  }
+
+  /** Tells it which code the live members have. */
+  hear(members: readonly Member[]): void {
+    this.#announcements = members.map(({ bindings }) => {
+      const current = bindings.defined.filter(one => one === bindings.current(one.type))
+      return {
+        versions: Object.fromEntries(current.map(({ type, version }) => [type, version])),
+        previous: Object.fromEntries(
+          current.map(({ type, previous }) => [type, previous.map(one => one.version)]),
+        ),
+      }
+    })
+    this.#onAnnouncements()
   }
 
   get #logger() {
@@ -114,6 +189,8 @@ export class Member implements Owner {
       // The simulated actors have no blobs, so it never uses a client.
       blobCollector: new BlobCollector({ client: {} } as never),
       bindings: this.bindings,
+      deploy: this.#deploy,
+      histories: new Map(),
       clock: this.#clock,
       limits: plan.limits,
       logger: this.#logger,

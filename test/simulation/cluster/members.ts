@@ -1,26 +1,27 @@
 /**
- * The members of a simulated cluster. They take over and transfer shards, leave, die, and lose their lease while alive.
+ * The members of a simulated cluster. They take over and transfer shards, leave, die, lose their lease while alive, are
+ * replaced with new code, and start again after the log was lost.
  * Owners are chosen at random, and every shard eventually gets one.
  */
 
-import { PerdureError } from '../../../actors/errors/errors.js'
+import { LogMismatchError, PerdureError } from '../../../actors/errors/errors.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { shardOf } from '../../../cluster/connection/names.js'
 import { LiveApi } from '../../../runtime/api/live-api.js'
 import type { AttemptRequest } from '../../../runtime/engine/step/attempt-commands.js'
-import type { LogEnd } from '../../../runtime/member/shards/member-shard.js'
 import type { ShardService } from '../../../runtime/shard/shard-service.js'
+import type { Release } from '../machines/parcel.js'
 import type { Operated } from '../operator.js'
 import type { Random } from '../random.js'
 import type { Sabotage } from '../sabotage.js'
 import type { Owner, Scheduler } from '../scheduler.js'
 import type { EffectLedger } from '../world.js'
 import type { ClusterPlan } from './cluster-plan.js'
-import { Copy } from './copy.js'
+import { Disks } from './disks.js'
 import { Member } from './member.js'
-import type { AppendFault } from './member-streams.js'
-import { positionOf, type SharedStreams } from './shared-streams.js'
+import { type AppendFault, logEndOf } from './member-streams.js'
+import type { SharedStreams } from './shared-streams.js'
 import { Table } from './table.js'
 
 export interface MembersDeps {
@@ -51,7 +52,11 @@ export class Members {
   readonly #deps: MembersDeps
   readonly #table: Table
   readonly #bySlot = new Map<number, Member>()
-  readonly #copies: Map<number, Copy>[] = []
+  readonly #disks: Disks
+  /** The slots whose next process has the new code. */
+  readonly #deployed = new Set<number>()
+  #isLogDoomed = false
+  #logCreatedAt = 0
   /** Shards with a takeover or transfer in progress. */
   readonly #busy = new Map<number, Busy>()
   #lives = 0
@@ -61,6 +66,7 @@ export class Members {
   constructor(deps: MembersDeps) {
     this.#deps = deps
     this.#table = new Table(deps.plan.shards)
+    this.#disks = new Disks({ ...deps, shards: deps.plan.shards })
   }
 
   get all(): readonly Member[] {
@@ -95,6 +101,19 @@ export class Members {
     now(plan.moves, () => this.#move())
     now(plan.leaves, () => this.#leave())
     now(plan.lapses, () => this.#lapse())
+    now(plan.losesLog ? 1 : 0, () => {
+      this.#isLogDoomed = true
+    })
+  }
+
+  /** Stops the slot's member if it runs the old code and can leave now. Returns the release that runs there, if any. */
+  replace(slot: number): Release | undefined {
+    this.#deployed.add(slot)
+    const member = this.all.find(one => one.slot === slot && one.isWilling && one.isLeased)
+    if (member?.release !== 'old') return member?.release
+    if (this.#mayDie && this.#deps.random.chance(0.3)) this.#die(member, 'in a deploy')
+    else if (this.all.some(one => one !== member && one.isWilling && one.isLeased)) void this.#left(member)
+    return 'old'
   }
 
   /** Stops injecting faults and moving shards. */
@@ -107,11 +126,27 @@ export class Members {
     for (const member of this.all) member.alive = false
   }
 
-  /** Called between two tasks: may kill a random member. */
+  /** Called between two tasks: may kill a random member, or lose the log. */
   tempt(): void {
     const { random, plan } = this.#deps
+    if (this.#isLogDoomed && this.#isStormy) this.#loseLog()
     if (!this.#mayDie || !random.chance(plan.deathAtTask)) return
     if (this.all.length > 0) this.#die(random.pick(this.all), 'between two tasks')
+  }
+
+  /** All members end with the log, and are back before `logRemadeWaitMs` is over, as the manual asks. */
+  #loseLog(): void {
+    const { random, plan, streams, scheduler, count, trace } = this.#deps
+    // Mostly just after a commit without entries, when journals with the same position differ.
+    const isDue = streams.endsWithoutEntries || random.chance(0.02)
+    if (!isDue || this.all.length < plan.members || !this.#disks.secure()) return
+    this.#isLogDoomed = false
+    count('the log was lost')
+    trace('the log is lost')
+    for (const member of this.all) this.#die(member, 'with the log', random.between(0, 500))
+    this.#disks.settle()
+    streams.loseLog()
+    this.#logCreatedAt = scheduler.now
   }
 
   get #mayDie(): boolean {
@@ -121,8 +156,7 @@ export class Members {
   #start(slot: number): void {
     const { scheduler, random, worldly, plan, books, streams, count, trace, fail, began, sabotage } =
       this.#deps
-    const copies = random.chance(0.3) ? new Map<number, Copy>() : (this.#copies[slot] ?? new Map())
-    this.#copies[slot] = copies
+    this.#disks.mount(slot)
     const changes = new Map<number, (commit: Commit) => Commit>()
     const changed = new WeakMap<Commit, Commit>()
     const member = new Member(slot, `life-${++this.#lives}`, {
@@ -133,6 +167,10 @@ export class Members {
       table: this.#table,
       books,
       streams,
+      sabotage,
+      release: this.#deployed.has(slot) ? 'new' : 'old',
+      lostTails: this.#disks.lostTails,
+      logAgeMs: scheduler.now - this.#logCreatedAt,
       readAhead: plan.readAhead,
       offsetMs: random.chance(0.3) ? random.between(-1_000, 1_000) : 0,
       changed: (commit, shard) => {
@@ -146,11 +184,7 @@ export class Members {
       asChanged: commit => changed.get(commit) ?? commit,
       appendFault: commit => this.#appendFault(commit),
       copyFault: () => this.#copyFault(),
-      copyOf: shard => {
-        const copy = copies.get(shard) ?? new Copy(random)
-        copies.set(shard, copy)
-        return copy
-      },
+      copyOf: shard => this.#disks.copyOf(slot, shard),
       die: (dying, why) => this.#die(dying, why),
       began: (by, order) => {
         began(by.life, shardOf(order.token.actor, plan.shards), order)
@@ -166,7 +200,16 @@ export class Members {
     trace(`${member.name} starts as ${member.life}`)
     this.#bySlot.set(slot, member)
     this.#table.lives.add(member.life)
+    this.#announce()
+    if (streams.incarnation > 1) {
+      void member.recreatedLog.announce(this.#disks.copiesOf(slot))
+      member.recreatedLog.onReady(() => this.#standBy(member))
+    }
     this.#standBy(member)
+  }
+
+  #announce(): void {
+    for (const member of this.all) member.hear(this.all)
   }
 
   #appendFault({ pending }: Commit): AppendFault {
@@ -190,22 +233,23 @@ export class Members {
     }
   }
 
-  #die(member: Member, why: string): void {
+  #die(member: Member, why: string, downMs?: number): void {
     if (!member.alive) return
     const { scheduler, random, plan, count, trace } = this.#deps
     this.deaths++
     count(`death ${why}`)
     trace(`${member.name} dies ${why}`)
     member.alive = false
-    for (const copy of this.#copies[member.slot]?.values() ?? []) copy.crash()
+    this.#disks.crash(member.slot)
     scheduler.schedule(plan.leaseMs, () => this.#bury(member))
-    scheduler.schedule(random.pick([0, 50, 2_000, 20_000]), () => this.#start(member.slot))
+    scheduler.schedule(downMs ?? random.pick([0, 50, 2_000, 20_000]), () => this.#start(member.slot))
   }
 
   /** Ends the member's session for the whole cluster, so that others can claim its shards. */
   #bury(member: Member): void {
     this.#deps.trace(`${member.life} is over`)
     this.#table.lives.delete(member.life)
+    this.#announce()
     for (const [shard, { member: by }] of this.#busy)
       if (by === member && !member.alive) this.#busy.delete(shard)
     for (const holding of this.#table.shards) if (holding.owner === member) holding.owner = undefined
@@ -241,7 +285,7 @@ export class Members {
   #tend(shard: number): void {
     const { random } = this.#deps
     if (this.#busy.has(shard) || this.#table.shards[shard]!.owner !== undefined) return
-    const able = this.all.filter(one => one.isWilling && one.isLeased)
+    const able = this.all.filter(one => one.isWilling && one.isLeased && !one.recreatedLog.isWaiting)
     // If no member is able, the next one to start or rejoin takes the shard.
     if (able.length > 0) void this.#do(shard, random.pick(able), member => this.#takeOver(member, shard))
   }
@@ -259,24 +303,28 @@ export class Members {
   }
 
   async #takeOver(member: Member, number: number): Promise<void> {
-    const { count, trace, recovered } = this.#deps
+    const { count, trace, recovered, streams } = this.#deps
     const shard = member.standing(number)
-    const end = this.#endOf(number)
+    const end = logEndOf(streams, number)
+    const tail = await this.#disks.lostTails.get(number)
     await shard.caughtUp(end?.sequence ?? 0)
+    const { isOfEarlierLog, journal } = shard
+    const isEmpty = end === undefined || isOfEarlierLog || journal?.logPosition === undefined
+    await member.repair.assertComplete(number, {
+      position: journal?.position ?? 0,
+      end: journal?.logPosition,
+      isEmpty,
+      tail,
+    })
     if (this.#table.shards[number]!.owner !== undefined || !member.isLeased || !member.isWilling) return
     const { epoch, ...left } = this.#table.claim(number, member)
     if (await shard.own(epoch, left, end)) {
       count(left.wasKilled ? 'taken over' : left.isInOrder ? 'taken on' : 'taken on, out of order')
       trace(`${member.name} owns shard ${number} ${JSON.stringify(left)}`)
-      const { journal } = shard
+      if (isOfEarlierLog) member.repair.continued(number)
+      this.#disks.owned(member.slot, number)
       if (journal !== undefined) recovered(number, journal)
     } else this.#table.release(number, member, left.isInOrder, left.wasKilled)
-  }
-
-  #endOf(number: number): LogEnd | undefined {
-    const last = this.#deps.streams.last(number)
-    if (last === undefined) return undefined
-    return { ...positionOf(last), epoch: last.epoch, member: last.member, commitId: '', chunks: 1 }
   }
 
   /** Handles a failed takeover or transfer. */
@@ -295,12 +343,14 @@ export class Members {
     count('a shard was lost')
     trace(`${member.name} has lost shard ${number}: ${String(error)}`)
     member.shards.delete(number)
+    if (error instanceof LogMismatchError) this.#disks.restore(member.slot, number)
     if (member.isLeased) this.#table.release(number, member, false)
     scheduler.schedule(20, () => member.standing(number), member)
     scheduler.schedule(30, () => this.#tend(number))
   }
 
   #expected(error: unknown): void {
+    if (error instanceof LogMismatchError && this.#deps.streams.incarnation > 1) return
     if (!(error instanceof PerdureError) || error.code !== 'Unavailable')
       this.#deps.fail(error instanceof Error ? String(error.stack) : String(error))
   }
@@ -327,13 +377,12 @@ export class Members {
     const willing = this.all.filter(one => one.isWilling && one.isLeased)
     // At least one member must stay.
     if (!this.#isStormy || willing.length < 2) return
-    const member = this.#deps.random.pick(willing)
-    member.isWilling = false
-    void this.#left(member)
+    void this.#left(this.#deps.random.pick(willing))
   }
 
   async #left(member: Member): Promise<void> {
     const { scheduler, random, plan, count, trace, stops } = this.#deps
+    member.isWilling = false
     count('a member left')
     stops(member.life)
     trace(`${member.name} leaves`)

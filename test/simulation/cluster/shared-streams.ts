@@ -10,7 +10,7 @@ import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
-import type { LogPosition } from '../../../actors/ports/journal.js'
+import type { Journal, LogPosition } from '../../../actors/ports/journal.js'
 import { shardOf } from '../../../cluster/connection/names.js'
 
 export interface Stored {
@@ -22,6 +22,7 @@ export interface Stored {
 export interface Logged extends Stored {
   readonly epoch: number
   readonly member: string
+  readonly incarnation: number
   /** Absent for a claim. */
   readonly bytes?: Buffer
 }
@@ -38,6 +39,8 @@ export interface ClientMessage extends Stored {
   readonly refusal?: PerdureError
   /** Absent if the sender wants no reply. */
   readonly reply?: (answer: CommandOutcome) => void
+  /** Shows the checks the outcome of a command whose sender wants no reply. */
+  readonly unwanted?: (answer: CommandOutcome) => void
 }
 
 export interface Writing {
@@ -57,19 +60,24 @@ export function hashOf({ sequence, shard }: Stored): string {
   return `hash ${shard}.${sequence}`
 }
 
-export function positionOf(logged: Stored): LogPosition {
-  return { incarnation: 1, sequence: logged.sequence, hash: hashOf(logged) }
+export function positionOf(logged: Logged): LogPosition {
+  return { incarnation: logged.incarnation, sequence: logged.sequence, hash: hashOf(logged) }
 }
 
 export class SharedStreams {
   readonly #shards: number
-  readonly #logged: Logged[] = []
+  #logged: Logged[] = []
+  #sends: Sent[] = []
+  /** All messages between shards, also those of a lost log. */
   readonly sent: Sent[] = []
   readonly #told: ClientMessage[] = []
   readonly #published = new Set<string>()
   readonly #listeners = new Set<() => void>()
   readonly #onCommit: (shard: number, commit: Commit) => void
   #sequence = 0
+  incarnation = 1
+  /** Whether the newest commit of the log has no entries. */
+  endsWithoutEntries = false
 
   /** @param onCommit called for each commit when it is appended to the log. */
   constructor(shards: number, onCommit: (shard: number, commit: Commit) => void) {
@@ -82,9 +90,17 @@ export class SharedStreams {
     const last = this.last(shard)
     if (last !== undefined && last.sequence !== follows) return { lostTo: last }
     const bytes = commit === undefined ? {} : { bytes: Buffer.from(commit.bytes) }
-    const logged = { sequence: ++this.#sequence, shard, epoch, member, ...bytes }
+    const logged = {
+      sequence: ++this.#sequence,
+      shard,
+      epoch,
+      member,
+      incarnation: this.incarnation,
+      ...bytes,
+    }
     this.#logged.push(logged)
     if (commit !== undefined) {
+      this.endsWithoutEntries = commit.made.entries.length === 0
       this.#onCommit(shard, commit.made)
       this.#sendAll(commit.made.sent ?? [])
     }
@@ -93,8 +109,27 @@ export class SharedStreams {
   }
 
   #sendAll(commands: readonly Command[]): void {
-    for (const [shard, together] of grouped(commands, this.#shards))
-      this.sent.push({ sequence: ++this.#sequence, shard, commands: normalize(together) })
+    for (const [shard, together] of grouped(commands, this.#shards)) {
+      const sent = { sequence: ++this.#sequence, shard, commands: normalize(together) }
+      this.#sends.push(sent)
+      this.sent.push(sent)
+    }
+  }
+
+  /** Whether the journal has all the shard's commits, and has taken all that other shards sent to it. */
+  isAllIn(shard: number, journal: Journal): boolean {
+    const commit = this.#logged.findLast(one => one.shard === shard && one.bytes !== undefined)
+    const { sequence = 0, index } = journal.taken().find(one => one.inbox === 'sends') ?? {}
+    const isRead = index === undefined && this.sentTo(shard, sequence) === undefined
+    return isRead && commit?.sequence === journal.logPosition?.sequence
+  }
+
+  /** Replaces the log, which also carries the messages between shards, with an empty one. The commands of clients remain. */
+  loseLog(): void {
+    this.incarnation++
+    this.#sequence = 0
+    this.#logged = []
+    this.#sends = []
   }
 
   /** Sends a command outside any commit. */
@@ -107,7 +142,7 @@ export class SharedStreams {
     if (this.#published.has(messageId)) return
     this.#published.add(messageId)
     const shard = shardOf(told.command.target, this.#shards)
-    this.#told.push({ ...told, command: normalize(told.command), sequence: ++this.#sequence, shard })
+    this.#told.push({ ...told, command: normalize(told.command), sequence: this.#told.length + 1, shard })
     this.#tell()
   }
 
@@ -130,7 +165,7 @@ export class SharedStreams {
   }
 
   sentTo(shard: number, after: number): Sent | undefined {
-    return next(this.sent, shard, after)
+    return next(this.#sends, shard, after)
   }
 
   toldTo(shard: number, after: number): ClientMessage | undefined {

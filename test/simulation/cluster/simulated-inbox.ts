@@ -5,6 +5,7 @@
 import type { InboxPosition } from '../../../actors/model/commit.js'
 import type { Delivery, Inbox } from '../../../actors/ports/inbox.js'
 import type { Random } from '../random.js'
+import type { Sabotage } from '../sabotage.js'
 import type { Owner, Scheduler } from '../scheduler.js'
 import { type ClientMessage, hashOf, type Sent, type SharedStreams } from './shared-streams.js'
 import { StreamReader } from './stream-reader.js'
@@ -18,6 +19,7 @@ export interface InboxDeps {
   readonly streams: SharedStreams
   /** Reading pauses while at least this many deliveries are buffered. */
   readonly readAhead: number
+  readonly sabotage: Sabotage | undefined
   fail(what: string): void
 }
 
@@ -51,7 +53,7 @@ export class SimulatedInbox implements Inbox {
     const { shard, fail, kind, readAhead } = this.#deps
     const sequence = after?.sequence ?? 0
     const from = after?.index === undefined ? sequence : sequence - 1
-    if (after !== undefined && this.#next(sequence - 1)?.sequence !== sequence)
+    if (sequence > 0 && this.#next(sequence - 1)?.sequence !== sequence)
       fail(`shard ${shard}: there is no message ${sequence} in its ${kind}, and it was read`)
     let taken = after?.index ?? 0
     this.#reader = new StreamReader<Sent | ClientMessage>(
@@ -61,6 +63,7 @@ export class SimulatedInbox implements Inbox {
         mayRead: () => this.#arrived.length < readAhead,
         take: message => {
           this.#arrived.push(...this.#deliveriesOf(message).slice(taken))
+          this.#deps.sabotage?.arrived?.(this.#arrived, kind)
           taken = 0
           this.#listener()
         },
@@ -84,10 +87,11 @@ export class SimulatedInbox implements Inbox {
     const { kind, random, process } = this.#deps
     const place: InboxPosition = { inbox: kind, sequence: message.sequence, hash: hashOf(message) }
     if ('command' in message) {
-      const { command, refusal, reply } = message
+      const { command, refusal, reply, unwanted } = message
       const settle: Delivery['settle'] = answer => {
         // A reply may be lost.
         if (process.alive && random.chance(0.95)) reply?.(answer)
+        if (process.alive) unwanted?.(answer)
       }
       const heard = reply === undefined ? { wantsNoReply: true } : {}
       return [{ command, bytes: 100, place, ...heard, ...(refusal === undefined ? {} : { refusal }), settle }]

@@ -26,12 +26,15 @@ export interface StreamClientsDeps {
 export interface Broken {
   readonly command: Command
   readonly wantsNoReply: boolean
+  /** Whether a shard answered it with the validation error, wanted or not. */
   refused: boolean
 }
 
 export class StreamClients {
   readonly given: Submission[]
   readonly broken: Broken[]
+  /** The orders that want no reply, and that a shard has answered with a refusal. */
+  readonly refusedUnheard = new Set<Submission>()
   readonly #deps: StreamClientsDeps
   #tries = 0
   /** For each order, the number of published copies that are not yet answered. */
@@ -82,15 +85,18 @@ export class StreamClients {
     )
     const command = commandOf(one.order, one.address)
     if (one.wantsNoReply) {
-      streams.publish(id, { command })
+      const unwanted = (reply: Reply) => {
+        if (!reply.ok && REFUSALS.has(reply.error.code)) this.refusedUnheard.add(one)
+      }
+      streams.publish(id, { command, unwanted })
       // A client that lost the stream's acknowledgement publishes again.
       if (random.chance(0.1))
-        scheduler.schedule(random.between(0, 2_000), () => streams.publish(id, { command }))
+        scheduler.schedule(random.between(0, 2_000), () => streams.publish(id, { command, unwanted }))
       return
     }
     // A refusal of an earlier copy says nothing about this one: the actor may exist by now.
     if (one.refused === 'NotFound') delete one.refused
-    const [sentStep, asked] = [scheduler.steps, {}]
+    const sentStep = scheduler.steps
     const stopWaiting = scheduler.schedule(random.between(500, 8_000), () => {
       // A poison command to an actor that does not exist yet is not remembered, so each retry would crash again.
       one.abandoned = random.chance(id === 'poison' ? 0.5 : 0.05)
@@ -100,7 +106,8 @@ export class StreamClients {
     const reply = (answer: Reply) => {
       stopWaiting()
       this.#copies.set(one, this.#unheard(one) - 1)
-      this.#hear(one, answer, { sentStep, process: asked })
+      // A stream orders the commands of all clients, so they count as one process.
+      this.#hear(one, answer, { sentStep, process: this })
     }
     streams.publish(`${id}#${++this.#tries}`, { command, reply })
   }
@@ -121,7 +128,7 @@ export class StreamClients {
     this.#deps.streams.publish(commandId, {
       command: one.command,
       refusal,
-      ...(one.wantsNoReply ? {} : { reply }),
+      ...(one.wantsNoReply ? { unwanted: reply } : { reply }),
     })
   }
 
