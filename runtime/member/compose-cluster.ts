@@ -189,8 +189,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const streams = (shard: number) => streamsOf(shard, { ...parts, log, client, deploy })
   const checkpointing = checkpointingOf({ ...parts, membership, client, streams, member: () => member })
   const recovery = await recoveryOf(id, parts, log)
-  const openJournal = (shard: number) =>
-    openShard(shard, { ...parts, allowsDowngrade: () => membership.format === CURRENT_FORMAT - 1 })
+  const openJournal = journalOpener(parts, membership)
   const member: ClusterMember = new ClusterMember({
     ...checkpointing,
     ...recovery,
@@ -440,6 +439,12 @@ function checkpointingOf(
     erasure,
     eraseCopies: (root, position) => erasure.complete(root, position),
   }
+}
+
+/** While the cluster writes the previous format, a member may still go back to the previous release. */
+function journalOpener(parts: ConnectedParts, membership: Membership): (shard: number) => Journal {
+  const allowsDowngrade = () => membership.format === CURRENT_FORMAT - 1
+  return shard => openShard(shard, { ...parts, allowsDowngrade })
 }
 
 function repairOf(
