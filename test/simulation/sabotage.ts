@@ -128,11 +128,13 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'places of inboxes forgotten',
+    likelySeed: 23,
     in: 'cluster',
     committing: () => commit => ({ ...commit, taken: [] }),
   },
   {
     name: 'what is sent to other shards lost',
+    likelySeed: 23,
     stalls: true,
     in: 'cluster',
     committing:
@@ -142,6 +144,7 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'what is sent to other shards sent twice',
+    likelySeed: 23,
     in: 'cluster',
     committing: () => commit =>
       commit.sent ? { ...commit, sent: commit.sent.flatMap(one => [one, one]) } : commit,

@@ -15,7 +15,7 @@ import type { SimulationResult } from './simulation.js'
  * rare events, so it is usually the last. `npm run soak` runs thousands.
  */
 const FIRST_ROUND = {
-  embedded: [1, 2, 7, 9, 25, 49, 51, 70, 72],
+  embedded: [1, 2, 7, 9, 25, 30, 49, 51, 70, 72],
   cluster: [5, 9, 17, 23, 26, 35, 43, 70],
 }
 const LATER_ROUNDS = seedRange(0, 12).map(round => seedRange(3 + 20 * round, 20))
