@@ -2,7 +2,12 @@
 
 export { ClusterCut, type EventInLog } from './backup/cut.js'
 export { NewCluster } from './backup/new-cluster.js'
-export { assertRestoreComplete, isHeldByBackup, Reservation } from './backup/reservations.js'
+export {
+  assertRestoreComplete,
+  isHeldByBackup,
+  Reservation,
+  restoreIncomplete,
+} from './backup/reservations.js'
 export { BLOBS_VERB, type BlobBucket, type BlobObject } from './blobs/blob-bucket.js'
 export type { StoredCheckpoint } from './checkpoints/checkpoint-store.js'
 export { CheckpointStore, ImageDamagedError } from './checkpoints/checkpoint-store.js'

@@ -76,23 +76,30 @@ export class NewCluster {
   ): Promise<NewCluster> {
     const { connection, clock } = deps
     const names = namesOf(name)
-    const existing = await existingStreams(connection, names)
-    if (existing.length > 0) {
-      const notes = new ClusterNotes(connection, names)
-      if (!existing.includes(`KV_${names.shardsBucket}`) || !(await isBeingRestored(notes)))
-        throw clusterExists(names, existing)
-      await (await Reservation.take('restore', notes, clock)).abandon()
-      await deleteStreams(connection, names)
-    }
-    const layout = await prepareStreams(connection, name, shape, deps.limits)
     const notes = new ClusterNotes(connection, names)
-    const reservation = await Reservation.take('restore', notes, clock)
-    // A member stores the identity before it looks for a restore, and joins after that.
-    if ((await agreeOnIdentity(notes, undefined)) !== undefined) {
-      await reservation.release()
-      throw clusterExists(names, await existingStreams(connection, names))
+    await removeKilledRestore(deps, names)
+    let reservation: Reservation | undefined
+    // Before the other streams exist, or a kill would leave what looks like a new cluster.
+    const reserve = async () => {
+      const taken = await Reservation.take('restore', notes, clock)
+      // A member stores the identity before it looks for a restore, and joins after that.
+      if ((await agreeOnIdentity(notes, undefined)) !== undefined) {
+        await taken.release()
+        throw clusterExists(names, await existingStreams(connection, names))
+      }
+      reservation = taken
     }
-    return new NewCluster(deps, layout, reservation)
+    try {
+      const layout = await prepareStreams(connection, name, { ...shape, reserve }, deps.limits)
+      return new NewCluster(deps, layout, reservation!)
+    } catch (error) {
+      // If this fails too, the next restore replaces the streams.
+      await reservation
+        ?.abandon()
+        .then(() => deleteStreams(connection, names))
+        .catch(() => {})
+      throw error
+    }
   }
 
   /** For how long the event log keeps events, in ms. */
@@ -202,6 +209,19 @@ export class NewCluster {
       `another process has written to stream ${stream} during the restore: stop all members and clients, and repeat it`,
     )
   }
+}
+
+/** @throws SetupError if the streams are those of a cluster; UnavailableError while the restore that created them runs */
+async function removeKilledRestore({ connection, clock }: NewClusterDeps, names: Names): Promise<void> {
+  const existing = await existingStreams(connection, names)
+  if (existing.length === 0) return
+  const bucket = await streamInfo(connection, `KV_${names.shardsBucket}`)
+  if (bucket === 'gone') throw clusterExists(names, existing)
+  const notes = new ClusterNotes(connection, names)
+  const wasKilledBeforeNote = existing.length === 1 && bucket.state.last_seq === 0
+  if (!wasKilledBeforeNote && !(await isBeingRestored(notes))) throw clusterExists(names, existing)
+  await (await Reservation.take('restore', notes, clock)).abandon()
+  await deleteStreams(connection, names)
 }
 
 /** The bucket of shards comes last: it marks the others as those of an incomplete restore. */

@@ -98,8 +98,11 @@ export async function isBeingRestored(notes: ClusterNotes): Promise<boolean> {
 
 /** @throws SetupError `StreamMismatch` */
 export async function assertRestoreComplete(notes: ClusterNotes, name: string): Promise<void> {
-  if (!(await isBeingRestored(notes))) return
-  throw new SetupError(
+  if (await isBeingRestored(notes)) throw restoreIncomplete(name)
+}
+
+export function restoreIncomplete(name: string): SetupError {
+  return new SetupError(
     'StreamMismatch',
     `the restore of cluster '${name}' is not complete: wait for 'perdure restore' to end, or repeat it if it was killed`,
     { field: 'restore', name },

@@ -4,6 +4,7 @@
  * identities. A recreated log gets it from the first member that brings a directory.
  */
 import { createHash } from 'node:crypto'
+import { isBeingRestored } from '../backup/reservations.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { namesOf } from '../connection/names.js'
 import { streamInfo } from '../streams/check-streams.js'
@@ -20,6 +21,7 @@ export interface StoredCluster {
   readonly remains: readonly string[]
   readonly id: string | undefined
   readonly shards: number | undefined
+  readonly isBeingRestored: boolean
 }
 
 interface IdentityNote {
@@ -43,15 +45,15 @@ export async function readStoredCluster(
   const [commands, ...later] = await Promise.all([names.commandsStream, ...others].map(info))
   const log = await info(names.journalStream)
   const existing = others.filter((_, index) => later[index] !== undefined)
-  const note = existing.includes(shardsBucket)
-    ? await new ClusterNotes(connection, names).get<IdentityNote>(KEY)
-    : undefined
+  const notes = existing.includes(shardsBucket) ? new ClusterNotes(connection, names) : undefined
+  const note = await notes?.get<IdentityNote>(KEY)
   return {
     name: names.name,
     logStream: names.journalStream,
     log: log && { created: log.created, isUnused: log.state.last_seq === 0 },
     remains: (commands?.state.last_seq ?? 0) > 0 ? [names.commandsStream, ...existing] : existing,
     id: note?.id,
+    isBeingRestored: notes !== undefined && (await isBeingRestored(notes)),
     shards: commands && shardsOf(commands),
   }
 }

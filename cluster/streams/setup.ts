@@ -29,6 +29,7 @@ import {
 } from './account-limits.js'
 import { isRestored, streamGone } from './check-streams.js'
 import {
+  bucketPlan,
   type ClusterLayout,
   differenceOf,
   type StreamPlan,
@@ -46,6 +47,8 @@ export interface ClusterShape extends Partial<StreamShape> {
    * number, which is the highest in any journal.
    */
   readonly recreatedAbove?: number
+  /** Given: the bucket of shards is created first, and this is awaited before any other stream is. */
+  readonly reserve?: () => Promise<void>
 }
 
 export const DEFAULT_SHARDS = 64
@@ -97,6 +100,10 @@ export async function prepareStreams(
   const accountWarnings = consumerWarnings(capacity, wanted.shards)
   const infos = new Map<string, StreamInfo>()
   if (shape.mustExist === true) await assertNoneGone(jsm, names)
+  if (shape.reserve !== undefined) {
+    await ensure(jsm, bucketPlan(names.shardsBucket, wanted), false)
+    await shape.reserve()
+  }
   for (const plan of streamPlans(names, wanted))
     infos.set(plan.config.name, await ensure(jsm, plan, shape.mustExist === true))
   const [commands, journal, events] = [names.commandsStream, names.journalStream, names.eventsStream].map(
@@ -131,7 +138,7 @@ function wantedShape(
   existing: StreamInfo | undefined,
   capacity: AccountCapacity,
 ): StreamShape {
-  const { mustExist, recreatedAbove, ...asked } = shape
+  const { mustExist, recreatedAbove, reserve, ...asked } = shape
   const given = defined(asked)
   const made = existing === undefined ? undefined : shardsOf(existing)
   const shards = shape.shards ?? made ?? shardsWithin(capacity, DEFAULTS.shards)

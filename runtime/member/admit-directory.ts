@@ -15,6 +15,7 @@ import {
   DEFAULT_SHARDS,
   identityFromLog,
   readStoredCluster,
+  restoreIncomplete,
   type StoredCluster,
   shardOf,
   surveyLog,
@@ -66,6 +67,7 @@ export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirec
     return read
   }
   const stored = await waitForServers(deps, () => readStoredCluster(connection, cluster.name))
+  if (stored.isBeingRestored) throw restoreIncomplete(stored.name)
   const found: Found = { ...deps, file, stored, copies }
   assertLogExists(found)
   if (stored.id !== undefined) assertIdentity(found, stored.id)
