@@ -10,6 +10,7 @@ import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const ACCOUNTS = isFull ? 1_000 : 100
+const OWNERS = Array.from({ length: ACCOUNTS }, (_, number) => `a${number}`)
 const TRANSFERS_BEFORE = isSoak ? 5_000 : isFull ? 150 : 60
 const SHARDS = isFull ? [5, 32] : [5]
 /** Everything that may be purged is purged within moments, unless the backup holds it. */
@@ -48,6 +49,7 @@ test('transfers go on during a backup, and each ends once wherever it is restore
   )
   const statement = Array.from({ length: 400_000 }, (_, line) => line).join()
   await member.actor(vault, 'v').send({ type: 'put', file: new Blob([statement]) })
+  await Promise.all(OWNERS.map(owner => member.actor(account, owner).start()))
   const outputs = new Map<string, string>()
   let [next, isLoading] = [0, true]
   const load = Array.from({ length: 6 }, async () => {
@@ -87,23 +89,22 @@ test('transfers go on during a backup, and each ends once wherever it is restore
       async () => (await runtime.count(transfer, { status: 'done' })) === transfers.length || undefined,
     )
     await until(async () => (await restored.status()).handled >= 2 * transfers.length || undefined)
-    const expected = new Map<string, number>()
+    const expected = new Map(OWNERS.map(owner => [owner, OPENING]))
     for (const key of transfers) {
       const { from, to, cents } = inputOf(Number(key.slice(1)))
       for (const [owner, amount] of [
         [from, -cents],
         [to, cents],
       ] as const) {
-        expected.set(owner, (expected.get(owner) ?? OPENING) + amount)
+        expected.set(owner, expected.get(owner)! + amount)
         const booking = `${key} ${amount}`
         assert.ok(handled.has(booking) || delivered.has(booking), `the group has missed ${booking}`)
       }
     }
     const balanceOf = async (key: string) =>
       [key, await runtime.actor(account, key).select('balance')] as const
-    const balances = new Map<string, number>()
-    for await (const { key } of runtime.list(account)) balances.set(...(await balanceOf(key)))
-    assert.deepEqual(balances, expected)
+    const balances = await Promise.all((await all(runtime.list(account))).map(({ key }) => balanceOf(key)))
+    assert.deepEqual(new Map(balances), expected)
     assert.deepEqual(await restored.status(), {
       handled: 2 * transfers.length,
       deadLettered: 0,
