@@ -122,8 +122,12 @@ export async function connectCluster(
     checkServer(nc, limits)
     apiPrefixes.set(nc, apiPrefix)
     if (!servers.addresses.some(isWebSocket)) rememberAll(nc, servers.addresses)
+    const slow = await clientsOf(nc, Math.max(limits.clusterAckMs, SLOW_REQUEST_MS))
+    const clients = await clientsOf(nc, limits.clusterAckMs)
+    const connection = wrap(nc, { ...clients, slow, label, inbox: options.inbox }, serverChoice)
     await jetstreamManager(nc, { apiPrefix, timeout: limits.clusterConnectMs }).catch((error: unknown) => {
-      const denial = denialIn(error)
+      // A request times out if the server has mapped its subject before it denied it.
+      const denial = denialIn(error) ?? connection.firstDenial
       if (denial !== undefined) throw deniedAtStart(denial)
       const inDomain = options.domain === undefined ? '' : ` in the domain '${options.domain}'`
       const [expected, found] = [`JetStream for this account${inDomain}`, messageOf(error)]
@@ -134,12 +138,7 @@ export async function connectCluster(
         )
       throw unsuitable(nc, expected, found, error)
     })
-    const slow = await clientsOf(nc, Math.max(limits.clusterAckMs, SLOW_REQUEST_MS))
-    return wrap(
-      nc,
-      { ...(await clientsOf(nc, limits.clusterAckMs)), slow, label, inbox: options.inbox },
-      serverChoice,
-    )
+    return connection
   } catch (error) {
     await nc.close()
     throw error

@@ -21,6 +21,13 @@ export interface PermissionsOptions extends Pick<ClusterOptions, 'name' | 'domai
 
 /** @throws SetupError `InvalidDefinition` for an invalid name of a cluster, domain or inbox */
 export function permissionsOf(role: NatsRole, options: PermissionsOptions = {}): Permissions {
+  const permitted = permissionsIn(role, options)
+  // A server of that domain removes it from a subject before it checks permissions; a leaf node does not.
+  const { publish } = permissionsIn(role, { ...options, domain: undefined })
+  return { ...permitted, publish: [...new Set([...permitted.publish, ...publish])] }
+}
+
+function permissionsIn(role: NatsRole, options: PermissionsOptions): Permissions {
   const names = namesOf(options.name)
   if (role === 'member') return memberPermissions(names, options.domain)
   const { name, eventsStream, shardsBucket, blobsBucket } = names
@@ -53,7 +60,7 @@ export function permissionsOf(role: NatsRole, options: PermissionsOptions = {}):
       ...connecting,
       ...(options.types === undefined || options.largeValues === true ? blobs : []),
       ...(options.types === undefined
-        ? [`${name}.o.>`, `${name}.m.>`]
+        ? [`${name}.o.>`, `${name}.m.>`, ...statusReads(names, api)]
         : [`${name}.o.*.unfollow`, ...types.map(type => `${name}.o.*.${type}.*`)]),
       ...types.flatMap(type => [
         `${name}.cmd.${type}.*`,
@@ -63,6 +70,23 @@ export function permissionsOf(role: NatsRole, options: PermissionsOptions = {}):
     ],
     subscribe: [...replies, `${name}.b.*`, ...types.map(type => `${name}.b.live.${type}.*`)],
   }
+}
+
+/** What `members`, `shards`, `drain` and `doctor` read. */
+function statusReads(names: Names, api: string): readonly string[] {
+  const { membersBucket, shardsBucket, journalStream, checkpointsStream } = names
+  const buckets = [membersBucket, shardsBucket].map(bucket => `KV_${bucket}`)
+  return [
+    ...[...buckets, journalStream, checkpointsStream].flatMap(stream => [
+      `${api}.STREAM.MSG.GET.${stream}`,
+      `${api}.DIRECT.GET.${stream}`,
+      `${api}.DIRECT.GET.${stream}.>`,
+    ]),
+    ...buckets.flatMap(stream => [
+      ...['CREATE', 'INFO', 'DELETE'].map(verb => `${api}.CONSUMER.${verb}.${stream}.>`),
+      `$JS.FC.${stream}.>`,
+    ]),
+  ]
 }
 
 function memberPermissions(names: Names, domain: string | undefined): Permissions {

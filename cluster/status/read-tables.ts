@@ -9,6 +9,7 @@ import { UnavailableError } from '../../actors/errors/errors.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
+import { DeniedError } from '../connection/permissions.js'
 import { assign } from '../members/assignment.js'
 import { type MemberRecord, readMember, readObject, sessionOf } from '../members/member-record.js'
 import type { ShardRecord } from '../members/shard-table.js'
@@ -68,6 +69,7 @@ export async function readTables(
     const time = await serverTime(connection, names.membersBucket, now)
     return { ...tablesOf(members, owners, layout.shards, time.serverNowMs), ...time }
   } catch (error) {
+    if (connection.firstDenial !== undefined) throw new DeniedError(connection.firstDenial)
     const message = messageOf(error)
     const found = /creating store|no space/.test(message) ? `${message}; ${CANNOT_STORE}` : message
     throw new UnavailableError(`cannot read the cluster's buckets: ${found}`)

@@ -264,7 +264,9 @@ export class Rebuild {
       const command = this.#offsets.deadLetter(head.letter.command)
       this.#builderOf(command.target).addDeadLetter({ ...head.letter, command })
       advance(head.rest)
-      await this.#pace('restoring dead letters', ++this.#counts.deadLetters)
+      // A held command is stored like a dead letter, but is applied once its code is there.
+      this.#counts[head.letter.heldFor === undefined ? 'deadLetters' : 'commands']++
+      await this.#pace('restoring dead letters', this.#counts.deadLetters)
     }
   }
 

@@ -1,11 +1,12 @@
 /** `perdure backup` and `perdure restore`: back up a runtime or a cluster, and make a data directory or a new cluster from a backup. */
 import { tmpdir } from 'node:os'
-import { resolve } from 'node:path'
+import { basename, dirname, resolve } from 'node:path'
 import { Command } from 'commander'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { BackupReply } from '../../../actors/contract/views.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
+import type { ClusterConnection } from '../../../cluster/index.js'
 import type { OnProgress } from '../../backup/backup-format.js'
 import type { RebuildDeps, RestoreReport } from '../../backup/rebuild.js'
 import { SystemClock } from '../../util/system-clock.js'
@@ -102,11 +103,12 @@ async function backup(dir: string, flags: Flags & SourceFlags): Promise<void> {
   const report = await run('backup', flags, deps =>
     withCluster(flags, cluster => {
       const members = async () => (await cluster.tables()).members.map(({ id }) => id)
-      return backupCluster(to, {
+      const work = backupCluster(to, {
         ...cluster,
         ...deps,
         copies: async () => copiesOf(cluster, await members()),
       })
+      return asMember(cluster.connection, flags, work)
     }),
   )
   const { at, shards, bytes, messages, commands, events, blobs } = report
@@ -142,11 +144,13 @@ async function restoreDirectory(from: string, to: string, flags: Flags): Promise
     import('../../../journal/index.js'),
     import('../../backup/backup-format.js'),
   ])
-  if (readClusterManifest(from) === undefined)
-    return printCopied(
-      { to, ...(await interruptible(signal => restoreJournal(from, to, { signal }))) },
-      flags,
-    )
+  if (readClusterManifest(from) === undefined) {
+    const copied = await interruptible(signal => restoreJournal(from, to, { signal }))
+    const whole = dirname(from)
+    if (/^shard-\d+$/.test(basename(from)) && readClusterManifest(whole) !== undefined)
+      printError(`warning: ${from} is only one shard of a cluster: to get all actors, restore ${whole}`)
+    return printCopied({ to, ...copied }, flags)
+  }
   const { restoreToDirectory } = await import('../../backup/restore.js')
   const report = await run('restore', flags, deps => restoreToDirectory(from, to, deps))
   printReport({ to, ...report }, flags, [`${to} is restored and checked`, ...restoredCounts(report)])
@@ -162,7 +166,8 @@ async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> 
   const report = await run('restore', flags, async deps => {
     const connection = await connectCluster(clusterOf(flags), 'perdure-restore', limits)
     try {
-      return await restoreToCluster(from, { connection, name, shards, replicas, workDirectory }, deps)
+      const work = restoreToCluster(from, { connection, name, shards, replicas, workDirectory }, deps)
+      return await asMember(connection, flags, work)
     } finally {
       await connection.close()
     }
@@ -193,6 +198,26 @@ async function run<Report>(
   } catch (error) {
     if (exitCodeOf(error) !== exitCodes.fault || error instanceof TypeError) throw error
     throw new UnavailableError(`the ${what} failed: ${toErrorValue(error).message}`)
+  }
+}
+
+/** A denied request may fail in any way, also with a timeout, so the denial is reported in its place. */
+async function asMember<Report>(
+  connection: ClusterConnection,
+  { clusterName }: Flags,
+  work: Promise<Report>,
+): Promise<Report> {
+  try {
+    return await work
+  } catch (error) {
+    if (connection.firstDenial === undefined) throw error
+    const { DeniedError } = await import('../../../cluster/index.js')
+    const role = `Backups and restores need the role 'member' of cluster '${clusterName}'`
+    throw new UnavailableError(
+      `${new DeniedError(connection.firstDenial).message}. ${role}`,
+      undefined,
+      false,
+    )
   }
 }
 

@@ -189,7 +189,7 @@ test('a restore refuses a damaged backup and an existing cluster, and leaves not
     const { code, stderr } = await perdure(undefined, 'restore', ...args)
     assert.match(stderr, pattern)
     assert.ok(code === 2 || code === 3)
-    assert.deepEqual(await all(streams.names()), before)
+    assert.deepEqual((await all(streams.names())).sort(), before.toSorted())
   }
   const elsewhere = ['--nats', url, '--cluster-name', 'copy']
   await refused(/cluster 'perdure' already exists/, backup, '--nats', url)
@@ -203,8 +203,19 @@ test('a restore refuses a damaged backup and an existing cluster, and leaves not
   await refused(/events is damaged/, damaged, world.path('new'))
   assert.ok(!existsSync(world.path('new')) && !existsSync(world.path('new.unfinished')))
 
-  // As a killed restore leaves it.
+  const one = await perdure(undefined, 'restore', join(backup, 'shard-1'), world.path('one'))
+  assert.match(one.stderr, /warning: .* is only one shard of a cluster/)
+
+  // A stream that cannot be created, after others were.
+  await streams.add({ name: 'OTHER', subjects: ['copy.image.>'] })
+  before.push('OTHER')
+  await refused(/cannot create stream COPY_IMAGES/, backup, ...elsewhere)
+  await streams.delete('OTHER')
+
+  // As a restore leaves it that is killed at once, and one that is killed while it creates or deletes streams.
+  await new Kvm(jetstreamOf(connection)).create('copy_shards')
   await report('restore', backup, ...elsewhere)
+  await streams.delete('COPY_JOURNAL')
   const notes = await new Kvm(jetstreamOf(connection)).open('copy_shards')
   await notes.put('restore', JSON.stringify({ id: 'killed', expiresAt: 0 }))
   const cluster = { servers: url, name: 'copy' }

@@ -1,6 +1,7 @@
 /** A cluster on servers as companies run them: with permissions, behind a leaf node, and over WebSocket. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -10,6 +11,7 @@ import { permissionsOf } from '../../../cluster/index.js'
 import { activity, connect, createRuntime, createWorker, workflow } from '../../../runtime/index.js'
 import type { ClusterSettings } from '../../../runtime/member/compose-cluster.js'
 import { freePort } from '../../../runtime/testing/nats-server/start-server.js'
+import { Running } from '../../scenarios/cli/terminal.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { serverFor } from '../../support/nats/nats-world.js'
 import { testLimits } from '../../support/timeouts.js'
@@ -126,6 +128,51 @@ test('the printed permissions suffice, and limit a client to its types', async t
     assert.match(JSON.stringify(decode(reply.data)), /must be about that type/)
   }
   assert.equal((await first.actor(account, 'a-1').getSnapshot())?.status, 'active')
+})
+
+test("an operator's commands work with the printed permissions, on a server of the cluster's domain", async t => {
+  const domain = 'hub'
+  const allowed = (role: 'member' | 'client', options = {}) =>
+    `permissions: ${JSON.stringify(permissionsOf(role, { domain, ...options }))}`
+  const config = usersOf({
+    member: allowed('member'),
+    operator: allowed('client'),
+    copy: allowed('member', { name: 'copy' }),
+    shop: allowed('client', { types: ['order'] }),
+    unmapped: 'permissions: { publish: ["$JS.hub.API.>"] }',
+  })
+  const { url: servers } = await serverFor(t, { domain, config })
+  const as = (user: string) => ({ servers, user, password: 'p', domain })
+  const [member] = await Promise.all(['a', 'b'].map(id => memberOn(t, { ...as('member'), member: id })))
+  await member!.actor(account, 'a-1').start(undefined)
+  const run = async (user: string, expected: RegExp, ...args: string[]) => {
+    const env = { NATS_USER: user, NATS_PASSWORD: 'p', PERDURE_NATS_DOMAIN: domain }
+    const { stdout, stderr } = await new Running(
+      undefined,
+      [...args, '--nats', servers],
+      undefined,
+      env,
+    ).ended()
+    assert.match(stdout + stderr, expected)
+    if (user !== 'shop') assert.doesNotMatch(stdout + stderr, /may not|Violation/)
+  }
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const backup = join(path, 'backup')
+  const denied = run(
+    'shop',
+    /may not publish to .*the role 'member' of cluster 'perdure'/,
+    'backup',
+    join(path, 'denied'),
+  )
+  await Promise.all([denied, run('operator', /digests/, 'doctor')])
+  await run('operator', /^b\b/m, 'drain', 'b')
+  await run('member', /contains the cluster/, 'backup', backup)
+  await run('copy', /is restored and checked/, 'restore', backup, '--cluster-name', 'copy')
+  await assert.rejects(connect({ actors: [order], ...as('unmapped'), limits: { clusterConnectMs: 2_000 } }), {
+    code: 'ClusterRefused',
+    message: /may not publish to '\$JS\.API\.INFO'/,
+  })
 })
 
 test('a missing permission fails the start with the subject', async t => {
