@@ -49,7 +49,7 @@ test('transfers go on during a backup, and each ends once wherever it is restore
   )
   const statement = Array.from({ length: 400_000 }, (_, line) => line).join()
   await member.actor(vault, 'v').send({ type: 'put', file: new Blob([statement]) })
-  await Promise.all(OWNERS.map(owner => member.actor(account, owner).start()))
+  await Promise.all(OWNERS.map(owner => member.actor(account, owner).start(undefined)))
   const outputs = new Map<string, string>()
   let [next, isLoading] = [0, true]
   const load = Array.from({ length: 6 }, async () => {
