@@ -74,7 +74,7 @@ function putObject(value: object): void {
   // An instance of a defined class has the digest of its opaque form.
   if (kind === 'bare') return putFields(Object.fromEntries(parts as [string, unknown][]))
   put(`${kind}(`)
-  if (Buffer.isBuffer(parts)) put(parts.toString('base64'))
+  if (Buffer.isBuffer(parts)) putBase64(parts)
   // Without `lastModified`, which differs when a caller creates the same File again to repeat a command.
   else putValue(kind === 'blob' ? (parts as unknown[]).slice(0, 4) : parts)
   put(')')
@@ -142,8 +142,14 @@ function putLong(text: string): void {
   end += bytes.write(text, end, 'utf8')
 }
 
-function ensureCapacity(chars: number): void {
-  const needed = end + chars * UTF8_BYTES_PER_CHAR + QUOTES
+function putBase64(data: Buffer): void {
+  const text = data.toString('base64')
+  ensureCapacity(text.length, 1)
+  end += bytes.write(text, end, 'latin1')
+}
+
+function ensureCapacity(chars: number, bytesPerChar = UTF8_BYTES_PER_CHAR): void {
+  const needed = end + chars * bytesPerChar + QUOTES
   if (needed <= bytes.length) return
   const larger = Buffer.allocUnsafeSlow(Math.max(needed, bytes.length * 2))
   bytes.copy(larger, 0, 0, end)
