@@ -112,11 +112,10 @@ async function serve(
   const verb = verbOf(what)
   if (verb.http.method !== 'GET') assertNotForged(request, response)
   const query = new URLSearchParams(search)
-  const gone = new AbortController()
-  response.once('close', () => gone.abort(new UnavailableError('the client has disconnected')))
+  const signal = verb.waits || verb.stream !== undefined ? disconnectSignal(response, verb) : undefined
   const body = await (verb.http.body === undefined ? unexpectedBodyOf : bodyOf)(request, deps.limits)
   const input = readInput(what, { params, search: query, headers: request.headers, body })
-  if (verb.waits || verb.stream !== undefined) input.signal = gone.signal
+  if (signal !== undefined) input.signal = signal
   if (verb.stream !== undefined && input.address !== undefined && input.after !== undefined)
     await assertReached(api, String(input.address), String(input.after))
   if (body !== undefined) await deps.admit?.(input)
@@ -132,6 +131,16 @@ async function serve(
   }
   if (input.until === 'done') await assertNotErased(api, (await result) as AskReply)
   return replyResult(request, response, verb, input, await result)
+}
+
+/** Aborts when the response closes, except after a complete reply: then nothing waits anymore, and an error is costly to make. */
+function disconnectSignal(response: HttpResponse, { stream }: Verb): AbortSignal {
+  const gone = new AbortController()
+  response.once('close', () => {
+    if (stream !== undefined || !response.writableEnded)
+      gone.abort(new UnavailableError('the client has disconnected'))
+  })
+  return gone.signal
 }
 
 /** An erasure terminates its actor first, which ends a wait for `done`. @throws RemovedError */
