@@ -202,6 +202,24 @@ export class Body {
     return [...this.#waiting.values()]
   }
 
+  /** Ids of the pending waits, in the same order. */
+  get waits(): readonly string[] {
+    return [...this.#waiting.keys()]
+  }
+
+  /** The event types that the pending waits would receive, in the same order. */
+  get receives(): readonly string[] {
+    if (this.#receivers === undefined) return []
+    const all = new Set<string>()
+    for (const { types } of this.#waiting.values())
+      if (types !== undefined) for (const type of types) all.add(type)
+    return [...all]
+  }
+
+  isReceiving(type: string): boolean {
+    return this.#receiverOf(type) !== undefined
+  }
+
   /** Ids of the pending waits whose actors were asked to end. Always empty under the rules of format 1. */
   get ending(): readonly string[] {
     if (this.#rules === 1 || !this.isCleaningUp) return []

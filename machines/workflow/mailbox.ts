@@ -81,7 +81,7 @@ export class Mailbox {
   /** Removes events that the code has received. */
   consume(claims: readonly Claim[]): void {
     const ids = new Set<string | undefined>(claims.map(({ id }) => id))
-    this.#items = this.#items.filter(({ heldFor }) => !ids.has(heldFor))
+    this.#items = this.#items.filter(({ heldFor }) => heldFor === undefined || !ids.has(heldFor))
   }
 
   release(claims: readonly Claim[]): void {
@@ -92,7 +92,13 @@ export class Mailbox {
   }
 
   #ids(field: 'heldFor' | 'call'): readonly IndexedId[] {
-    return this.#items.flatMap(({ [field]: id }, index) => (id === undefined ? [] : [[index, id] as const]))
+    const ids: IndexedId[] = []
+    for (let index = 0; index < this.#items.length; index++) {
+      const item = this.#items[index]!
+      const id = field === 'call' ? item.call : item.heldFor
+      if (id !== undefined) ids.push([index, id])
+    }
+    return ids
   }
 
   #first(receiverOf: (type: string) => string | undefined): Item | undefined {

@@ -5,6 +5,7 @@
  */
 
 import { decode, encode } from '../../actors/codec/codec.js'
+import { codeAt } from '../../actors/codec/plain-writer.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
@@ -125,6 +126,40 @@ function nameOf(id: string): string {
   return id.replace(/\.\d+$/, '')
 }
 
+/** Shorter lists are processed faster than they are found in a cache. */
+const CACHED_ITEMS_MIN = 32
+const namesByWaits = new WeakMap<readonly string[], readonly string[]>()
+
+/** The distinct names of the steps, in order. Read several times for each state, and most steps have the name of the one before. */
+function namesIn(waits: readonly string[]): readonly string[] {
+  if (waits.length < CACHED_ITEMS_MIN) return [...new Set(waits.map(nameOf))]
+  const known = namesByWaits.get(waits)
+  if (known !== undefined) return known
+  const distinct = new Set<string>()
+  let last: string | undefined
+  for (const id of waits) {
+    if (last !== undefined && isNumbered(id, last)) continue
+    last = nameOf(id)
+    distinct.add(last)
+  }
+  const names = [...distinct]
+  namesByWaits.set(waits, names)
+  return names
+}
+
+const [DOT, ZERO, NINE] = [0x2e, 0x30, 0x39]
+
+/** Whether the id is the name with a number. */
+function isNumbered(id: string, name: string): boolean {
+  if (id.length < name.length + 2 || codeAt(id, name.length) !== DOT) return false
+  for (let at = 0; at < name.length; at++) if (codeAt(id, at) !== codeAt(name, at)) return false
+  for (let at = name.length + 1; at < id.length; at++) {
+    const code = codeAt(id, at)
+    if (code < ZERO || code > NINE) return false
+  }
+  return true
+}
+
 /**
  * A snapshot like that of a machine: it is in one state for each kind of step that it waits for, and has a tag for each
  * event that it would receive.
@@ -140,7 +175,7 @@ export class WorkflowSnapshot implements ActorSnapshot {
   get value(): unknown {
     const { status, waits } = this.data
     if (status !== 'active') return status
-    const names = [...new Set(waits.map(nameOf))]
+    const names = namesIn(waits)
     return names.length === 1 ? names[0] : Object.fromEntries(names.map(name => [name, {}]))
   }
 

@@ -189,7 +189,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     try {
       const running = this.#bodies.get(state) ?? this.#runAgain(state, context)
       this.#bodies.set(state, running)
-      const isAwaited = running.body.waiting.some(one => one.types?.includes(type))
+      const isAwaited = running.body.isReceiving(type)
       if (wasAwaited && !isAwaited) throw changed(`receive ${type}`, running.body)
       return isAwaited
     } catch (error) {
@@ -320,7 +320,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       const unexpected = runDeterministically(group, () => body.replay(group))
       if (unexpected !== undefined) throw changed(unexpected, body)
     }
-    const waits = body.waiting.map(one => one.id)
+    const { waits } = body
     const missing = data.waits.find((id, index) => id !== waits[index])
     if (missing !== undefined || waits.length > data.waits.length)
       throw changed(missing ?? 'nothing more', body)
@@ -404,12 +404,12 @@ function kindOf(source: Source): ActorKind {
 }
 
 function dataOf(body: Body): WorkflowData {
-  const { waiting, ending, mailbox, result } = body
+  const { waits, receives, ending, mailbox, result } = body
   const isStopped = result?.ok === true && result.value === STOPPED
   return {
     status: result === undefined ? 'active' : isStopped ? 'stopped' : result.ok ? 'done' : 'error',
-    waits: waiting.map(one => one.id),
-    receives: [...new Set(waiting.flatMap(one => one.types ?? []))],
+    waits,
+    receives,
     context: codec.normalize(body.context),
     ...(result === undefined ? mailbox.data : finishedCallsIn(mailbox.data)),
     ...(result === undefined && ending.length > 0 && { ending }),
