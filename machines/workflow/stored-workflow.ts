@@ -12,6 +12,7 @@ import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
 import type { StoredCall } from './calls.js'
 import type { IndexedId, MailboxData } from './mailbox.js'
 import { RecordedSteps } from './recorded-steps.js'
+import type { RowWriter } from './row-writer.js'
 
 /** The data of a workflow that can be read without its code. */
 export interface WorkflowData extends MailboxData {
@@ -45,18 +46,45 @@ type Row = [
 const MARK = Buffer.from([0xd4, 0x77])
 const LENGTH_BYTES = 4
 
-export function writeWorkflowState(recorded: Uint8Array, data: WorkflowData): Uint8Array {
+/** The fields `waits`, `events` and `calls` of a row. */
+const LONG_LISTS = [1, 4, 9]
+/** Shorter lists are processed faster than they are found in a cache. */
+const CACHED_ITEMS_MIN = 32
+
+/** Whether the state is encoded faster with the writer of the state before it. */
+export function hasLongLists({ waits, events, calls }: WorkflowData): boolean {
+  return waits.length + events.length + (calls?.length ?? 0) >= CACHED_ITEMS_MIN
+}
+
+export function writeWorkflowState(recorded: Uint8Array, data: WorkflowData, writer?: RowWriter): Uint8Array {
   const { status, waits, receives, context, events, held, ending, calls, callIds, output, error } = data
   const optional = [output, error, held, ending, calls, callIds]
   optional.length = optional.findLastIndex(field => field !== undefined) + 1
   // An output of null differs from none.
   const fields = optional.map((field, index) => (index === 0 ? field : (field ?? null)))
-  const tail = encode([status, waits, receives, context, events, ...fields])
-  const bytes = Buffer.allocUnsafeSlow(MARK.length + recorded.length + tail.length + LENGTH_BYTES)
+  const row = [status, waits, receives, context, events, ...fields]
+  const start = MARK.length + recorded.length
+  let bytes: Buffer | undefined
+  const allocate = (length: number) => {
+    bytes = stateWith(recorded, length)
+    return bytes.subarray(start)
+  }
+  if (writer?.write(row, LONG_LISTS, allocate) === true) {
+    if (calls !== undefined) writtenCalls.set(bytes!, calls)
+    return bytes!
+  }
+  const tail = encode(row)
+  bytes = stateWith(recorded, tail.length)
+  bytes.set(tail, start)
+  return bytes
+}
+
+/** The bytes of a state, with room for its row. */
+function stateWith(recorded: Uint8Array, rowLength: number): Buffer {
+  const bytes = Buffer.allocUnsafeSlow(MARK.length + recorded.length + rowLength + LENGTH_BYTES)
   bytes.set(MARK)
   bytes.set(recorded, MARK.length)
-  bytes.set(tail, MARK.length + recorded.length)
-  bytes.writeUInt32LE(tail.length, bytes.length - LENGTH_BYTES)
+  bytes.writeUInt32LE(rowLength, bytes.length - LENGTH_BYTES)
   return bytes
 }
 
@@ -98,13 +126,16 @@ export function endingIn(state: Uint8Array): readonly string[] {
   return (isWorkflowState(state) ? readWorkflowState(state).data.ending : undefined) ?? []
 }
 
+/** For states with long lists that were encoded in this process, so that they need not be decoded. */
+const writtenCalls = new WeakMap<Uint8Array, readonly StoredCall[]>()
 const callsByState = new WeakMap<Uint8Array, ReadonlyMap<string, StoredCall>>()
 
 /** The calls in a workflow's state, by id. Cached, since every waiting caller reads each new state. */
 export function callsIn(state: Uint8Array): ReadonlyMap<string, StoredCall> {
   let calls = callsByState.get(state)
   if (calls === undefined) {
-    const stored = isWorkflowState(state) ? readWorkflowState(state).data.calls : undefined
+    const stored =
+      writtenCalls.get(state) ?? (isWorkflowState(state) ? readWorkflowState(state).data.calls : undefined)
     calls = new Map(stored?.map(call => [call.id, call]))
     callsByState.set(state, calls)
   }
@@ -126,8 +157,6 @@ function nameOf(id: string): string {
   return id.replace(/\.\d+$/, '')
 }
 
-/** Shorter lists are processed faster than they are found in a cache. */
-const CACHED_ITEMS_MIN = 32
 const namesByWaits = new WeakMap<readonly string[], readonly string[]>()
 
 /** The distinct names of the steps, in order. Read several times for each state, and most steps have the name of the one before. */

@@ -38,8 +38,10 @@ import { type ActorKind, BEGINNING, Body, type BodyDefinition, CANCELLED } from 
 import type { StoredCall } from './calls.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { type Outcome, RecordedSteps, type Rules } from './recorded-steps.js'
+import { RowWriter } from './row-writer.js'
 import { WorkflowMistake } from './steps.js'
 import {
+  hasLongLists,
   readWorkflowState,
   type WorkflowData,
   WorkflowSnapshot,
@@ -50,6 +52,8 @@ import { STOPPED } from './unwinding.js'
 export interface WorkflowState {
   readonly recorded: RecordedSteps
   readonly data: WorkflowData
+  /** Shared by successive states with long lists. */
+  readonly writer?: RowWriter
 }
 
 export interface WorkflowDefinition extends Pick<BodyDefinition, 'run' | 'replies'> {
@@ -172,7 +176,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const step = runDeterministically(context, () => {
       body.open(context.at, progress.rules)
       apply(body)
-      return this.#finish(running, state.recorded, [], context, progress)
+      return this.#finish(running, state, [], context, progress)
     })
     if (step !== undefined) return step
     progress.beginning++
@@ -210,7 +214,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       calls: [...(data.calls ?? []), call],
       callIds: [...(data.callIds ?? []), [data.events.length, call.id] as const],
     }
-    const next = { recorded, data: { ...data, events: [...data.events, event], ...calls } }
+    const next = stateOf(recorded, { ...data, events: [...data.events, event], ...calls }, state.writer)
     const running = this.#bodies.get(state)
     if (running !== undefined) {
       this.#bodies.delete(state)
@@ -242,7 +246,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
         body.open(own.at, progress.rules)
         const finished = this.#finish(
           running,
-          RecordedSteps.none(),
+          { recorded: RecordedSteps.none() },
           [{ id: BEGINNING, output: input }],
           own,
           progress,
@@ -257,7 +261,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   /** Delivers the events that have a receiver, and returns the next state with the effects. Undefined after `continueAsNew`. */
   #finish(
     running: Running,
-    before: RecordedSteps,
+    before: Omit<WorkflowState, 'data'>,
     first: readonly Outcome[],
     { at, seed }: StepContext,
     progress: Progress,
@@ -271,8 +275,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     for (const line of body.takeLogs()) logs.push(line)
     if (body.next !== undefined) return undefined
     const outcomes = [...first, ...body.takeOutcomes()]
-    const recorded = before.with({ at, seed, outcomes, patches: patches.splice(0), rules })
-    const state = { recorded, data: dataOf(body) }
+    const recorded = before.recorded.with({ at, seed, outcomes, patches: patches.splice(0), rules })
+    const state = stateOf(recorded, dataOf(body), before.writer)
     if (body.result === undefined) this.#bodies.set(state, running)
     return {
       state,
@@ -335,8 +339,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     return data.status
   }
 
-  encode({ recorded, data }: WorkflowState): Uint8Array {
-    return writeWorkflowState(recorded.bytes, data)
+  encode({ recorded, data, writer }: WorkflowState): Uint8Array {
+    return writeWorkflowState(recorded.bytes, data, writer)
   }
 
   decode(bytes: Uint8Array): WorkflowState {
@@ -401,6 +405,10 @@ function kindOf(source: Source): ActorKind {
   if (task.kind === 'activity') return task.policy.onStop === 'wait' ? 'awaited task' : 'task'
   if (task.kind === 'ask' || task.isDetached) return 'task'
   return source.kind === 'each' ? 'each start' : 'start'
+}
+
+function stateOf(recorded: RecordedSteps, data: WorkflowData, writer: RowWriter | undefined): WorkflowState {
+  return hasLongLists(data) ? { recorded, data, writer: writer ?? new RowWriter() } : { recorded, data }
 }
 
 function dataOf(body: Body): WorkflowData {
