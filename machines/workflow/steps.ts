@@ -65,13 +65,10 @@ export class StepMaker {
   isReplay = false
 
   make(what: string, request: Request): Step<never> {
-    const taken = () => this.#untaken.delete(step)
-    const step = (function* (): Generator<StepRequest, never> {
-      taken()
-      return (yield request) as never
-    })()
+    const step: Step<never> = requesting(request, () => this.#untaken.delete(step))
     const made = { what }
-    if (!this.isReplay && this.#untaken.size < STACKS_MAX) Error.captureStackTrace(made, this.make)
+    if (takesStacks && !this.isReplay && this.#untaken.size < STACKS_MAX)
+      Error.captureStackTrace(made, this.make)
     this.#untaken.set(step, made)
     return step
   }
@@ -159,7 +156,38 @@ export class StepMaker {
     )
     // Without the frame of the function that made the step, the stack begins in the workflow's code.
     if (stack !== undefined) mistake.stack = [String(mistake), ...stack.split('\n').slice(2)].join('\n')
+    forgotten.add(mistake)
     throw mistake
+  }
+}
+
+function* requesting(request: Request, taken: () => void): Generator<StepRequest, never> {
+  taken()
+  return (yield request) as never
+}
+
+/** The mistakes that name a step without `yield*`. */
+const forgotten = new WeakSet<object>()
+let takesStacks = false
+
+/**
+ * A stack for every step is costly. So `run` takes none, and if it forgets a `yield*`, it runs again with stacks to find the
+ * line. @param run must do the same each time
+ */
+export function locatingForgotten<Result>(run: () => Result): Result {
+  try {
+    return run()
+  } catch (error) {
+    if (!forgotten.has(error as object)) throw error
+    takesStacks = true
+    try {
+      run()
+    } catch (located) {
+      if (forgotten.has(located as object)) throw located
+    } finally {
+      takesStacks = false
+    }
+    throw error
   }
 }
 

@@ -39,7 +39,7 @@ import type { StoredCall } from './calls.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { type Outcome, RecordedSteps, type Rules } from './recorded-steps.js'
 import { RowWriter } from './row-writer.js'
-import { WorkflowMistake } from './steps.js'
+import { locatingForgotten, WorkflowMistake } from './steps.js'
 import {
   hasLongLists,
   readWorkflowState,
@@ -111,7 +111,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   /** Begins with events that an older version has not received. */
   restart(input: unknown, mailbox: MailboxData, context: StepContext): Step<WorkflowState> {
-    return this.#begin(input, new Mailbox(mailbox), context, firstProgress(context))
+    return locatingForgotten(() => this.#begin(input, new Mailbox(mailbox), context, firstProgress(context)))
   }
 
   refusal({ data }: WorkflowState, stimulus: EventStimulus, context: StepContext): PerdureError | undefined {
@@ -139,16 +139,15 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       return { state, effects: [], handled: true, isUntouched: true }
     const call = newCall(stimulus)
     if (event !== undefined && !this.#receives(state, event, context)) return this.#kept(state, event, call)
-    return this.#proceed(state, context, body => {
-      if (event === undefined) settle(body, stimulus)
-      else body.mailbox.add(event, call)
-    })
+    const apply = (body: Body) =>
+      event === undefined ? settle(body, stimulus) : body.mailbox.add(event, call)
+    return locatingForgotten(() => this.#proceed(state, context, apply))
   }
 
   /** Stops the body's steps like those that lose a race: `finally` blocks run completely. */
   cancel(state: WorkflowState, context: StepContext): Step<WorkflowState> {
     if (state.data.status !== 'active') return { state, effects: [], handled: false }
-    return this.#proceed(state, context, body => body.cancel())
+    return locatingForgotten(() => this.#proceed(state, context, body => body.cancel()))
   }
 
   isCancelled({ recorded }: WorkflowState): boolean {
