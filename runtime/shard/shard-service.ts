@@ -34,6 +34,7 @@ import { resumedEvents } from '../client/handle/resumed-events.js'
 import type { ActorService, CommittedState, Watch } from '../client/handle/service.js'
 import type { ShardHost } from '../engine/shard-host.js'
 import { BlobGate } from '../engine/shared/blobs.js'
+import type { FollowedStep } from '../engine/shared/followers.js'
 import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { isHeartbeat } from '../engine/step/external-attempts.js'
@@ -256,8 +257,8 @@ export class ShardService implements ActorService {
   }
 
   follow(address: Address, listener: (state: CommittedState) => void): () => void {
-    return this.#deps.shard().host.followers.onStep(address, ({ entry, instance }) => {
-      if (!isHeartbeat(entry.command)) listener(stateAfter(entry, instance))
+    return this.#deps.shard().host.followers.onStep(address, step => {
+      if (!isHeartbeat(step.entry.command)) listener(followedState(step))
     })
   }
 
@@ -462,6 +463,18 @@ function stateAfter({ command, outcome, error }: JournalEntry, instance: ActorIn
   // Only the entry holds the stack.
   const { stack: _, ...failure } = error
   return { ...stateOf(instance), failure }
+}
+
+const followedStates = new WeakMap<FollowedStep, CommittedState>()
+
+/** One for all listeners of a step, since each pending call of a workflow has a listener. */
+function followedState(step: FollowedStep): CommittedState {
+  let state = followedStates.get(step)
+  if (state === undefined) {
+    state = stateAfter(step.entry, step.instance)
+    followedStates.set(step, state)
+  }
+  return state
 }
 
 function stateOf(instance: ActorInstance): CommittedState {
