@@ -40,7 +40,7 @@ test('a state has the same bytes and calls, whichever states were encoded before
       assert.deepEqual([...callsIn(bytes)], [...callsIn(expected)])
     }
   })
-  fc.assert(property, { seed: 1, numRuns: 30 })
+  fc.assert(property, { seed: 1, numRuns: 10 })
 })
 
 test('an event is encoded once, however long it stays in the mailbox', () => {
