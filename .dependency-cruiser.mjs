@@ -143,7 +143,7 @@ const otherRules = [
   {
     name: 'no-self-import',
     comment: 'Only examples import `perdure`. Inside the project, import the module by its path.',
-    from: { pathNot: under('examples|test/examples') },
+    from: { pathNot: [under('examples|test/examples'), '^test/install-programs'] },
     to: { path: SELF },
   },
   {
