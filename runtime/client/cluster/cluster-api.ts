@@ -14,6 +14,7 @@ import type {
   ActorView,
   CompactReply,
   DeadLetterView,
+  Description,
   ListedView,
   StartReply,
   Stats,
@@ -75,7 +76,11 @@ export interface ClusterWire extends ShardWire {
   mintId(): string
 }
 
-export type ClusterApi = RemoteApi & Required<Pick<RemoteApi, 'submit' | 'watch'>>
+export type ClusterApi = RemoteApi &
+  Required<Pick<RemoteApi, 'submit' | 'watch'>> & {
+    /** What the owner of each shard runs. They differ during a deploy. */
+    describeShards(): Promise<Description[]>
+  }
 
 type Waiting = Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>
 
@@ -94,6 +99,7 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
     changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
     events: request => events(wire, limits, request, ofOwner.published),
     isCluster: true,
+    describeShards: () => requests.ofAll('describe', {}),
     eventLog: wire.eventLog,
     blobs: wire.blobs,
     watch: (request, listener) =>

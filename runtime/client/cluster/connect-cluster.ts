@@ -4,6 +4,7 @@
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Description } from '../../../actors/contract/views.js'
 import { PerdureError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -35,7 +36,13 @@ export async function connectToCluster(parts: ConnectClusterParts): Promise<Remo
   const { api, service, close } = await clusterService(parts)
   try {
     // Waits for members that are starting, and for shards that are moving.
-    assertCompatibleDefinitions(bindings, await new Reconnecting(clock, limits).retry(() => api.describe()))
+    const reconnecting = new Reconnecting(clock, limits)
+    const first = await reconnecting.retry(() => api.describe())
+    const hasAllTypes = ({ types }: Description) =>
+      bindings.types.every(type => types.some(one => one.type === type))
+    // During a deploy it is enough that some member has a new type.
+    const others = hasAllTypes(first) ? [] : await reconnecting.retry(() => api.describeShards())
+    assertCompatibleDefinitions(bindings, others.find(hasAllTypes) ?? first)
     return new RemoteClient(service, close)
   } catch (error) {
     await close()

@@ -6,12 +6,12 @@ import { fileURLToPath } from 'node:url'
 import { z } from 'zod'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
-import { activity, defineActor, starts, workflow } from '../../../runtime/index.js'
+import { activity, connect, defineActor, starts, workflow } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { attempts, paymentWith } from '../../support/changing-code.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '../../support/deployments.js'
-import { TIMEOUT_MS } from '../../support/timeouts.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const pack = activity(async () => 'packed')
@@ -252,4 +252,19 @@ test('a member without a name keeps its id across restarts', async t => {
   await first.stop()
   assert.equal((await deploy('a', OLD, { hasId: false })).membership.id, first.membership.id)
   assert.notEqual(other.membership.id, first.membership.id)
+})
+
+test('a client with a new type connects while only some members have it', async t => {
+  for (const [first, second] of [
+    [OLD, NEW],
+    [NEW, OLD],
+  ]) {
+    const deploy = await deployments(t)
+    const members = [await deploy('a', first!), await deploy('c', second!)]
+    await owningAll(...members)
+    await using client = await connect({ actors: NEW, servers: deploy.url, limits: testLimits })
+    const one = client.actor(shipment, keyOn(members[first === NEW ? 0 : 1]!, 'shipment'))
+    await one.start()
+    assert.equal(await one.output(), 'shipped')
+  }
 })
