@@ -145,7 +145,7 @@ for (const company of ['alone', 'in one batch'])
     ])
     assert.equal(fine.status, 'fulfilled')
     assert.ok(refused.status === 'rejected' && refused.reason instanceof FencedError)
-    assert.match(refused.reason.message, /shard 1.*epoch 1.*'m2' in epoch 2/)
+    assert.match(refused.reason.message, /shard 1: member 'm2' took it over in epoch 2, after epoch 1/)
     const written = (await stored(one)).slice(before)
     assert.deepEqual(
       written.map(({ subject }) => subject.split('.')[3]),
