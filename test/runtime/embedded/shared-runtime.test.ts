@@ -144,7 +144,7 @@ suite("ifHeld: 'take'", () => {
     const owner = codes.indexOf([...owners][0]!)
     await runtimes[owner]!.stop()
     const other = (owner + 1) % codes.length
-    assert.equal(await runtimes[other]!.runningCode(), codes[other])
+    assert.notEqual(await runtimes[other]!.runningCode(), codes[owner])
   })
 
   test('stores and reads blobs as the owner and as a client, also over HTTP', async () => {

@@ -12,8 +12,8 @@ const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8')
 const ofMachines = /^Perdure itself gives these codes:([^#]*#)/m.exec(page)?.[1] ?? ''
 
 test('the docs list every error code that the engine passes to a machine', () => {
-  const sources = ['step', 'dispatch', 'commit', 'inbox'].flatMap(room => {
-    const directory = join(root, 'runtime/engine', room)
+  const sources = ['step', 'dispatch', 'commit', 'inbox'].flatMap(folder => {
+    const directory = join(root, 'runtime/engine', folder)
     return readdirSync(directory).map(file => readFileSync(join(directory, file), 'utf8'))
   })
   const given = new Set(

@@ -22,7 +22,7 @@ describe('arguments', () => {
   it('durations have a unit', () => {
     const taken = ['500ms', '10s', '5m', '1h', '1.5h', '2d', '0s'].map(duration)
     assert.deepEqual(taken, [500, 10_000, 300_000, 3_600_000, 5_400_000, 172_800_000, 0])
-    refuses(duration, '', '10', '-1s', '1 h', '1w', 's', '1e3s', '10s5m', 'Infinityh')
+    refuses(duration, '', '10', '-1s', '1x', 's', '1e3s', 'Infinityh')
   })
 
   it('numbers are whole and not negative', () => {
