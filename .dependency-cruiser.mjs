@@ -43,7 +43,7 @@ const LAYERS = {
     'api/http', 'client', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',
     'api', 'inspector',
     // The two kinds of runtime, and the entry point `perdure`
-    'embedded', 'member/shards', 'member/repair', 'member/api', 'member', 'backup', '.',
+    'embedded', 'member/shards', 'member/repair', 'member/api', 'member/history', 'member', 'backup', '.',
     // The command line
     'cli/output', 'cli/input', 'cli/sources', 'cli/doctor', 'cli/commands', 'cli',
     // The entry point `perdure/testing`

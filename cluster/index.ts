@@ -2,12 +2,6 @@
 
 export { ClusterCut, type EventInLog } from './backup/cut.js'
 export { NewCluster } from './backup/new-cluster.js'
-export {
-  assertRestoreComplete,
-  isHeldByBackup,
-  Reservation,
-  restoreIncomplete,
-} from './backup/reservations.js'
 export { BLOBS_VERB, type BlobBucket, type BlobObject } from './blobs/blob-bucket.js'
 export type { StoredCheckpoint } from './checkpoints/checkpoint-store.js'
 export { CheckpointStore, ImageDamagedError } from './checkpoints/checkpoint-store.js'
@@ -53,6 +47,12 @@ export {
 } from './members/cluster-identity.js'
 export type { MemberView } from './members/membership.js'
 export { Membership } from './members/membership.js'
+export {
+  assertRestoreComplete,
+  isHeldByBackup,
+  Reservation,
+  restoreIncomplete,
+} from './members/reservations.js'
 export type { LastRelease } from './members/shard-table.js'
 export { type PublicReply, PublicService, type RequestHandler } from './service/public-service.js'
 export { type PublicMessage, type PublicRequest, readRequest } from './service/read-request.js'

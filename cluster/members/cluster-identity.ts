@@ -4,12 +4,12 @@
  * identities. A recreated log gets it from the first member that brings a directory.
  */
 import { createHash } from 'node:crypto'
-import { isBeingRestored } from '../backup/reservations.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { namesOf } from '../connection/names.js'
 import { streamInfo } from '../streams/check-streams.js'
 import { type ClusterLayout, shardsOf } from '../streams/stream-plans.js'
 import { ClusterNotes } from './buckets.js'
+import { isBeingRestored } from './reservations.js'
 
 /** What the servers hold of a cluster, before a member creates anything. */
 export interface StoredCluster {

@@ -5,7 +5,7 @@
 import { nuid } from '@nats-io/transport-node'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { ClusterNotes } from '../members/buckets.js'
+import type { ClusterNotes } from './buckets.js'
 
 const EXPIRY_MS = 30_000
 const RENEWAL_MS = 5_000
