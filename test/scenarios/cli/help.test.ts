@@ -49,7 +49,7 @@ const commands = [
     'restore',
     'export',
   ],
-  ...['members', 'shards', 'drain', 'doctor'],
+  ...['members', 'shards', 'drain', 'doctor', 'permissions'],
   'completion',
 ]
 
