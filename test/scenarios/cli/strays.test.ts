@@ -39,7 +39,7 @@ describe('a runtime without a control socket', () => {
     assert.equal(sent.code, 3)
     assert.match(
       sent.stderr,
-      new RegExp(`a runtime runs on .* \\(pid ${runtime.process.pid}\\), but has no control socket`),
+      new RegExp(`the runtime on .* \\(pid ${runtime.process.pid}\\) has no control socket`),
     )
     assert.match((await perdure(data, 'stats')).stdout, /running \(pid \d+\) without a control socket/)
     const { code, stderr } = await runtime.stop('SIGTERM')
