@@ -161,7 +161,10 @@ for (const stream of ['PERDURE_COMMANDS', 'PERDURE_JOURNAL'])
       })
     const { code, out } = await w.doctor()
     assert.equal(code, 1, out)
-    assert.match(out, new RegExp(`bad +stream ${stream} +the stream does not exist[\\s\\S]*--accept-log-loss`))
+    assert.match(
+      out,
+      new RegExp(`bad +stream ${stream} +the stream does not exist[\\s\\S]*--accept-log-loss`),
+    )
   })
 
 test('a server whose disk is full', async t => {

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { Membership } from '../../../cluster/index.js'
 import { createRuntime } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import { HistoryKeeper } from '../../../runtime/member/history/history-keeper.js'
 import { faultTestLimits } from '../timeouts.js'
 import { tally, tillOf } from './till.js'
 
@@ -46,8 +47,15 @@ const { owns, onChange } = Membership.prototype
 Membership.prototype.owns = function (...of) {
   return trust.isBlind || owns.apply(this, of)
 }
+const unlessBlind = (listener: () => void) => () =>
+  trust.isBlind ? void trust.unheard.push(listener) : listener()
 Membership.prototype.onChange = function (listener) {
-  return onChange.call(this, () => (trust.isBlind ? void trust.unheard.push(listener) : listener()))
+  return onChange.call(this, unlessBlind(listener))
+}
+// The keeper of histories also makes the member compare its shards with the table.
+const { start } = HistoryKeeper.prototype
+HistoryKeeper.prototype.start = function (member) {
+  return start.call(this, { ...member, onChange: unlessBlind(member.onChange) })
 }
 function see() {
   trust.isBlind = false
