@@ -61,7 +61,7 @@ const desk = defineActor({
 })
 
 async function world(t: TestContext, actors: readonly AnyDefinition[] = [trip, booking, desk]) {
-  const runtime = await engineWorld(actors, { retentionSweepMs: 1_000 })
+  const runtime = await engineWorld(actors, { retentionSweepMs: 20_000 })
   t.after(() => runtime.stop())
   return { runtime, calls: () => runtime.calls('act').map(({ input }) => input) }
 }

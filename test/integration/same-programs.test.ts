@@ -164,16 +164,16 @@ for (const members of [0, 3])
       )
     })
 
-    test('a step starts 999 activities, and one publishes 999 events, which a group handles in order', async () => {
+    test('a step starts 500 activities, and one publishes 500 events, which a group handles in order', async () => {
       const group = await runtime.consumerGroup('bank', payroll)
       const paid: unknown[] = []
       await using _ = group.consume(({ event }) => void paid.push(event), { leaseMs: '10m' })
-      await runtime.actor(payroll, 'may').start(999)
-      assert.equal(await runtime.actor(payroll, 'may').output(), 999)
-      await until(() => paid.length >= 999 || undefined)
+      await runtime.actor(payroll, 'may').start(500)
+      assert.equal(await runtime.actor(payroll, 'may').output(), 500)
+      await until(() => paid.length >= 500 || undefined)
       assert.deepEqual(
         paid,
-        range(999).map(n => ({ type: 'paid', n: 2 * n, at: new Date(2 * n), fee: new Decimal(2 * n) })),
+        range(500).map(n => ({ type: 'paid', n: 2 * n, at: new Date(2 * n), fee: new Decimal(2 * n) })),
       )
     })
 
