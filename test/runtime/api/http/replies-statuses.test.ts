@@ -16,6 +16,7 @@ test('the docs list every error code that the engine passes to a machine', () =>
     const directory = join(root, 'runtime/engine', folder)
     return readdirSync(directory).map(file => readFileSync(join(directory, file), 'utf8'))
   })
+  sources.push(readFileSync(join(root, 'runtime/features/queues/route.ts'), 'utf8'))
   const given = new Set(
     sources.flatMap(text => [...text.matchAll(/\bcode: '(\w+)'/g)].map(([, code]) => code!)),
   )
