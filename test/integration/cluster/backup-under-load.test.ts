@@ -12,7 +12,7 @@ import { until } from '../../support/until.js'
 const ACCOUNTS = isFull ? 1_000 : 100
 const OWNERS = Array.from({ length: ACCOUNTS }, (_, number) => `a${number}`)
 const TRANSFERS_BEFORE = isSoak ? 5_000 : isFull ? 150 : 60
-const SHARDS = isFull ? [5, 32] : [5]
+const SHARDS = isSoak ? [5, 32] : [5]
 /** Everything that may be purged is purged within moments, unless the backup holds it. */
 const PURGING = {
   imageEntriesMin: 100,

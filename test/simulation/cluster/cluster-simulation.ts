@@ -115,10 +115,15 @@ class ClusterSimulation {
         ),
     )
     this.#queues = this.#queueLoad(stream('queues'))
-    this.#clients = new StreamClients(
+    this.#clients = this.#streamClients(stream('clients'))
+  }
+
+  #streamClients(random: Random): StreamClients {
+    const { count, trace, fail } = this.#record
+    return new StreamClients(
       {
-        scheduler,
-        random: stream('clients'),
+        scheduler: this.#scheduler,
+        random,
         streams: this.#streams,
         answered: (given, answer) => {
           count(answer.duplicate ? 'answered again' : 'answered')
@@ -127,7 +132,7 @@ class ClusterSimulation {
         trace,
         fail,
       },
-      plan,
+      this.#plan,
     )
   }
 
