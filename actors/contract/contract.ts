@@ -125,6 +125,7 @@ const REASON = body('reasonBody', ['reason'])
 export const contract = {
   describe: {
     summary: 'Describes the runtime: types, versions, selectors and position.',
+    role: 'view',
     input: object({}),
     response: Description,
     http: get('/'),
@@ -133,6 +134,7 @@ export const contract = {
   },
   stats: {
     summary: 'Statistics of the runtime and its journal.',
+    role: 'view',
     input: object({}),
     response: Stats,
     http: get('/stats'),
@@ -141,6 +143,7 @@ export const contract = {
   },
   list: {
     summary: 'A page of root actors, in the order of their addresses or of an attribute.',
+    role: 'view',
     input: object(
       {},
       {
@@ -160,6 +163,7 @@ export const contract = {
   },
   count: {
     summary: 'Counts root actors.',
+    role: 'view',
     input: object({}, filter),
     response: integer,
     http: get('/actors/count', { reply: 'count' }),
@@ -168,6 +172,7 @@ export const contract = {
   },
   start: {
     summary: 'Starts the actor. If it exists already, the status is 200 and nothing changes.',
+    role: 'act',
     input: object({ address }, { ...command, input: anything, ...wait }),
     response: StartReply,
     http: post(`${ACTOR}/start`, { ...body('inputBody', ['input']), gives201: true }),
@@ -178,6 +183,7 @@ export const contract = {
   /** `send` for users; `tell` is its released name on the wire. Durable and applied when it resolves. */
   tell: {
     summary: 'Sends an event; responds when it is durable and applied.',
+    role: 'act',
     input: object({ address, event: Event }, message),
     response: TellReply,
     http: post(`${ACTOR}/send`, { ...EVENT, ...withChild, alias: `${ACTOR}/tell` }),
@@ -186,6 +192,7 @@ export const contract = {
   },
   ask: {
     summary: 'Sends an event; responds with the state after it, or with the first that matches `until`.',
+    role: 'act',
     input: object({ address, event: Event }, { ...message, ...wait }),
     response: AskReply,
     http: post(`${ACTOR}/ask`, { ...EVENT, ...withChild }),
@@ -196,6 +203,7 @@ export const contract = {
   /** @throws NoReplyError when the workflow ends without a reply */
   call: {
     summary: "Sends an event to a workflow; responds with the workflow's reply.",
+    role: 'act',
     input: object({ address, event: Event }, { ...command, start: message.start, timeoutMs: wait.timeoutMs }),
     response: CallReply,
     http: post(`${ACTOR}/call`, { ...EVENT, ...withChild }),
@@ -205,6 +213,7 @@ export const contract = {
   },
   cancel: {
     summary: 'Asks the actor to end after its clean-up; responds when the request is durable.',
+    role: 'operate',
     input: object({ address, reason }, command),
     response: ReceiptReply,
     http: post(`${ACTOR}/cancel`, { ...REASON, ...withChild }),
@@ -213,6 +222,7 @@ export const contract = {
   },
   terminate: {
     summary: 'Terminates the actor in its current state, with its activities and children.',
+    role: 'operate',
     input: object({ address, reason }, command),
     response: ReceiptReply,
     http: post(`${ACTOR}/terminate`, { ...REASON, ...withChild }),
@@ -224,6 +234,7 @@ export const contract = {
    */
   quarantine: {
     summary: 'Pauses the actor and its children until they are released.',
+    role: 'operate',
     input: object({ address, reason }),
     response: ReceiptReply,
     http: post(`${ACTOR}/quarantine`, REASON),
@@ -231,6 +242,7 @@ export const contract = {
   },
   release: {
     summary: 'Ends the quarantine; commands held in the meantime are applied first.',
+    role: 'operate',
     input: object({ address }),
     response: ReceiptReply,
     http: post(`${ACTOR}/release`),
@@ -238,6 +250,7 @@ export const contract = {
   },
   retry: {
     summary: 'Retries the failed activities of the actor now.',
+    role: 'operate',
     input: object({ address }),
     response: RetryReply,
     http: post(`${ACTOR}/retry`, withChild),
@@ -245,6 +258,7 @@ export const contract = {
   },
   reset: {
     summary: 'Resets the actor to its state after entry `toSeq`. Its history is kept.',
+    role: 'operate',
     input: object({ address, toSeq: integer, reason }, { ...command, rerun, newKeys }),
     response: AskReply,
     http: post(`${ACTOR}/reset`, body('resetBody', ['toSeq', 'reason', 'rerun', 'newKeys'])),
@@ -254,6 +268,7 @@ export const contract = {
   /** In a cluster the owner of the new actor serves it. */
   fork: {
     summary: 'Starts the actor `key` with the state of this one, now or after entry `atSeq`.',
+    role: 'operate',
     input: object({ address, key: string }, { ...command, atSeq: integer, rerun }),
     response: AskReply,
     http: post(`${ACTOR}/fork`, { ...body('forkBody', ['key', 'atSeq', 'rerun']), gives201: true }),
@@ -262,6 +277,7 @@ export const contract = {
   },
   restorePoint: {
     summary: 'The state that a fork of the actor starts from.',
+    role: 'operate',
     input: object({ address }, { atSeq: integer, rerun }),
     response: typed<RestorePoint>({ type: 'object' }),
     http: get(`${ACTOR}/restore-point`, { reply: 'point', open: 'local' }),
@@ -270,6 +286,7 @@ export const contract = {
   },
   upgrade: {
     summary: "Moves the actor to the newest version, by that version's `migrate`.",
+    role: 'operate',
     input: object(
       { address },
       {
@@ -287,6 +304,7 @@ export const contract = {
   },
   applyIf: {
     summary: 'Applies the operation of a batch, if the actor matches `onlyIf` in that step.',
+    role: 'operate',
     input: object(
       {
         address,
@@ -307,6 +325,7 @@ export const contract = {
   /** @throws LaterEntryError for an entry that does not exist yet */
   get: {
     summary: 'The state now, or after entry `atSeq`. Changes nothing.',
+    role: 'view',
     input: object({ address }, { atSeq: ms('Number of the entry after which to read the state.') }),
     response: ActorView,
     http: get(ACTOR, { reply: 'actor', ...withChild }),
@@ -317,6 +336,7 @@ export const contract = {
   /** An empty page is the end. Pages with large entries are shorter. */
   history: {
     summary: 'A page of entries after a seq, oldest first.',
+    role: 'view',
     input: object({ address }, { after: afterSeq, limit }),
     response: array(Entry),
     http: get(`${ACTOR}/history`, { reply: 'entries', ...withChild }),
@@ -329,6 +349,7 @@ export const contract = {
    */
   published: {
     summary: 'A page of the events that the actor published after a seq (its audit trail).',
+    role: 'view',
     input: object({ address }, { after: afterSeq, limit }),
     response: PublishedPage,
     http: get(`${ACTOR}/published`, withChild),
@@ -337,6 +358,7 @@ export const contract = {
   },
   changes: {
     summary: 'Each state after a seq (from now on, when absent), without gaps.',
+    role: 'view',
     input: object({ address }, { after: afterSeq }),
     response: ActorView,
     http: get(`${ACTOR}/changes`, withChild),
@@ -348,6 +370,7 @@ export const contract = {
    */
   events: {
     summary: 'Events that the actor emits after the one with that id (from now on, when absent).',
+    role: 'view',
     input: object(
       { address },
       { after: described(string, "The id of an event, '12.1', or the seq of an entry.") },
@@ -360,6 +383,7 @@ export const contract = {
   eventLog: {
     summary:
       'Pages of the events that all actors of a type publish after an offset (from now on, when absent).',
+    role: 'view',
     input: object({ type: string }, { after: described(string, "An offset; '0.0' is before all events.") }),
     response: EventPage,
     http: get('/events/:type', { id: 'type' }),
@@ -367,6 +391,7 @@ export const contract = {
   },
   select: {
     summary: 'Runs a selector of the definition on the current state.',
+    role: 'view',
     input: object({ address, selector: string }),
     response: anything,
     http: get(`${ACTOR}/select/:selector`, { id: 'selector', reply: 'value' }),
@@ -375,6 +400,7 @@ export const contract = {
   },
   selectWith: {
     summary: 'Runs a selector with an argument on the current state. Changes nothing.',
+    role: 'view',
     input: object({ address, selector: string }, { argument: anything }),
     response: anything,
     http: post(`${ACTOR}/select/:selector`, {
@@ -391,6 +417,7 @@ export const contract = {
    */
   complete: {
     summary: 'Completes an attempt of an activity by its token.',
+    role: 'work',
     input: object(
       { token: string },
       {
@@ -405,6 +432,7 @@ export const contract = {
   /** The next attempt gets the details as `lastHeartbeat`. @throws as `complete` */
   beat: {
     summary: 'Reports progress of an attempt, with details for the next one.',
+    role: 'work',
     input: object({ token: string }, { details: anything }),
     response: BeatReply,
     http: post('/activities/:id/beat', { id: 'token', ...body('beatBody', ['details'], true) }),
@@ -413,6 +441,7 @@ export const contract = {
   /** In a cluster the owner of the first shard serves it. */
   poll: {
     summary: 'Leases attempts of a queue to a worker; waits until one is available.',
+    role: 'work',
     input: object({ queue: string }, pollOptions),
     response: array(LeasedTask),
     http: post('/queues/:id/poll', {
@@ -425,6 +454,7 @@ export const contract = {
   },
   report: {
     summary: 'Submits the reports of a worker about its attempts; responds with a result for each.',
+    role: 'work',
     input: object({ reports: array(WorkerReport) }),
     response: array(ReportResult),
     http: post('/activities/report', { reply: 'results', ...body('reportBody', ['reports']) }),
@@ -432,6 +462,7 @@ export const contract = {
   },
   deadLetters: {
     summary: 'A page of commands that could not be applied, oldest first.',
+    role: 'view',
     input: object({}, { after: afterName('the id of a dead letter'), limit }),
     response: array(DeadLetterView),
     http: get('/dead-letters', { reply: 'deadLetters' }),
@@ -440,6 +471,7 @@ export const contract = {
   },
   deadLetter: {
     summary: 'One dead letter.',
+    role: 'view',
     input: object({ id: string }),
     response: DeadLetterView,
     http: get('/dead-letters/:id', { id: 'id', reply: 'deadLetter' }),
@@ -450,6 +482,7 @@ export const contract = {
   /** The letter is removed and its command stepped in one commit. */
   retryDeadLetter: {
     summary: 'Applies the command of a dead letter again.',
+    role: 'operate',
     input: object({ id: string }),
     response: TellReply,
     http: post('/dead-letters/:id/retry', { id: 'id' }),
@@ -457,6 +490,7 @@ export const contract = {
   },
   dropDeadLetter: {
     summary: 'Removes the dead letter.',
+    role: 'operate',
     input: object({ id: string }, { reason }),
     response: ReceiptReply,
     http: post('/dead-letters/:id/drop', { id: 'id', ...body('dropBody', ['reason'], true) }),
@@ -465,6 +499,7 @@ export const contract = {
   erase: {
     summary:
       "Terminates and deletes the actor with its children and history; responds when its owner's files hold nothing of it.",
+    role: 'operate',
     input: object(
       { address },
       {
@@ -481,6 +516,7 @@ export const contract = {
   },
   compact: {
     summary: 'Returns the unused space of the journal to the file system.',
+    role: 'operate',
     input: object({}),
     response: CompactReply,
     http: post('/compact'),
@@ -490,6 +526,7 @@ export const contract = {
   /** A copy as of one commit, into a new or empty directory, without stopping work. */
   backup: {
     summary: 'Copies the journal into a new directory.',
+    role: 'operate',
     input: object({ to: reason }),
     response: BackupReply,
     http: post('/backup', { ...body('backupBody', ['to']), open: 'local' }),

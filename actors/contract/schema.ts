@@ -108,9 +108,16 @@ export interface HttpForm {
   readonly open?: 'local'
 }
 
+/**
+ * The right that a verb needs. `view`: read. `act`: start actors and send them events, as an application does. `operate`: intervene from outside
+ * an actor's own logic. `work`: take and complete attempts of activities.
+ */
+type Role = 'view' | 'act' | 'operate' | 'work'
+
 export interface Verb {
   /** What it does, in a sentence. */
   readonly summary: string
+  readonly role: Role
   readonly input: ObjectSchema
   /** For a stream: one item. */
   readonly response: Schema
