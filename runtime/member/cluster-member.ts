@@ -203,7 +203,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     this.#endpoints.push(endpoint)
   }
 
-  /** Starts the next step forevery shard that is not as it should be. */
+  /** Starts the next step for every shard that is not as it should be. */
   #reconcile(): void {
     if (this.#isStopping) return
     this.#noteSessions()
@@ -294,6 +294,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
       onLost: error => this.#lost(number, error),
     })
     this.#shards.set(number, shard)
+    if (this.#isStopping) shard.stopWaitingForSpace()
     shard.stand()
     return shard
   }
@@ -463,6 +464,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const drained = await Promise.race([this.drain(), outage.lasted])
     this.#isStopping = true
     for (const end of this.#ends) end()
+    for (const shard of this.#shards.values()) shard.stopWaitingForSpace()
     await Promise.all(this.#busy.values())
     await Promise.all(this.owned.map(number => this.#handOver(number, undefined).catch(() => {})))
     if (drained?.lastCopies?.length) await Promise.race([this.historyKeeper.sendLastCopies(), outage.lasted])

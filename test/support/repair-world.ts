@@ -11,11 +11,10 @@ import { thisProcess } from '../../runtime/compose.js'
 import type { AnyDefinition } from '../../runtime/index.js'
 import type { ClusterMember } from '../../runtime/member/cluster-member.js'
 import { type ClusterSettings, createMember } from '../../runtime/member/compose-cluster.js'
-import type { NatsServer } from '../../runtime/testing/nats-server/start-server.js'
+import { type NatsServer, startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
 import { mintCommandId } from '../../runtime/util/command-id.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
 import { parcel, strict } from './http-world.js'
-import { serverFor } from './nats/nats-world.js'
 import { testLimits } from './timeouts.js'
 
 /** A single shard, so that a fault in it affects every actor. */
@@ -47,9 +46,9 @@ export class RepairWorld {
     actors: readonly AnyDefinition[] = [parcel, strict],
   ): Promise<RepairWorld> {
     const directory = await mkdtemp(join(tmpdir(), 'perdure-healing-'))
-    const world = new RepairWorld(await serverFor(t), directory, actors)
+    const world = new RepairWorld(await startNatsServer(), directory, actors)
     t.after(async () => {
-      await world.stopAll()
+      await world.stopAll().finally(() => world.server.stop())
       await rm(directory, { recursive: true, maxRetries: 20 })
     })
     return world

@@ -161,6 +161,7 @@ export class MemberShard {
   #epochRead = 0
   #owned: Owned | undefined
   #service: ShardService | undefined
+  #isMemberStopping = false
   /** Whether this member has asked the current owner for the shard. */
   isReady = false
 
@@ -210,21 +211,28 @@ export class MemberShard {
     if (this.#deps.histories !== undefined) copyHistories(journal, this.#deps.histories)
     // After the log was recreated there is nothing to read from before: the journal continues in the new one.
     if (!this.isOfEarlierLog) this.#readTo ??= journal.logPosition
-    const follower = this.#deps.streams.follow(this.#readTo, async ({ commit, at, epoch }) => {
+    const isAbandoned = (): boolean => this.#isMemberStopping || this.#follower !== follower
+    const deps = { ...this.#deps, isAbandoned }
+    const follower: Follower = this.#deps.streams.follow(this.#readTo, async ({ commit, at, epoch }) => {
       this.#epochRead = Math.max(this.#epochRead, epoch)
       if (commit !== undefined) {
         const log = { stream: this.#deps.streams.log, shard: this.number }
         assertNext(commit, journal, log)
         if (this.isOfEarlierLog) assertContinues(commit, journal, log)
         const whole = commit.whole(address => journal.stateOf(address), log)
-        await appendToReplica(this.number, journal, { commit: whole, at }, this.#deps)
+        await appendToReplica(this.number, journal, { commit: whole, at }, deps)
       }
       this.#readTo = at
     })
     this.#follower = follower
     follower.ended.catch((error: unknown) => {
-      if (this.#follower === follower) this.#lose(error)
+      if (!isAbandoned()) this.#lose(error)
     })
+  }
+
+  /** For a member that stops: from now on a full disk ends the following of the log, and what waits for it. */
+  stopWaitingForSpace(): void {
+    this.#isMemberStopping = true
   }
 
   /** The highest epoch read since it is a standby; 0 for none. */
@@ -276,7 +284,8 @@ export class MemberShard {
       settledLetters: [],
       taken: this.isOfEarlierLog ? namingEnd(taken, journal) : taken,
     }
-    await new ReplicatedLog(this.number, log, journal, this.#deps).append(commit)
+    const deps = { ...this.#deps, isAbandoned: () => this.#isMemberStopping }
+    await new ReplicatedLog(this.number, log, journal, deps).append(commit)
     const { position } = journal
     const fields = { shard: this.number, position, incarnation: streams.incarnation, taken }
     logger.error(

@@ -30,6 +30,8 @@ export interface CopyDeps {
   readonly limits: Limits
   /** Notified of whether the journal has space. */
   readonly storage: StorageHealth
+  /** Whether to stop waiting for space. The commit stays in the log. */
+  isAbandoned?(): boolean
 }
 
 export class ReplicatedLog implements CommitLog {
@@ -63,19 +65,19 @@ export class ReplicatedLog implements CommitLog {
   }
 }
 
-/** Appends a commit from the log to a member's journal, and retries for as long as the journal has no space. */
+/** Appends a commit from the log to a member's journal, and retries for as long as the journal has no space, unless that is abandoned. */
 export async function appendToReplica(
   shard: number,
   journal: CommitLog,
   { commit, at }: { readonly commit: Commit; readonly at: LogPosition },
-  { clock, limits, storage }: CopyDeps,
+  { clock, limits, storage, isAbandoned }: CopyDeps,
 ): Promise<void> {
   for (;;) {
     try {
       await journal.append(commit, at)
       return storage.works('journal', shard)
     } catch (error) {
-      if (!isJournalFull(error)) throw error
+      if (!isJournalFull(error) || isAbandoned?.()) throw error
       storage.fails('journal', error.message, shard)
       await new Promise<void>(resolve => clock.after(limits.journalFullRetryMs, resolve))
     }

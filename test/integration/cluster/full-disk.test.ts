@@ -6,7 +6,7 @@ import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { RepairWorld } from '../../support/repair-world.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { counter } from '../../support/troubled-actors.js'
-import { until } from '../../support/until.js'
+import { ended, until } from '../../support/until.js'
 
 const PAD = 'x'.repeat(50_000)
 const LIMITS = { copyHeldCommitsMax: 2, journalFullRetryMs: 20 }
@@ -51,4 +51,21 @@ test('a full journal stalls its shard, reports that, and loses no command', asyn
   const ids: string[] = []
   for await (const { command } of again.actor(counter, 'c').history()) ids.push(command.commandId)
   assert.deepEqual(ids, ['add-0.start', ...Array.from({ length: told + 3 }, (_, n) => `add-${n}`)])
+})
+
+test('a member whose disk is full stops while it is behind the log', async t => {
+  const world = await RepairWorld.open(t, [counter])
+  const owner = await world.start('m1', {}, LIMITS)
+  await isOwner(owner)
+  const ADDS = 40
+  for (let n = 0; n < ADDS; n++) await adding(owner, n)
+  await world.stop('m1')
+
+  // It can never catch up, so it waits in the middle of taking the shard over.
+  await world.start('m2', {}, LIMITS, { bytesMax: 1_000_000 })
+  await until(() => world.errors.some(({ message }) => message === NO_ROOM) || undefined)
+  await ended(world.stop('m2'))
+
+  const again = await world.start('m1', {}, LIMITS)
+  assert.equal((await adding(again, ADDS)).snapshot.context.n, ADDS + 1)
 })
