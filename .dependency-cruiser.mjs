@@ -29,7 +29,7 @@ const LAYERS = {
   ],
   cluster: [
     'connection', 'streams', 'wire', 'requests', 'members', 'log', 'inbox', 'checkpoints', 'blobs',
-    'client', 'service', 'status', 'backup', '.',
+    'status', 'client', 'service', 'backup', '.',
   ],
   runtime: [
     'util',
@@ -38,12 +38,12 @@ const LAYERS = {
     'engine/dispatch', 'engine/maintenance', 'engine', 'observe',
     // A shard, and the features built on it
     'client/handle', 'api/common', 'shard', 'features/queues', 'features/schedules', 'features/batches',
-    'features/consumer-groups', 'features',
+    'features/consumer-groups', 'features', 'system',
     // Clients, and the servers they talk to
     'api/http', 'client', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',
     'api', 'inspector',
     // The two kinds of runtime, and the entry point `perdure`
-    'embedded', 'member/shards', 'member/repair', 'member/api', 'member/history', 'member', 'backup', '.',
+    'embedded', 'member/shards', 'member/repair', 'member/api', 'member/history', 'member/doctor', 'member', 'backup', '.',
     // The command line
     'cli/output', 'cli/input', 'cli/sources', 'cli/doctor', 'cli/commands', 'cli',
     // The entry point `perdure/testing`

@@ -12,6 +12,7 @@ export {
   type MachineDefinition,
   type StoreDefinition,
 } from './define/define-actor.js'
+export { describeLogic, describeOutline } from './define/describe.js'
 export { type EachOptions, each } from './define/each.js'
 export { frozenLogic } from './define/frozen-logic.js'
 export { outlineChanges, stateHashOf } from './define/outline.js'

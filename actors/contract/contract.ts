@@ -22,6 +22,7 @@ import type { BatchOperation } from '../model/command.js'
 import type { ListFilter } from '../model/list.js'
 import type { RestorePoint } from '../model/revision.js'
 import { EventPage } from '../ports/event-log.js'
+import { DefinitionView } from './definition.js'
 import { LeasedTask, pollOptions, ReportedError, ReportResult, WorkerReport } from './queues.js'
 import {
   anything,
@@ -37,6 +38,7 @@ import {
   typed,
   type Verb,
 } from './schema.js'
+import { Finding, SystemView } from './system.js'
 import {
   ActorView,
   AskReply,
@@ -132,12 +134,48 @@ export const contract = {
     servedBy: 'shards',
     isRead: true,
   },
+  /** Without its code, as far as the journal has stored its structure. */
+  definition: {
+    summary: 'Describes a type: its chart, the JSON Schemas of its input and events, and what it invokes.',
+    role: 'view',
+    input: object(
+      { type: string },
+      {
+        version: described(string, 'Default: the version of new actors.'),
+        ofChild: described(string, "Describe a child instead: its names under `actors`, joined by '/'."),
+        ofActor: described(string, 'Describe the code that the actor or child with this id runs.'),
+      },
+    ),
+    response: DefinitionView,
+    http: get('/types/:id', { id: 'type', reply: 'definition' }),
+    servedBy: 'shards',
+    isRead: true,
+  },
   stats: {
     summary: 'Statistics of the runtime and its journal.',
     role: 'view',
     input: object({}),
     response: Stats,
     http: get('/stats'),
+    servedBy: 'shards',
+    isRead: true,
+  },
+  system: {
+    summary: 'Recent throughput and latency, schedules, queues, consumer groups, and members and shards.',
+    role: 'view',
+    input: object({}),
+    response: SystemView,
+    http: get('/system', { reply: 'system' }),
+    servedBy: 'shards',
+    isRead: true,
+  },
+  /** Reads no files. In a cluster it asks every server and member, so it is not meant to be polled. */
+  doctor: {
+    summary: 'Checks actors, versions and a cluster for problems. Changes nothing.',
+    role: 'view',
+    input: object({}),
+    response: array(Finding),
+    http: get('/doctor', { reply: 'findings' }),
     servedBy: 'shards',
     isRead: true,
   },

@@ -5,7 +5,7 @@
 
 import type { WarningLogger } from '../options/option-names.js'
 import type { ActorEvent } from './command.js'
-import type { ActorLogic, ActorSnapshot, Effect, Parser, StepContext } from './logic.js'
+import type { ActorLogic, ActorSnapshot, DeclaredSchemas, Effect, Parser, StepContext } from './logic.js'
 import type { ActorRecord } from './record.js'
 import type { StartInput } from './revision.js'
 
@@ -49,6 +49,8 @@ export interface Behavior {
   /** The event that requests cancellation. If absent, the logic's own `cancel` is used. */
   readonly cancelEvent?: ActorEvent
   readonly parser?: Parser | undefined
+  /** The option `schemas`, which only checks. */
+  readonly checkedSchemas?: DeclaredSchemas | undefined
   readonly snapshotEvery: number
   /** How long an actor is kept after it has ended; undefined: forever. */
   readonly retainMs?: number

@@ -159,8 +159,15 @@ export interface Parsed {
   readonly problem?: string
 }
 
+/** Standard Schemas as a definition gives them, for descriptions of it. */
+export interface DeclaredSchemas {
+  readonly input?: unknown
+  readonly events?: Readonly<Record<string, unknown>> | undefined
+}
+
 /** The `input` and `events` schemas of a definition. A value without a schema is returned as it is. */
 export interface Parser {
+  readonly schemas?: DeclaredSchemas
   /** For a step. */
   input(input: unknown): Parsed
   event(event: ActorEvent): Parsed

@@ -39,6 +39,7 @@ import { shardOf } from '../connection/names.js'
 import { DeniedError } from '../connection/permissions.js'
 import { HEADER } from '../log/log-message.js'
 import { Requests } from '../requests/requests.js'
+import { type ClusterTables, readTables } from '../status/read-tables.js'
 import { isFull, streamGone, streamInfo } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { type EncodedCommand, encodeCommand } from '../wire/command-message.js'
@@ -47,7 +48,7 @@ import { CommandReply, type CommandReplyDeps } from './command-reply.js'
 import { LiveEvents, PublishedEvents } from './events.js'
 import { type Outgoing, OutgoingCommands, type StoreError, type StoreFailure } from './outgoing-commands.js'
 import { assertConnected, Owners, OwnershipNotices } from './owners.js'
-import { endOfLog, streamEvents } from './stream-events.js'
+import { endOfLog, streamEvents, streamPage } from './stream-events.js'
 
 export interface ClusterClientDeps {
   readonly connection: ClusterConnection
@@ -382,6 +383,15 @@ export class ClusterClient {
 
   eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
     return streamEvents(request, this.#deps)
+  }
+
+  tables(): Promise<ClusterTables> {
+    const { connection, layout, clock } = this.#deps
+    return readTables(connection, layout, () => clock.now())
+  }
+
+  eventPage(type: string, after: string): ReturnType<typeof streamPage> {
+    return streamPage(type, after, this.#deps)
   }
 
   close(): void {

@@ -29,6 +29,7 @@ import { eventIn, sourceOf } from './events.js'
 const WAITING_MESSAGES_MAX = 2_000
 const WAITING_BYTES_MAX = 4 * 1024 * 1024
 const MESSAGES_AT_ONCE = 100
+const PAGE_MESSAGES_MAX = 500
 /** A subscription that was lost with its server is noticed within about this time. */
 const PULL_MS = 4_000
 
@@ -66,6 +67,42 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
   }
 }
 
+/** One page after an offset, without waiting for new events. */
+export async function streamPage(
+  type: string,
+  after: string,
+  deps: Deps,
+): Promise<EventPage & { readonly isLast: boolean }> {
+  const { eventsStream } = deps.layout.names
+  const info = await infoOf(deps, eventsStream)
+  const created = createdOf(info)
+  const [, , stored = 0, of] = parseOffset(after)
+  const sequence = of === created && stored <= info.state.last_seq ? stored : 0
+  const end = { events: [], offset: after, isLast: true }
+  if (sequence === info.state.last_seq) return end
+  const consumer = await consumerAfter(sequence, type, deps)
+  try {
+    const pending = (await consumer.info()).num_pending
+    if (pending === 0) return { ...end, offset: `${eventIdOf(after)}.${info.state.last_seq}.${created}` }
+    const max_messages = Math.min(pending, await messagesAtOnce(consumer, PAGE_MESSAGES_MAX))
+    const messages: JsMsg[] = []
+    for await (const message of await consumer.fetch({ max_messages, expires: PULL_MS }))
+      messages.push(message)
+    if (messages.length === 0) return { ...end, isLast: false }
+    return { ...pageOf(messages, after, created), isLast: messages.length === pending }
+  } finally {
+    consumer.delete().catch(() => {})
+  }
+}
+
+function consumerAfter(sequence: number, type: string, { connection, layout: { names } }: Deps) {
+  return connection.js.consumers.get(names.eventsStream, {
+    filter_subjects: `${names.name}.event.${encodeToken(type)}.>`,
+    deliver_policy: DeliverPolicy.StartSequence,
+    opt_start_seq: sequence + 1,
+  })
+}
+
 /** For an offset of another stream. No event after it is lost if this stream has copied the log again from before the offset. */
 async function mayBeLost(
   offset: string,
@@ -98,13 +135,10 @@ export async function endOfLog(deps: Deps): Promise<{ incarnation: number; seque
 async function* messagesAfter(
   sequence: number,
   { type, signal }: Input<'eventLog'>,
-  { connection, layout: { names }, clock }: Deps,
+  deps: Deps,
 ): AsyncGenerator<readonly JsMsg[]> {
-  const consumer = await connection.js.consumers.get(names.eventsStream, {
-    filter_subjects: `${names.name}.event.${encodeToken(type)}.>`,
-    deliver_policy: DeliverPolicy.StartSequence,
-    opt_start_seq: sequence + 1,
-  })
+  const { clock } = deps
+  const consumer = await consumerAfter(sequence, type, deps)
   const wakeup = new Wakeup()
   const waiting: JsMsg[] = []
   let bytes = 0

@@ -81,7 +81,7 @@ export function agent(settings: object): AnyDefinition {
   const rules = { ...checked, subAgents }
   const base = asWorkflow(rules)
   const logic = new AgentActorLogic(rules, base[behavior].logic) as ActorLogic
-  rememberMachine(logic, createMachine({ id: type, initial: 'idle', states: STATES }))
+  rememberMachine(logic, createMachine({ id: type, initial: 'idle', states: STATES }), 'agent')
   const own: Behavior = {
     ...base[behavior],
     logic,

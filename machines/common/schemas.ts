@@ -54,6 +54,7 @@ export function parserOf(schemas: Schemas, otherTypes?: readonly string[]): Pars
     }
   })
   return {
+    schemas: { input, events },
     input: value => inputs.parse(value),
     event: event => messages.parse(event),
     checkInput: (value, isCopy) => inputs.check(value, isCopy),

@@ -439,6 +439,7 @@ export function createDefinition(
     snapshotEvery: definition.snapshotEvery ?? limits.snapshotEvery,
     ...(retainMs !== undefined && { retainMs: toMs(retainMs) }),
     ...(definition.keep !== undefined && { keep: withMs({ ...definition.keep }) }),
+    checkedSchemas: schemas,
     ...checksOf(type, schemas, [executed.parser, ...previous.map(older => older[behavior].parser)]),
   }
   return { type, version, machine, selectors, ...(attributes && { attributes }), [behavior]: definedBehavior }

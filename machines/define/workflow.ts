@@ -219,7 +219,7 @@ function workflowDefinition(options: UncheckedOptions): AnyDefinition {
   const logic = Object.assign(new WorkflowActorLogic({ run, sources, context, accepts, replies }), {
     sourceNames,
   }) as ActorLogic
-  rememberMachine(logic, diagramOf(type, sourceNames))
+  rememberMachine(logic, diagramOf(type, sourceNames), 'workflow')
   const parser = workflowParser(options)
   const structure = {
     workflow: type,

@@ -6,13 +6,27 @@ import type { ActorLogic } from '../../actors/model/logic.js'
 import type { AnyStateMachine } from './interpreter/types.js'
 
 const madeOf: unique symbol = Symbol.for('perdure.machine')
+const drawnKind: unique symbol = Symbol.for('perdure.drawnKind')
+
+/** The machine of a workflow or an agent only names what it can wait for. */
+type DrawnKind = 'machine' | 'workflow' | 'agent'
 
 interface Marked {
+  readonly [drawnKind]?: DrawnKind
   readonly [madeOf]?: AnyStateMachine
 }
 
-export function rememberMachine(logic: ActorLogic, machine: AnyStateMachine): void {
-  Object.defineProperty(logic, madeOf, { value: machine })
+export function rememberMachine(
+  logic: ActorLogic,
+  machine: AnyStateMachine,
+  kind: DrawnKind = 'machine',
+): void {
+  Object.defineProperties(logic, { [madeOf]: { value: machine }, [drawnKind]: { value: kind } })
+}
+
+/** Undefined for logic without a machine. */
+export function drawnKindOf(logic: ActorLogic): DrawnKind | undefined {
+  return (logic as Marked)[drawnKind] ?? (machineOf(logic) && 'machine')
 }
 
 /** The user's machine; undefined for other logic (a store, a reducer). */

@@ -4,7 +4,9 @@
 
 import { encode, normalize, toErrorValue } from '../../actors/codec/codec.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
+import type { DefinitionView } from '../../actors/contract/definition.js'
 import type { LeasedTask, ReportResult } from '../../actors/contract/queues.js'
+import type { Finding, SystemView } from '../../actors/contract/system.js'
 import type {
   ActorView,
   AskReply,
@@ -57,7 +59,10 @@ import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '
 import { appliedIf } from '../features/batches/apply-if.js'
 import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features/queues/worker-verbs.js'
 import type { Shard, ShardService } from '../shard/shard-service.js'
+import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
+import { storedSystem } from '../system/shard-system.js'
 import { actorView, letterView, typeView } from './common/views.js'
+import { definitionView } from './definition.js'
 import { counted, type ListingDeps, listed } from './listing.js'
 
 export interface LiveDeps {
@@ -70,6 +75,8 @@ export interface LiveDeps {
   readonly durability?: ReceiptReply['durability']
   /** In a cluster: erases what is left outside of this journal, of a root that was removed at a position. */
   readonly eraseCopies?: (root: Address, position: number) => Promise<void>
+  /** Why the runtime accepts no commands, if so. */
+  readonly trouble?: () => string | undefined
   /** The shard as it runs now. */
   shard(): Shard
 }
@@ -85,9 +92,16 @@ export interface About {
 
 export class LiveApi implements Api {
   readonly #deps: LiveDeps
+  readonly #storedSystem: () => Promise<SystemView>
 
   constructor(deps: LiveDeps) {
     this.#deps = deps
+    const { service } = deps
+    this.#storedSystem = storedSystem({
+      journal: () => service.journal,
+      now: () => service.clock.now(),
+      scan: slices => service.scan(slices),
+    })
   }
 
   async describe(): Promise<Description> {
@@ -99,6 +113,10 @@ export class LiveApi implements Api {
       position: service.journal.position,
       types: bindings.types.map(type => typeView(bindings, type)),
     }
+  }
+
+  async definition(request: Input<'definition'>): Promise<DefinitionView> {
+    return definitionView(request, { journal: this.#deps.service.journal, bindings: this.#deps.bindings })
   }
 
   async stats(): Promise<Stats> {
@@ -117,6 +135,31 @@ export class LiveApi implements Api {
         actorsInMemory: host.cache.size,
       },
     }
+  }
+
+  async system(): Promise<SystemView> {
+    const stored = await this.#storedSystem()
+    const { host, inbox } = this.#deps.shard()
+    return {
+      ...stored,
+      position: this.#deps.service.journal.position,
+      commandsWaiting: inbox.size,
+      activitiesRunning: host.runner.running,
+      load: host.loadHistory.view(stored.at),
+      queues: host.queues.views(),
+    }
+  }
+
+  async doctor(): Promise<Finding[]> {
+    const trouble = this.#deps.trouble?.()
+    const advice = 'it is not accepting commands: check its log'
+    return [
+      trouble === undefined
+        ? { about: 'runtime', verdict: 'good', found: 'accepts commands' }
+        : { about: 'runtime', verdict: 'bad', found: trouble, advice },
+      ...(await findingsOf(this)),
+      FILES_NOT_CHECKED,
+    ]
   }
 
   async start(request: Input<'start'>): Promise<StartReply> {

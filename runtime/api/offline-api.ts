@@ -14,10 +14,13 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { runToCompletion } from '../../journal/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
+import { storedSystem } from '../system/shard-system.js'
 import { forwardingApi } from './common/forwarding-api.js'
 import { offlineView } from './common/offline-view.js'
 import { publishedPage } from './common/published-page.js'
 import { assertHistoryAfter, letterView, typeView } from './common/views.js'
+import { definitionView } from './definition.js'
 import { counted, type ListingDeps, listed } from './listing.js'
 
 export interface OfflineDeps {
@@ -34,12 +37,20 @@ export interface OfflineDeps {
   readonly holderPid?: number | undefined
 }
 
+const AT_REST = 'Read from the journal, without a runtime: load and queues are not known.'
+
 export function offlineApi(deps: OfflineDeps): Api {
   const { journal, path, limits, bindings } = deps
   const rows = (limit = limits.pageRowsMax) => Math.min(limit, limits.pageRowsMax)
   // No other work needs the event loop.
   const listing: ListingDeps = { ...deps, scan: async slices => runToCompletion(slices) }
+  const stored = storedSystem({ journal: () => journal, now: () => deps.clock.now(), scan: listing.scan })
   const reads: Partial<Api> = {
+    system: async () => {
+      const view = await stored()
+      return { ...view, position: journal.position, notices: [AT_REST, ...view.notices] }
+    },
+    doctor: async () => [...(await findingsOf(reads as Api, bindings !== undefined)), FILES_NOT_CHECKED],
     describe: async () => ({
       perdure: deps.perdure,
       mode: 'offline',
@@ -48,6 +59,7 @@ export function offlineApi(deps: OfflineDeps): Api {
       position: journal.position,
       types: typesIn(deps),
     }),
+    definition: async request => definitionView(request, deps),
     stats: async () => ({
       position: journal.position,
       bytes: journal.bytes(),

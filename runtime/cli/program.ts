@@ -28,6 +28,7 @@ import { askCommand, callCommand, sendCommand } from './commands/send.js'
 import { shardsCommand } from './commands/shards.js'
 import { createCommand, startCommand } from './commands/start.js'
 import { statsCommand } from './commands/stats.js'
+import { systemCommand } from './commands/system.js'
 import { cancelCommand, terminateCommand } from './commands/terminate.js'
 import { verifyCommand } from './commands/verify.js'
 import { watchCommand } from './commands/watch.js'
@@ -51,7 +52,14 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     batchCommand(),
     scheduleCommand(),
   ],
-  'Inspect:': () => [getCommand(), listCommand(), historyCommand(), watchCommand(), statsCommand()],
+  'Inspect:': () => [
+    getCommand(),
+    listCommand(),
+    historyCommand(),
+    watchCommand(),
+    statsCommand(),
+    systemCommand(),
+  ],
   'Maintain:': () => [
     deadCommand(),
     verifyCommand(),

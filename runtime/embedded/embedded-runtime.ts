@@ -127,6 +127,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       bindings: this.bindings,
       about: this.#options.about ?? { perdure: packageVersion(), path: '', pid: 0 },
       startedAt: this.#startedAt,
+      trouble: () => this.#storage.trouble,
       shard: () => this.#shard,
     })
     return this.#api

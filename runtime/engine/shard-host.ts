@@ -56,6 +56,7 @@ import type { PendingWorkScan } from './recovery/pending-work-scan.js'
 import { PoisonDetector } from './recovery/poison-detector.js'
 import type { CommitSlot } from './shared/commit-scheduler.js'
 import type { Followers } from './shared/followers.js'
+import { LoadHistory } from './shared/load-history.js'
 import type { BatchObserver } from './shared/observer.js'
 import type { Queues } from './shared/queues.js'
 import type { ShardHostOptions } from './shared/shard-host-options.js'
@@ -73,6 +74,7 @@ export class ShardHost {
   readonly queues: Queues
   readonly retention: Retention
   readonly heldForCode: HeldForCode
+  readonly loadHistory: LoadHistory
   readonly #options: ShardHostOptions
   readonly #sources: CommandSources
   readonly #dispatcher: Dispatcher
@@ -91,6 +93,9 @@ export class ShardHost {
   #open: FilledBatch | undefined
   /** The batch whose commit is being written. */
   #inFlightCommit: InFlightCommit | undefined
+  /** When the open batch began, and the one whose commit was sent last, by `clock.elapsed()`. */
+  #openedAt = 0
+  #sentOpenedAt = 0
   #state: 'running' | 'stopping' | 'stopped' | 'failed' = 'running'
   #turning = false
   readonly #loopTimer: LoopTimer
@@ -101,6 +106,7 @@ export class ShardHost {
     this.#options = options
     this.#loopTimer = new LoopTimer(clock, () => this.#turn())
     this.followers = options.followers
+    this.loadHistory = new LoadHistory(clock.now())
     this.cache = new ActorCache(journal, bindings, limits, options.hosts)
     this.#lostAttempts = new LostAttempts(options)
     const { pending, held } = partitionPending(options)
@@ -309,6 +315,7 @@ export class ShardHost {
       this.#sources.replenish(now, address => this.read(address))
       this.#workScan.advance(this.#sources.internalSize === 0 && this.#base.pending.length === 0)
     }
+    if (this.#open === undefined) this.#openedAt = clock.elapsed()
     const observer = this.#open === undefined ? this.#options.observer?.batch() : this.#open.observer
     const deps = this.#deps(now, observer)
     if (this.#poisonDetector.isActive) {
@@ -371,6 +378,7 @@ export class ShardHost {
     if (open === undefined || this.#inFlightCommit !== undefined || this.#mustWait(open)) return
     const { batch, observer } = open
     observer?.committing()
+    this.#sentOpenedAt = this.#openedAt
     const stepped = batch.toCommit()
     const made = {
       ...stepped,
@@ -417,6 +425,7 @@ export class ShardHost {
     this.#lostAttempts.committed()
     this.#poisonDetector.committed(batch)
     observer?.committed(batch.isEmpty ? undefined : commit, batch.bytes)
+    this.loadHistory.committed(commit.entries, this.#options.clock.elapsed() - this.#sentOpenedAt, now)
     this.#base = base
     for (const change of commit.records) this.#sources.note(change.index)
     if (holdsDue) this.#sources.committed()

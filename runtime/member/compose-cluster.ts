@@ -60,6 +60,7 @@ import { JournalTransfers } from './api/journal-transfer.js'
 import { openMemberEndpoints } from './api/member-endpoints.js'
 import { viewsOf } from './api/member-views.js'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
+import { clusterFindings } from './doctor/cluster-findings.js'
 import { HistoryKeeper } from './history/history-keeper.js'
 import { MemberMetrics } from './member-metrics.js'
 import { ColdStart } from './repair/cold-start.js'
@@ -181,7 +182,8 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const membership = membershipOf(id, parts)
   const client = clientFor(id, parts, storage)
   const { histories, deploy } = await versioningOf(parts, client, membership)
-  const { api, service } = clientOf(client, { ...parts, deploy })
+  const checkCluster = () => clusterFindings({ ...parts, client }, parts)
+  const { api, service } = clientOf(client, { ...parts, deploy, checkCluster })
   parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
   const deps = { connection, layout, form: commitForm, clock, limits }

@@ -69,6 +69,12 @@ async function* pages(
   }
 }
 
+/** One page after an offset, without waiting for new events. */
+export function journalPage(journal: Journal, type: string, after: string): EventPage & { isLast: boolean } {
+  const page = readPage(journal, type, after)
+  return { ...page, isLast: positionOf(page.offset) > journal.position }
+}
+
 function readPage(journal: Journal, type: string, after: string): EventPage {
   const events: LoggedEvent[] = []
   const first = positionOf(after)

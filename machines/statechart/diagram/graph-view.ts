@@ -21,6 +21,10 @@ export interface GraphState {
 }
 
 export interface GraphTransition {
+  /** The event's type; empty for an eventless transition. */
+  readonly event: string
+  /** Of an `after`: milliseconds, or the name of a delay. */
+  readonly delay?: number | string | undefined
   /** What causes the transition: an event type, `after 1000 ms`, `done charge`, or an empty string for an eventless one. */
   readonly trigger: string
   readonly guard: string | undefined
@@ -66,19 +70,23 @@ interface Definition {
   readonly target: readonly AnyStateNode[] | undefined
   readonly guard: unknown
   readonly actions: readonly unknown[]
+  readonly delay?: number | string
 }
 
 function transitionsOf(node: AnyStateNode): readonly GraphTransition[] {
   const byEvent = [...(node.transitions as Map<string, readonly Definition[]>)]
   const always = (node.always ?? []) as unknown as readonly Definition[]
   return [
-    ...always.map(one => transitionOf('', one)),
-    ...byEvent.flatMap(([type, ones]) => ones.map(one => transitionOf(triggerOf(type, node), one))),
+    ...always.map(one => transitionOf('', '', one)),
+    ...byEvent.flatMap(([type, ones]) => ones.map(one => transitionOf(type, triggerOf(type, node), one))),
   ]
 }
 
-function transitionOf(trigger: string, { target, guard, actions }: Definition): GraphTransition {
+function transitionOf(event: string, trigger: string, definition: Definition): GraphTransition {
+  const { target, guard, actions, delay } = definition
   return {
+    event,
+    delay,
     trigger,
     guard: guard === undefined ? undefined : namedGuard(guard).type,
     actions: actions.map(action => namedAction(action).type),
@@ -113,7 +121,7 @@ function historyDefault(node: AnyStateNode): readonly GraphTransition[] {
   const targets = listOf((node.config as { readonly target?: unknown }).target) as readonly string[]
   if (node.type !== 'history' || targets.length === 0) return []
   const found = targets.map(target => stateAt(target, node))
-  return [{ trigger: '', guard: undefined, actions: [], targets: found.map(state => state.id) }]
+  return [{ event: '', trigger: '', guard: undefined, actions: [], targets: found.map(state => state.id) }]
 }
 
 function stateAt(target: string, { machine, parent }: AnyStateNode): AnyStateNode {

@@ -4,17 +4,17 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
+import type { Finding } from '../../../actors/contract/system.js'
 import { SetupError, UnavailableError } from '../../../actors/errors/errors.js'
-import type { DoctorFlags } from '../doctor/cluster-findings.js'
 import { each, nonEmpty } from '../input/arguments.js'
-import { serversOf, withClusterOptions } from '../input/cluster-flags.js'
+import { type ClusterFlags, serversOf, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { printJson, printLine, printTable } from '../output/output.js'
-import type { Finding } from '../sources/shard-reports.js'
 import { dataDirectory } from '../sources/source.js'
 
-interface Flags extends DoctorFlags {
+interface Flags extends ClusterFlags {
+  readonly monitor?: readonly string[]
   readonly path?: string
   readonly actors?: string
   readonly json?: boolean
@@ -69,11 +69,12 @@ function goneFindings(error: unknown): readonly Finding[] {
 }
 
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
-  const [{ withCluster }, { clusterFindings }] = await Promise.all([
+  const [{ clusterOf, withCluster }, { clusterFindings }] = await Promise.all([
     import('../sources/cluster.js'),
-    import('../doctor/cluster-findings.js'),
+    import('../../member/doctor/cluster-findings.js'),
   ])
-  return withCluster(flags, cluster => clusterFindings(cluster, flags)).catch(goneFindings)
+  const options = { cluster: clusterOf(flags), monitor: flags.monitor }
+  return withCluster(flags, cluster => clusterFindings(cluster, options)).catch(goneFindings)
 }
 
 async function ofDirectory(path: string, { actors }: Flags): Promise<readonly Finding[]> {

@@ -5,10 +5,11 @@
 import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import type { Description, TypeView } from '../../../actors/contract/views.js'
+import type { Finding } from '../../../actors/contract/system.js'
+import type { Description } from '../../../actors/contract/views.js'
 import { PerdureError, SetupError, type SetupErrorCode } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
-import type { ActorCount, Journal, ListFilter } from '../../../actors/ports/journal.js'
+import type { Journal, ListFilter } from '../../../actors/ports/journal.js'
 import { checkIntegrity, type JournalIntegrity } from '../../../journal/index.js'
 import { typeView } from '../../api/common/views.js'
 import { ControlConnection } from '../../api/control/connection.js'
@@ -18,16 +19,19 @@ import { checkDefinitions } from '../../engine/verify/versions.js'
 import { builtInDefinitions } from '../../features/built-in.js'
 import { shardDirectory, shardsSetAside } from '../../member/shards/shard-directory.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '../../shard/directory-mode.js'
+import {
+  type ActorFigures,
+  actorFindings,
+  type Found,
+  NAMED_MAX,
+  named,
+  versionFindings,
+} from '../../system/findings.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { definitionsOf } from '../input/definitions.js'
 import { formatTime } from '../output/text.js'
 import { openReadOnly } from '../sources/offline.js'
-import type { Finding } from '../sources/shard-reports.js'
 import { findRuntime } from '../sources/source.js'
-
-/** How many actors a finding names. */
-const NAMED_MAX = 3
-const BUILT_IN = 'perdure:'
 
 const RESTORE = "restore a backup into a new directory ('perdure restore')"
 const JOURNAL_ADVICE: Partial<Record<SetupErrorCode, string>> = {
@@ -50,7 +54,7 @@ export async function directoryFindings(path: string, actors: string | undefined
   const { finding, running } = await runtimeFinding(path)
   const types = bindings?.types.map(type => typeView(bindings, type)) ?? running?.types
   const ofActors = (journal: Journal) => [
-    ...actorFindings(journal),
+    ...actorFindings(actorFigures(journal)),
     ...versionFindings(journal.counts(), types),
     ...(bindings === undefined ? [] : definitionFindings(bindings, journal)),
   ]
@@ -200,77 +204,19 @@ export function spaceFinding(
   return { about, verdict: free < toCommit ? 'bad' : 'poor', found, advice }
 }
 
-function actorFindings(journal: Journal): Finding[] {
-  const actors = (
-    about: string,
-    filter: ListFilter,
-    verdict: Finding['verdict'],
-    advice: string,
-  ): Finding => {
+function actorFigures(journal: Journal): ActorFigures {
+  const found = (filter: ListFilter): Found => {
     const count = journal.count(filter)
-    if (count === 0) return { about, verdict: 'good', found: 'none' }
-    const first = journal.list({ ...filter, limit: NAMED_MAX }).map(({ address }) => address)
-    return { about, verdict, found: named(count, first), advice }
+    const first = count === 0 ? [] : journal.list({ ...filter, limit: NAMED_MAX })
+    return { count, first: first.map(({ address }) => address) }
   }
-  return [
-    deadLetterFinding(journal),
-    actors(
-      'quarantined actors',
-      { roots: true, quarantined: true },
-      'poor',
-      "'perdure list --quarantined' lists them; each waits for 'perdure release'",
-    ),
-    actors(
-      'retrying activities',
-      { retrying: true },
-      'poor',
-      "'perdure list --retrying' lists their actors; 'perdure get' shows the last error",
-    ),
-    actors(
-      'failed actors',
-      { roots: true, status: 'error' },
-      'note',
-      "'perdure list --status error' lists them; 'perdure history' shows the error",
-    ),
-  ]
-}
-
-function deadLetterFinding(journal: Journal): Finding {
-  const about = 'dead letters'
-  const [oldest] = journal.deadLetters(undefined, 1)
-  if (oldest === undefined) return { about, verdict: 'good', found: 'none' }
+  const [letter] = journal.deadLetters(undefined, 1)
   return {
-    about,
-    verdict: 'poor',
-    found: `${journal.countDeadLetters()}, the oldest from ${formatTime(oldest.at)}`,
-    advice: "'perdure dead count' groups them by error; then 'perdure dead retry' or 'perdure dead drop'",
+    deadLetters: letter && { count: journal.countDeadLetters(), oldest: formatTime(letter.at) },
+    quarantined: found({ roots: true, quarantined: true }),
+    retrying: found({ retrying: true }),
+    failed: found({ roots: true, status: 'error' }),
   }
-}
-
-/** @param types undefined when no definitions are available. */
-function versionFindings(counts: readonly ActorCount[], types: readonly TypeView[] | undefined): Finding[] {
-  const about = 'versions'
-  const active = counts.filter(
-    one => one.status === 'active' && one.count > 0 && !one.type.startsWith(BUILT_IN),
-  )
-  const formatCounts = (some: readonly ActorCount[]) =>
-    some.map(({ type, version, count }) => `${type}@${version} (${count} active)`).join(', ')
-  if (active.length === 0) return [{ about, verdict: 'good', found: 'no active actors' }]
-  if (types === undefined) {
-    const advice = 'pass the definitions with --actors, or run this command while the runtime is running'
-    return [
-      { about, verdict: 'note', found: `not compared with definitions: ${formatCounts(active)}`, advice },
-    ]
-  }
-  const missing = active.filter(
-    ({ type, version }) =>
-      !types.some(one => one.type === type && [one.version, ...one.previous].includes(version)),
-  )
-  if (missing.length === 0)
-    return [{ about, verdict: 'good', found: 'all active actors have their definition' }]
-  const advice =
-    "these actors are paused until their definition is available: list the older version under 'previous'"
-  return [{ about, verdict: 'bad', found: `no definition of ${formatCounts(missing)}`, advice }]
 }
 
 /** What a start with these definitions would refuse. */
@@ -289,10 +235,6 @@ function definitionFindings(bindings: Bindings, journal: Journal): Finding[] {
       },
     ]
   }
-}
-
-function named(count: number, addresses: readonly string[]): string {
-  return `${count} (${addresses.slice(0, NAMED_MAX).join(', ')}${count > NAMED_MAX ? ', …' : ''})`
 }
 
 function formatBytes(bytes: number): string {

@@ -9,6 +9,7 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import { type ClusterTables, clusterOptionsOf, readTables } from '../../../cluster/index.js'
 import { apiOf } from '../../client/cluster/cluster-api.js'
 import { type ClusterAccess, openCluster } from '../../client/cluster/connect-cluster.js'
+import { clusterFindings } from '../../member/doctor/cluster-findings.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
@@ -41,7 +42,8 @@ export async function withCluster<Result>(
   const close = () => void access.close().catch(() => {})
   signal?.addEventListener('abort', close, { once: true })
   try {
-    const api = apiOf(access.client, limits, mintCommandId)
+    const checkCluster = () => clusterFindings({ ...access, clock }, { cluster: clusterOf(flags) })
+    const api = apiOf(access.client, limits, mintCommandId, { checkCluster })
     const tables = () => readTables(access.connection, access.layout, () => clock.now())
     return await use({ ...access, clock, api, tables })
   } finally {

@@ -8,14 +8,6 @@ import { copiesOf } from '../../member/api/member-replies.js'
 import type { LocalShard } from '../../member/api/member-views.js'
 import type { ConnectedCluster } from './cluster.js'
 
-export interface Finding {
-  readonly about: string
-  /** `bad`: data is lost or work has stopped, or soon will; `note`: information that the servers do not provide. */
-  readonly verdict: 'good' | 'note' | 'poor' | 'bad'
-  readonly found: string
-  readonly advice?: string
-}
-
 export interface ShardReport extends ShardRow {
   /** Position of the owner's journal: its number of committed entries. */
   readonly position?: number

@@ -44,6 +44,7 @@ import { ReplyWaits } from '../remote/reply-waits.js'
 import { replyToCall, replyWhen } from '../remote/retrying-api.js'
 import type { RemoteApi, StatesListener } from '../remote/watching.js'
 import { workerVerbs } from './cluster-queues.js'
+import { type ClusterStatus, statusVerbs } from './cluster-status.js'
 import { type FeedRequest, readFeedMessage } from './feed-messages.js'
 import { ShardRequests, type ShardWire, subjectTypeOf } from './shard-requests.js'
 
@@ -73,6 +74,7 @@ export interface ClusterWire extends ShardWire {
   ): Promise<void>
   readonly eventLog: Api['eventLog']
   readonly blobs: RemoteApi['blobs']
+  readonly status: ClusterStatus
   mintId(): string
 }
 
@@ -87,7 +89,7 @@ type Waiting = Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>
 function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
   const requests = new ShardRequests(wire, limits)
   const ofOwner = forwardingApi((name, input) => requests.ofOwner(name, input))
-  return {
+  const api: ClusterApi = {
     ...ofOwner,
     ...commandsThrough(wire, limits, requests),
     ...ofAllShards(requests, wire.shards, limits),
@@ -95,6 +97,7 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
       const shard = wire.shardOf(addressOf(typeOf(request.address), request.key))
       return requests.of(shard, 'fork', { ...request, point: await ofOwner.restorePoint(request) })
     },
+    ...statusVerbs(wire, requests, () => api),
     ...workerVerbs(wire, requests, limits),
     changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
     events: request => events(wire, limits, request, ofOwner.published),
@@ -105,6 +108,7 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
     watch: (request, listener) =>
       readFeed({ ...request, isBare: true }, feedsOf(wire, limits, request.address), listener),
   }
+  return api
 }
 
 type Commands = Pick<
@@ -411,6 +415,7 @@ export function clientOf(
     readonly activeTrace?: RemoteDeps['activeTrace']
     /** Only for the client of a member. */
     readonly deploy?: Deploy
+    readonly checkCluster?: ClusterStatus['check']
     mintId(): string
   },
 ): { readonly api: ClusterApi; readonly service: RemoteService } {
@@ -428,7 +433,13 @@ export function apiOf(
     tracing,
     bindings,
     deploy,
-  }: { readonly deploy?: Deploy; readonly tracing?: Tracing | undefined; readonly bindings?: Bindings } = {},
+    checkCluster,
+  }: {
+    readonly checkCluster?: ClusterStatus['check']
+    readonly deploy?: Deploy
+    readonly tracing?: Tracing | undefined
+    readonly bindings?: Bindings
+  } = {},
 ): ClusterApi {
   return clusterApi(
     {
@@ -446,6 +457,11 @@ export function apiOf(
       eventLog: request => client.eventLog(request),
       mintId,
       blobs: client.blobs,
+      status: {
+        tables: () => client.tables(),
+        readEvents: (type, after) => client.eventPage(type, after),
+        check: checkCluster,
+      },
       clock: client.clock,
     },
     limits,

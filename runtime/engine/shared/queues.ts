@@ -1,6 +1,7 @@
 /** What the engine needs of queues (runtime/features/queues), and what shards and the queue coordinator send each other. */
 
 import type { LeasedTask, QueueOptions, Throttle } from '../../../actors/contract/queues.js'
+import type { QueueView } from '../../../actors/contract/system.js'
 import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
@@ -117,6 +118,8 @@ export interface Queues {
   /** Whether workers run attempts of this shard, or may be about to take some. */
   readonly awaitsWorkers: boolean
   backlogs(): readonly Backlog[]
+  /** For the verb `system`; also the queues that have no work. */
+  views(): QueueView[]
   /** Whether only workers may run the activity with that input. */
   isElsewhere(policy: ActivityPolicy, input: unknown): boolean
   /** Called when an attempt is offered. */

@@ -113,6 +113,16 @@ export class Coordinator {
     return this.#turns.size
   }
 
+  get workers(): Pick<Workers, 'isConnected'> {
+    return this.#workers
+  }
+
+  /** The queues and activities that the shards have last reported. */
+  served(): (readonly [queue: string, src: string])[] {
+    const activities = this.#shards.flatMap(({ reply }) => reply?.backlogs.map(one => one.activity) ?? [])
+    return activities.flatMap(({ queue, src }) => (queue === undefined ? [] : [[queue, src] as const]))
+  }
+
   poll(request: PollRequest): Promise<readonly LeasedTask[]> {
     this.#schedule()
     return this.#workers.open(request)

@@ -7,6 +7,7 @@
 
 import { copyKnown, encodedLength, toErrorValue } from '../../../actors/codec/codec.js'
 import { type LeasedTask, queueOptions } from '../../../actors/contract/queues.js'
+import type { QueueView } from '../../../actors/contract/system.js'
 import { JournalFullError, UnavailableError } from '../../../actors/errors/errors.js'
 import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
@@ -30,6 +31,7 @@ import { heartbeatDueMs } from '../../engine/step/external-attempts.js'
 import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
 import { Coordinator } from './coordinator.js'
 import { type IndexedAttempt, QueueIndex } from './queue-index.js'
+import { queueViews } from './queue-views.js'
 import { routeOf } from './route.js'
 
 export class ShardQueues implements Queues {
@@ -70,6 +72,19 @@ export class ShardQueues implements Queues {
 
   backlogs(): readonly Backlog[] {
     return this.#index?.backlogs() ?? []
+  }
+
+  views(): QueueView[] {
+    const { bindings, queues: settings, queueNetwork } = this.#options
+    const workers = this.#coordinator?.workers
+    const isCoordinator = (queueNetwork?.shard ?? COORDINATOR_SHARD) === COORDINATOR_SHARD
+    return queueViews({
+      backlogs: this.backlogs(),
+      definitions: bindings.defined,
+      settings,
+      hasWorker: isCoordinator ? (queue, src) => workers?.isConnected(queue, src) === true : undefined,
+      served: this.#coordinator?.served() ?? [],
+    })
   }
 
   /** Number of keys in the memory of this shard and of its coordinator. */

@@ -92,6 +92,10 @@ export class Workers {
     return (isPolled ? this.#clock.elapsed() : Math.max(...seenAt)) + WORKER_IDLE_MS
   }
 
+  isConnected(queue: string, src: string): boolean {
+    return this.connectedUntil(queue, src) > this.#clock.elapsed()
+  }
+
   /** The rate that a worker of the queue has stated last. */
   perSecond(queue: string): number | undefined {
     const rate = this.#rates.get(queue)

@@ -33,6 +33,7 @@ const commands = [
     'history',
     'watch',
     'stats',
+    'system',
   ],
   ...[
     'dead',

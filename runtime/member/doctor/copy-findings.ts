@@ -3,12 +3,15 @@
  * checkpoints are complete and recent.
  */
 import { encode, toErrorValue } from '../../../actors/codec/codec.js'
+import type { Finding } from '../../../actors/contract/system.js'
 import { limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
 import { type CheckpointRow, type MemberRow, readCheckpoints } from '../../../cluster/index.js'
-import { type MemberCopies, requestMember } from '../../member/api/member-replies.js'
-import type { CopyDigest, DigestRequest } from '../../member/shards/copy-digest.js'
-import type { ConnectedCluster } from '../sources/cluster.js'
-import type { Finding } from '../sources/shard-reports.js'
+import type { ClusterAccess } from '../../client/cluster/connect-cluster.js'
+import { type MemberCopies, requestMember } from '../api/member-replies.js'
+import type { CopyDigest, DigestRequest } from '../shards/copy-digest.js'
+
+export type CheckedCluster = Omit<ClusterAccess, 'close'> & { readonly clock: Clock }
 
 /** Number of entries in each shard that are compared. */
 const COMPARED_MAX = 256
@@ -19,7 +22,7 @@ interface Copy {
 }
 
 export async function copyFindings(
-  cluster: ConnectedCluster,
+  cluster: CheckedCluster,
   memberCopies: readonly MemberCopies[],
 ): Promise<readonly Finding[]> {
   const findings: Finding[] = []
@@ -41,11 +44,7 @@ export async function copyFindings(
   return [{ about: 'digests', verdict: 'good', found }]
 }
 
-async function ofShard(
-  cluster: ConnectedCluster,
-  shard: number,
-  copies: readonly Copy[],
-): Promise<Finding[]> {
+async function ofShard(cluster: CheckedCluster, shard: number, copies: readonly Copy[]): Promise<Finding[]> {
   const to = Math.min(...copies.map(copy => copy.position))
   const about = `digests of shard ${shard}`
   let request = { shard, after: Math.max(0, to - COMPARED_MAX), to }
@@ -75,7 +74,7 @@ type MemberDigest = CopyDigest & { readonly member: string }
 
 /** A digest of each copy, or the reason why one is missing. */
 async function digestsOf(
-  cluster: ConnectedCluster,
+  cluster: CheckedCluster,
   copies: readonly Copy[],
   request: DigestRequest,
 ): Promise<readonly MemberDigest[] | string> {
@@ -98,7 +97,7 @@ function differs(one: CopyDigest, other: CopyDigest): boolean {
 }
 
 async function digestOf(
-  cluster: ConnectedCluster,
+  cluster: CheckedCluster,
   member: string,
   request: DigestRequest,
 ): Promise<CopyDigest | string> {
@@ -118,7 +117,7 @@ const OVERDUE = 2 * limits.imagePatience
  * Checks the checkpoints of shards, how much of the log is kept because of them, and the copies of the histories before them.
  */
 export async function checkpointFindings(
-  cluster: ConnectedCluster,
+  cluster: CheckedCluster,
   memberCopies: readonly MemberCopies[],
   members: readonly MemberRow[],
 ): Promise<Finding[]> {

@@ -3,40 +3,43 @@
  * nothing.
  */
 import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Finding } from '../../../actors/contract/system.js'
 import { limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
 import {
   type AccountUse,
   accountUse,
+  type ClusterOptions,
   type ClusterTables,
   connectCluster,
   readServer,
   readStreams,
+  readTables,
   readTail,
   type ServerRow,
   type StreamRow,
 } from '../../../cluster/index.js'
-import { copiesOf, type MemberCopies } from '../../member/api/member-replies.js'
-import type { ClusterFlags } from '../input/cluster-flags.js'
-import { type ConnectedCluster, clusterOf } from '../sources/cluster.js'
-import type { Finding } from '../sources/shard-reports.js'
-import { checkpointFindings, copyFindings } from './copy-findings.js'
+import { copiesOf, type MemberCopies } from '../api/member-replies.js'
+import { type CheckedCluster, checkpointFindings, copyFindings } from './copy-findings.js'
 
 /** Above this fraction of its limit, a bounded stream is reported. */
 const FILL_WARNING = 0.8
 const FILL_CRITICAL = 0.98
 
-export interface DoctorFlags extends ClusterFlags {
+interface DoctorOptions {
+  /** For connections to the other servers. */
+  readonly cluster: ClusterOptions
   /** URLs of the servers' monitoring ports. */
-  readonly monitor?: readonly string[]
+  readonly monitor?: readonly string[] | undefined
 }
 
 export async function clusterFindings(
-  cluster: ConnectedCluster,
-  flags: DoctorFlags,
+  cluster: CheckedCluster,
+  options: DoctorOptions,
 ): Promise<readonly Finding[]> {
   const { connection, layout } = cluster
   const [tables, streams, server, account] = await Promise.all([
-    cluster.tables(),
+    readTables(connection, layout, () => cluster.clock.now()),
     readStreams(connection, layout.names),
     readServer(connection),
     accountUse(connection, layout.durability.replicas),
@@ -46,8 +49,8 @@ export async function clusterFindings(
     tables.members.map(one => one.id),
   )
   return [
-    ...(await serverFindings(server, flags)),
-    ...(await durabilityFindings(cluster, streams, flags.monitor ?? [])),
+    ...(await serverFindings(server, options.cluster)),
+    ...(await durabilityFindings(cluster, streams, options.monitor ?? [])),
     ...accountFindings(account),
     ...streams.map(streamFinding),
     ...clockFindings(tables),
@@ -79,8 +82,8 @@ function heldFindings(members: readonly MemberCopies[]): Finding[] {
   })
 }
 
-async function serverFindings(first: ServerRow, flags: ClusterFlags): Promise<Finding[]> {
-  const others = await Promise.all(first.others.map(url => otherServer(url, flags)))
+async function serverFindings(first: ServerRow, options: ClusterOptions): Promise<Finding[]> {
+  const others = await Promise.all(first.others.map(url => otherServer(url, options)))
   const known = [first, ...others.filter(one => 'version' in one)]
   const named = new Map(known.map(one => [one.name, one]))
   const findings: Finding[] = [...named.values()].map(({ name, server, version, roundTripMs }) => ({
@@ -110,10 +113,10 @@ async function serverFindings(first: ServerRow, flags: ClusterFlags): Promise<Fi
 
 async function otherServer(
   url: string,
-  flags: ClusterFlags,
+  options: ClusterOptions,
 ): Promise<ServerRow | { readonly url: string; readonly error: string }> {
   try {
-    const connection = await connectCluster({ ...clusterOf(flags), servers: url }, 'perdure-doctor', limits)
+    const connection = await connectCluster({ ...options, servers: url }, 'perdure-doctor', limits)
     try {
       return await readServer(connection)
     } finally {
@@ -125,7 +128,7 @@ async function otherServer(
 }
 
 async function durabilityFindings(
-  { layout }: ConnectedCluster,
+  { layout, clock }: CheckedCluster,
   streams: readonly StreamRow[],
   monitors: readonly string[],
 ): Promise<Finding[]> {
@@ -141,7 +144,7 @@ async function durabilityFindings(
           advice: 'to survive the loss of a server, run three and create the cluster with --replicas 3',
         },
     ...(asynchronous.length === 0
-      ? await syncFindings(monitors)
+      ? await syncFindings(monitors, clock)
       : [
           {
             about: 'writes to the disk',
@@ -267,7 +270,7 @@ function memberFindings(
 
 /** Compares the journals of the members with the log. */
 async function journalFindings(
-  { connection, layout }: ConnectedCluster,
+  { connection, layout }: CheckedCluster,
   { shards }: ClusterTables,
   memberCopies: readonly MemberCopies[],
 ): Promise<Finding[]> {
@@ -307,8 +310,8 @@ interface Varz {
 }
 
 /** Checks whether the servers sync before they acknowledge, which only their monitoring ports (`urls`) report. */
-async function syncFindings(urls: readonly string[]): Promise<readonly Finding[]> {
-  if (urls.length > 0) return Promise.all(urls.map(syncFinding))
+async function syncFindings(urls: readonly string[], clock: Clock): Promise<readonly Finding[]> {
+  if (urls.length > 0) return Promise.all(urls.map(url => syncFinding(url, clock)))
   return [
     {
       about: 'writes to the disk',
@@ -320,9 +323,13 @@ async function syncFindings(urls: readonly string[]): Promise<readonly Finding[]
   ]
 }
 
-async function syncFinding(url: string): Promise<Finding> {
+async function syncFinding(url: string, clock: Clock): Promise<Finding> {
+  const timeout = new AbortController()
+  const { signal } = timeout
+  const cancel = clock.after(monitorMsMax, () =>
+    timeout.abort(new Error(`no response in ${monitorMsMax} ms`)),
+  )
   try {
-    const signal = AbortSignal.timeout(monitorMsMax)
     const varz = (await (await fetch(new URL('/varz', url), { signal })).json()) as Varz
     const about = `writes to the disk of ${varz.server_name ?? url}`
     const { sync_always: always, sync_interval: intervalNs } = varz.jetstream?.config ?? {}
@@ -341,5 +348,7 @@ async function syncFinding(url: string): Promise<Finding> {
       verdict: 'note',
       found: `its monitoring port cannot be read: ${toErrorValue(error).message}`,
     }
+  } finally {
+    cancel()
   }
 }

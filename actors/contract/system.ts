@@ -1,0 +1,155 @@
+/** Responses of the verbs `system` and `doctor`. Times are milliseconds since 1970. */
+
+import {
+  array,
+  boolean,
+  type Described,
+  described,
+  integer,
+  number,
+  object,
+  oneOf,
+  record,
+  string,
+} from './schema.js'
+
+const LoadSample = object(
+  {
+    at: described(number, 'When the period began.'),
+    commands: described(integer, 'Entries that were committed.'),
+    failures: described(integer, 'Those of them that are a failed step or a failed attempt.'),
+    histogram: described(
+      array(integer),
+      'Entries by the time from the first step of their batch until it was durable: item i up to 2^(i/2) / 8 ms.',
+    ),
+  },
+  { p50Ms: number, p99Ms: number },
+)
+export type LoadSample = Described<typeof LoadSample>
+
+const LoadView = object({
+  since: described(number, 'Nothing is known before this: a runtime started, or a shard moved.'),
+  periodMs: integer,
+  samples: described(
+    array(LoadSample),
+    'Completed periods, oldest first. Those without a commit are left out.',
+  ),
+})
+export type LoadView = Described<typeof LoadView>
+
+const QueueView = object(
+  {
+    activity: string,
+    waiting: integer,
+    waitedMs: described(number, 'How long the first waiting attempt has waited.'),
+    running: integer,
+    leased: described(integer, 'Those of `running` that workers hold.'),
+    isElsewhere: described(boolean, 'Only workers may run it.'),
+  },
+  {
+    queue: described(string, 'Absent for an activity that only has limits.'),
+    hasWorker: described(boolean, 'Whether a worker has polled or held a lease in the last seconds.'),
+    concurrency: described(number, 'The lower limit of queue and activity.'),
+    perSecond: number,
+  },
+)
+export type QueueView = Described<typeof QueueView>
+
+const ScheduleView = object(
+  {
+    id: string,
+    address: string,
+    type: described(string, 'The type that it starts.'),
+    cron: string,
+    timeZone: string,
+    ticks: described(array(number), 'The next ticks; none while it is paused.'),
+    started: integer,
+    skipped: integer,
+    failed: integer,
+  },
+  {
+    paused: described(string, 'The reason.'),
+    last: described(string, 'Key of the actor that it started last.'),
+    failure: string,
+  },
+)
+export type ScheduleView = Described<typeof ScheduleView>
+
+const Lag = object(
+  { unread: integer, isPartial: described(boolean, 'Counting stopped early, so there may be more.') },
+  { oldestAt: described(number, 'When the first unread event was published.') },
+)
+export type Lag = Described<typeof Lag>
+
+const GroupView = object(
+  {
+    name: string,
+    address: string,
+    type: described(string, 'The type whose events it reads.'),
+    offset: string,
+    handled: integer,
+    deadLettered: integer,
+    pending: described(integer, 'Events that were read and are not acknowledged.'),
+    retrying: integer,
+  },
+  {
+    events: array(string),
+    syncedAt: described(number, 'When a consumer last stored progress.'),
+    lag: described(Lag, 'Events that it has not read. Absent if the event log cannot be read from here.'),
+  },
+)
+export type GroupView = Described<typeof GroupView>
+
+const MemberView = object({
+  id: string,
+  state: oneOf('active', 'draining', 'skewed', 'outdated'),
+  host: string,
+  pid: integer,
+  since: number,
+  silentMs: described(number, 'Time since its last heartbeat.'),
+  versions: record(string),
+})
+export type MemberView = Described<typeof MemberView>
+
+const ShardView = object(
+  { shard: integer },
+  {
+    owner: string,
+    standby: string,
+    position: described(integer, 'Absent if its owner did not say.'),
+    commandsWaiting: integer,
+  },
+)
+export type ShardView = Described<typeof ShardView>
+
+export const SystemView = object(
+  {
+    at: number,
+    schedules: array(ScheduleView),
+    groups: array(GroupView),
+    notices: described(array(string), 'What is missing from this response, and why.'),
+  },
+  {
+    /** These are absent unless all shards have responded, and all but `position` without a runtime. */
+    position: integer,
+    commandsWaiting: integer,
+    activitiesRunning: integer,
+    load: LoadView,
+    queues: array(QueueView),
+    cluster: object({ members: array(MemberView), shards: array(ShardView) }),
+  },
+)
+export type SystemView = Described<typeof SystemView>
+
+export const Finding = object(
+  {
+    about: string,
+    verdict: described(
+      oneOf('good', 'note', 'poor', 'bad'),
+      '`bad`: data is lost or work has stopped, or soon will. `note`: information.',
+    ),
+    found: string,
+  },
+  { advice: string },
+)
+export type Finding = Described<typeof Finding>

@@ -1,0 +1,138 @@
+/** Describes a definition, or a child that it invokes, for the verb `definition`. */
+import type { StandardJSONSchemaV1 } from '@standard-schema/spec'
+import type { DefinitionView, JsonSchema, SourceView } from '../../actors/contract/definition.js'
+import { queueName } from '../../actors/contract/queues.js'
+import type { Behavior, Outline } from '../../actors/model/definition.js'
+import type { ActorLogic, DeclaredSchemas, Source } from '../../actors/model/logic.js'
+import { defined } from '../../actors/util/defined.js'
+import { isReservedType } from '../common/reserved-events.js'
+import { chartOf, machineFromOutline, textOf } from '../statechart/diagram/chart-view.js'
+import type { AnyStateMachine } from '../statechart/interpreter/types.js'
+import { drawnKindOf, machineOf } from '../statechart/machine-of.js'
+
+export type LogicView = Pick<DefinitionView, 'kind' | 'chart' | 'input' | 'events' | 'activities'>
+
+type Described = Pick<Behavior, 'logic' | 'parser' | 'storeEvents' | 'checkedSchemas'>
+
+const text = { type: 'string' }
+const fields = (properties: object, ...required: string[]) => ({ type: 'object', properties, required })
+
+/** The simple forms of what an agent takes. It also takes lists of messages, and files. */
+const AGENT: Pick<LogicView, 'input' | 'events'> = {
+  input: fields({ prompt: text }, 'prompt'),
+  events: [
+    { type: 'MESSAGE', schema: fields({ message: text }, 'message') },
+    {
+      type: 'TOOL_APPROVAL',
+      schema: fields(
+        { toolCallId: text, approved: { type: 'boolean' }, reason: text },
+        'toolCallId',
+        'approved',
+      ),
+    },
+    { type: 'TOOL_OUTPUT', schema: fields({ toolCallId: text, output: {} }, 'toolCallId') },
+    { type: 'STOP', schema: fields({}) },
+  ],
+}
+
+export function describeLogic({ logic, parser, storeEvents, checkedSchemas }: Described): LogicView {
+  const machine = machineOf(logic)
+  const kind: LogicView['kind'] = drawnKindOf(logic) ?? 'store'
+  const parts: Omit<LogicView, 'events'> = {
+    kind,
+    ...(machine && { chart: chartOf(machine) }),
+    activities: sourcesOf(logic),
+  }
+  if (kind === 'agent') return { ...parts, ...AGENT }
+  const declared: readonly DeclaredSchemas[] = [parser?.schemas ?? {}, checkedSchemas ?? {}]
+  const schemas = new Map(declared.toReversed().flatMap(({ events = {} }) => Object.entries(events)))
+  const types = new Set([...(storeEvents ?? eventTypesOf(machine)), ...schemas.keys()])
+  return {
+    ...parts,
+    ...defined({ input: jsonSchemaOf(declared.find(one => one.input !== undefined)?.input) }),
+    events: [...types].map(type => ({ type, ...defined({ schema: withoutType(schemas.get(type)) }) })),
+  }
+}
+
+/** Those that can be sent. */
+function eventTypesOf(machine: AnyStateMachine | undefined): string[] {
+  const types: readonly string[] = machine?.events ?? []
+  return types.filter(type => type !== '' && !isReservedType(type) && !type.split('.').includes('*'))
+}
+
+/** Undefined if the library does not implement Standard JSON Schema, or cannot convert this schema. */
+function jsonSchemaOf(schema: unknown): JsonSchema | undefined {
+  try {
+    // Without the option, Zod refuses a whole schema for one field that JSON cannot represent.
+    const options = { target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any' } }
+    return JSON.parse(JSON.stringify((schema as StandardJSONSchemaV1)['~standard'].jsonSchema.input(options)))
+  } catch {
+    return undefined
+  }
+}
+
+/** A schema of an event may list its `type`. */
+function withoutType(given: unknown): JsonSchema | undefined {
+  const schema = jsonSchemaOf(given)
+  const { properties, required } = (schema ?? {}) as { properties?: JsonSchema; required?: string[] }
+  if (properties?.type === undefined) return schema
+  const { type: _, ...others } = properties
+  return { ...schema, properties: others, required: required?.filter(name => name !== 'type') ?? [] }
+}
+
+function sourcesOf(logic: ActorLogic): SourceView[] {
+  return (logic.sourceNames ?? []).flatMap(name => {
+    const source = logic.source(name)
+    return source === undefined ? [] : sourceView(name, source)
+  })
+}
+
+function sourceView(name: string, source: Source): SourceView {
+  if (source.kind === 'each') return { ...sourceView(name, source.of), isEach: true }
+  if (source.kind === 'child') return { name, kind: source.kind }
+  if (source.kind !== 'activity') return { name, kind: source.kind, actorType: source.actorType }
+  const { policy } = source
+  const finite = (value: number) => (Number.isFinite(value) ? value : undefined)
+  const limits = { attempts: finite(policy.attempts), attemptMs: finite(policy.attemptMs) }
+  return { name, kind: source.kind, ...defined({ ...limits, queue: queueName(policy) }) }
+}
+
+/**
+ * What a stored outline says of a definition, or of the child with that path of names. It holds no schemas, and does not
+ * tell an agent from a workflow.
+ */
+export function describeOutline(outline: Outline | undefined, srcs: readonly string[]): LogicView {
+  const node = srcs.reduce((parent, src) => partOf(actorsIn(parent), src), outline)
+  const activities = Object.entries(branchOf(actorsIn(node))).map(([name, one]) => storedSource(name, one))
+  const config = partOf(node, 'config')
+  if (config !== undefined) {
+    const machine = machineFromOutline(config)
+    const events = eventTypesOf(machine).map(type => ({ type }))
+    return { kind: 'machine', ...(machine && { chart: chartOf(machine) }), events, activities }
+  }
+  if (partOf(node, 'workflow') !== undefined) return { kind: 'workflow', events: [], activities }
+  const on = partOf(node, 'on')
+  // The event types are keys of a config, and a list in a store that was made by `createStore`.
+  const events = Object.entries(branchOf(on)).map(([key, value]) => ({ type: textOf(value) ?? key }))
+  return { kind: on === undefined ? 'unknown' : 'store', events, activities }
+}
+
+function storedSource(name: string, source: Outline | undefined): SourceView {
+  const kind = textOf(partOf(source, 'kind'))
+  if (kind === 'each') return { ...storedSource(name, partOf(source, 'of')), isEach: true }
+  const [queue, actorType] = [textOf(partOf(source, 'queue')), textOf(partOf(source, 'actorType'))]
+  const isTask = kind === 'activity' || kind === 'ask' || kind === 'start'
+  return { name, kind: isTask ? kind : 'child', ...defined({ queue, actorType }) }
+}
+
+function actorsIn(node: Outline | undefined): Outline | undefined {
+  return partOf(partOf(node, 'implementations') ?? node, 'actors')
+}
+
+function partOf(node: Outline | undefined, name: string): Outline | undefined {
+  return Object.hasOwn(branchOf(node), name) ? branchOf(node)[name] : undefined
+}
+
+function branchOf(node: Outline | undefined): Exclude<Outline, string> {
+  return typeof node === 'object' ? node : {}
+}

@@ -1,0 +1,84 @@
+/** Queues and limited activities as the verb `system` shows them: one row for each queue and activity. */
+
+import {
+  type QueueOptions,
+  type QueueSettings,
+  queueOptions,
+  type Throttle,
+} from '../../../actors/contract/queues.js'
+import type { QueueView } from '../../../actors/contract/system.js'
+import type { Behavior } from '../../../actors/model/definition.js'
+import { defined } from '../../../actors/util/defined.js'
+import type { Backlog } from '../../engine/shared/queues.js'
+import { activitiesOf } from '../../engine/step/activity-names.js'
+
+interface ShardQueueState {
+  readonly backlogs: readonly Backlog[]
+  readonly definitions: readonly Behavior[]
+  readonly settings: QueueSettings | undefined
+  /** Only the coordinator's shard knows of workers. */
+  readonly hasWorker: ((queue: string, src: string) => boolean) | undefined
+  /** What has work in any shard, for the queues that functions of the input name. */
+  readonly served: readonly (readonly [queue: string, src: string])[]
+}
+
+const IDLE = { waiting: 0, waitedMs: 0, running: 0, leased: 0 }
+
+export function queueViews({
+  backlogs,
+  definitions,
+  settings,
+  hasWorker,
+  served,
+}: ShardQueueState): QueueView[] {
+  const row = (queue: string | undefined, activity: string, throttle: Throttle | undefined): QueueView => {
+    const options: QueueOptions = queueOptions(settings, queue)
+    return {
+      activity,
+      ...IDLE,
+      isElsewhere: options.elsewhere === true,
+      ...defined({
+        queue,
+        hasWorker: queue === undefined ? undefined : hasWorker?.(queue, activity),
+        concurrency: lower(options.concurrency, throttle?.concurrency),
+        perSecond: lower(options.perSecond, throttle?.perSecond),
+      }),
+    }
+  }
+  const declared = activitiesOf(definitions).flatMap(([name, { policy }]) => {
+    const { queue, throttle } = policy
+    if (typeof queue === 'function')
+      return served.flatMap(([one, src]) => (src === name ? row(one, name, throttle) : []))
+    return queue === undefined && throttle === undefined ? [] : row(queue, name, throttle)
+  })
+  const busy = backlogs.map(({ activity, waiting, waitedMs, running, leased }) => ({
+    ...row(activity.queue, activity.src, activity.throttle),
+    waiting,
+    waitedMs,
+    running,
+    leased,
+  }))
+  return mergeQueues([...declared, ...busy])
+}
+
+/** Adds up the rows of the same queue and activity. */
+export function mergeQueues(rows: readonly QueueView[]): QueueView[] {
+  const merged = new Map<string, QueueView>()
+  for (const row of rows) {
+    const key = JSON.stringify([row.queue, row.activity])
+    const sum = merged.get(key) ?? IDLE
+    merged.set(key, {
+      ...row,
+      ...sum,
+      waiting: sum.waiting + row.waiting,
+      waitedMs: Math.max(sum.waitedMs, row.waitedMs),
+      running: sum.running + row.running,
+      leased: sum.leased + row.leased,
+    })
+  }
+  return [...merged].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, row]) => row)
+}
+
+function lower(a: number | undefined, b: number | undefined): number | undefined {
+  return a === undefined || b === undefined ? (a ?? b) : Math.min(a, b)
+}
