@@ -24,6 +24,7 @@ import { journalBench } from './journal.js'
 import { maintenanceBench } from './maintenance.js'
 import { migrateBench } from './migrate.js'
 import { orderBench } from './order.js'
+import { peersBench } from './peers/peers.js'
 import { queuesBench, workersBench } from './queues.js'
 import { recoveryBench } from './recovery.js'
 import { jsonLine, table } from './report.js'
@@ -54,6 +55,7 @@ const benches: readonly Bench[] = [
   clusterBench,
   coldBench,
   sizingBench,
+  peersBench,
 ]
 
 interface Flags extends Omit<BenchOptions, 'directory' | 'progress'> {

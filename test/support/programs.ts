@@ -16,6 +16,6 @@ export function cachedProgram(name: string): string {
   return join(homedir(), '.cache', 'perdure', name)
 }
 
-function onPath(name: string): string[] {
+export function onPath(name: string): string[] {
   return (process.env.PATH ?? '').split(delimiter).map(folder => join(folder, name))
 }

@@ -1,0 +1,200 @@
+/**
+ * The programs of the peers bench, each written as its users would write it: `node programs.js NAME JSON`. A program
+ * prints one line: a server its port, any other its rate a second.
+ */
+import { once } from 'node:events'
+import { Agent, createServer, request } from 'node:http'
+import { createServer as createHttp2Server } from 'node:http2'
+import { createRequire } from 'node:module'
+import type { AddressInfo, Server } from 'node:net'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { randomBits } from '../../../machines/common/random.js'
+import type * as Perdure from '../../../runtime/index.js'
+import { inFlight } from '../in-flight.js'
+
+export interface Settings {
+  /** Where the peers' packages are installed. */
+  readonly peers: string
+  /** A new data directory. */
+  readonly path: string
+  readonly port?: number
+  /** For `httpOrders`: the path of a request, with `KEY` for the order's key. */
+  readonly route?: string
+  readonly isOverHttp?: boolean
+}
+
+export type ProgramName = keyof typeof programs
+
+const IN_FLIGHT = 128
+const WARM_UP = 3_000
+const ORDERS = 6_000
+const JOBS = 20_000
+const CONCURRENCY = 100
+const host = '127.0.0.1'
+
+const [name, json] = process.argv.slice(2)
+const { peers, path, port, route = '', isOverHttp }: Settings = JSON.parse(json!)
+const requirePeer = createRequire(join(peers, 'package.json'))
+/** The bundle, which is what users load. */
+const loadPerdure = (): Promise<typeof Perdure> =>
+  import(new URL('../../../bundle/index.js', import.meta.url).href)
+
+const bits = randomBits(1)
+/** Scattered, as users' keys are: numbered ones would make the writes to indexes cheaper. */
+const nextKey = () => [bits(), bits(), bits()].map(part => part.toString(16)).join('-')
+
+const services = {
+  enrich: async () => ({ segment: 'high', country: 'US' }),
+  score: async () => 0.1,
+  charge: async (orderId: string) => `r-${orderId}`,
+  notify: async () => true,
+}
+
+const programs = {
+  async perdureOrders() {
+    const { runtime, order } = await startOrders()
+    return await ordersPerSecond(async orderId => {
+      const one = runtime.actor(order, orderId)
+      await one.start({ orderId })
+      return await one.output()
+    })
+  },
+
+  async perdureServer() {
+    return await listen(createServer((await startOrders()).runtime.handler))
+  },
+
+  restateService() {
+    const restate = requirePeer('@restatedev/restate-sdk')
+    interface Context {
+      run<T>(name: string, step: () => Promise<T>): Promise<T>
+      set(name: string, value: string): void
+    }
+    const run = async (context: Context, { orderId }: { orderId: string }) => {
+      await context.run('enrich', services.enrich)
+      if ((await context.run('score', services.score)) > 0.7) return 'rejected'
+      const receipt = await context.run('charge', () => services.charge(orderId))
+      await context.run('notify', services.notify)
+      context.set('receipt', receipt)
+      return receipt
+    }
+    const order = restate.object({ name: 'order', handlers: { run } })
+    return listen(createHttp2Server(restate.createEndpointHandler({ services: [order] })))
+  },
+
+  httpOrders() {
+    const agent = new Agent({ keepAlive: true })
+    const headers = { 'content-type': 'application/json' }
+    return ordersPerSecond(async orderId => {
+      const sent = request({
+        host,
+        port,
+        agent,
+        headers,
+        method: 'POST',
+        path: route.replace('KEY', orderId),
+      })
+      // Restate takes the input as the body, Perdure in the field `input`.
+      sent.end(JSON.stringify(route.startsWith('/actors/') ? { input: { orderId } } : { orderId }))
+      return await text((await once(sent, 'response'))[0])
+    })
+  },
+
+  async perdureJobs() {
+    const { activity, createRuntime, createWorker, workflow } = await loadPerdure()
+    const work = activity(async () => 1, { queue: 'jobs' })
+    const job = workflow({
+      type: 'job',
+      version: '1',
+      actors: { work },
+      *run({ work }, n: number) {
+        return yield* work(n)
+      },
+    })
+    const ended = countdown(JOBS)
+    const runtime = await createRuntime({ actors: [job], path, queues: 'elsewhere' })
+    const url = isOverHttp && `http://${host}:${await listen(createServer(runtime.handler))}`
+    const counted = activity(async () => ended.count(), { queue: 'jobs' })
+    const worker = { queue: 'jobs', activities: { work: counted }, concurrency: CONCURRENCY }
+    await createWorker(url ? { url, ...worker } : { path, ...worker })
+    return await perSecond(JOBS, async () => {
+      await inFlight(JOBS, IN_FLIGHT, n => runtime.actor(job, nextKey()).start(n), ignore)
+      await ended.done
+      // As for BullMQ, a job counts once its result is stored.
+      while ((await runtime.count(job, { status: 'active' })) > 0) await new Promise(setImmediate)
+    })
+  },
+
+  bullmqJobs() {
+    const { Queue, Worker } = requirePeer('bullmq')
+    const connection = { host, port }
+    const queue = new Queue('jobs', { connection })
+    const ended = countdown(JOBS)
+    new Worker('jobs', async () => 1, { connection, concurrency: CONCURRENCY }).on('completed', ended.count)
+    return perSecond(JOBS, async () => {
+      await inFlight(JOBS, IN_FLIGHT, n => queue.add('job', { n }), ignore)
+      await ended.done
+    })
+  },
+}
+
+console.log(await programs[name as ProgramName]())
+
+async function startOrders() {
+  const { activity, createRuntime, workflow } = await loadPerdure()
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    actors: {
+      enrich: activity(services.enrich),
+      score: activity(services.score),
+      charge: activity(({ input }: Perdure.ActivityArguments<string>) => services.charge(input)),
+      notify: activity(services.notify),
+    },
+    *run({ enrich, score, charge, notify }, input: { orderId: string }) {
+      yield* enrich(input)
+      if ((yield* score(input)) > 0.7) return 'rejected'
+      const receipt = yield* charge(input.orderId)
+      yield* notify(input)
+      return receipt
+    },
+  })
+  return { order, runtime: await createRuntime({ actors: [order], path }) }
+}
+
+/** @param run resolves with a text that contains the order's receipt. */
+async function ordersPerSecond(run: (orderId: string) => Promise<string>): Promise<number> {
+  const checked = async () => {
+    const orderId = nextKey()
+    const reply = await run(orderId)
+    if (!reply.includes(`r-${orderId}`)) throw new Error(`expected the receipt of ${orderId}, found ${reply}`)
+  }
+  await inFlight(WARM_UP, IN_FLIGHT, checked, ignore)
+  return await perSecond(ORDERS, () => inFlight(ORDERS, IN_FLIGHT, checked, ignore))
+}
+
+async function perSecond(count: number, work: () => Promise<void>): Promise<number> {
+  const began = performance.now()
+  await work()
+  return (count / (performance.now() - began)) * 1000
+}
+
+function countdown(from: number) {
+  let left = from
+  let count = () => 0
+  const done = new Promise<void>(resolve => {
+    count = () => {
+      if (--left === 0) resolve()
+      return 1
+    }
+  })
+  return { done, count }
+}
+
+async function listen(server: Server): Promise<number> {
+  await once(server.listen(0, host), 'listening')
+  return (server.address() as AddressInfo).port
+}
+
+function ignore(): void {}
