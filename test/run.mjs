@@ -31,7 +31,7 @@ const SUITES = {
     silenceMinutesMax: 5,
     inMemory: true,
   },
-  all: { takes: () => true, effort: 'full', silenceMinutesMax: 15, inMemory: false, bytesMax: 600 * 2 ** 20 },
+  all: { takes: () => true, effort: 'full', silenceMinutesMax: 6, inMemory: false, bytesMax: 600 * 2 ** 20 },
 }
 
 const { name, prefixes, repeat } = readArguments()
