@@ -51,6 +51,8 @@
  *    `fetchesHistories`, `isFetching` and the lists of shards in a member's replies to `shards` and `drain`, which older members ignore.
  *    `end` in the note of the longest journal, and the hash at the start of a recreated log (runtime/member/shards/replicated-log.ts), which older
  *    members ignore.
+ *    Commits in the table `new_segment`, and compressed segments and records (journal/sqlite/tables/segment-table.ts): only in journals
+ *    and checkpoints of schema 12.
  *    Baggage in trace contexts (trace-context.ts).
  *    `DeadLetter.heldFor`, `Command.callerVersion` and `Command.heldAs`. Older members ignore the header `Perdure-Version` and the `previous`
  *    of a heartbeat, so those are sent at once.

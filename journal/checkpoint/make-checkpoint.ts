@@ -47,6 +47,7 @@ const COPIED_FILTERED: Readonly<Record<string, string>> = {
   segment: 'number >= @materialized',
   segment_entries: 'number > @materialized',
   segment_records: 'number > @materialized',
+  new_segment: 'number > @materialized',
 }
 /** History, and the snapshots that only serve to replay it. */
 const OMITTED = ['page', 'snapshot', 'history_base', 'removed_entry', 'segment_to_check']

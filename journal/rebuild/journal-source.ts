@@ -37,6 +37,7 @@ const OMITTED = [
   'fact',
   'page',
   'segment_records',
+  'new_segment',
   'actor_count',
   'actor_kind',
   'actor_by_kind',

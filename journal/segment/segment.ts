@@ -7,6 +7,7 @@
 import { hash } from 'node:crypto'
 import { decode, plainWriter, writeKnown } from '../../actors/codec/codec.js'
 import { limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
 import type {
   Commit,
@@ -388,6 +389,13 @@ export function contentsOf({ entries, records }: PackedSegment): SegmentContents
     settledLetters,
     ...removalsIn(records, stored.length),
   }
+}
+
+/** The actor of a segment's first record. */
+export function firstAddressIn(records: Buffer): Address | undefined {
+  // Without records, the frames after the indexes are removals.
+  const hasRecords = frameAt(records, INDEXES_AT).length > 1
+  return hasRecords ? recordHead(recordAt(records, 0)).address : undefined
 }
 
 /** The bytes of the record at an index within its segment, from 0. */

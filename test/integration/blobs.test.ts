@@ -21,7 +21,7 @@ import { SystemClock } from '../../runtime/util/system-clock.js'
 import { bytesOf, gone, report, sha256, shelf, shelfWith } from '../support/blob-actors.js'
 import { isFull } from '../support/effort.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { filesWith } from '../support/note-taker.js'
+import { filesWith } from '../support/stored-text.js'
 import { testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 

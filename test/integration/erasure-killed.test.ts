@@ -8,7 +8,8 @@ import { verifyJournal } from '../../runtime/engine/verify/verify.js'
 import { createRuntime } from '../../runtime/index.js'
 import { ChildProgram } from '../support/child-program.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { filesWith, person } from '../support/note-taker.js'
+import { person } from '../support/note-taker.js'
+import { filesWith } from '../support/stored-text.js'
 import { until } from '../support/until.js'
 
 const PROGRAM = new URL('../support/erasing-program.js', import.meta.url)

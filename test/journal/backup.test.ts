@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import Database from 'better-sqlite3'
 import { openJournal, restoreJournal } from '../../journal/index.js'
 import { slowTest } from '../support/effort.js'
 import { CommitMaker } from '../support/journal-commits.js'
@@ -137,7 +138,11 @@ describe('a backup', () => {
   it('of a damaged journal is refused, and leaves no files', async () => {
     const { journal } = await journalIn(at('data'))
     journal.close()
-    flipEvery(join(at('data'), 'journal.db'), Buffer.from('17 17 17 17 17'))
+    const file = join(at('data'), 'journal.db')
+    const db = new Database(file)
+    const stored = db.prepare('SELECT bytes FROM segment_entries WHERE number = 17').pluck().get() as Buffer
+    db.close()
+    flipEvery(file, stored.subarray(Math.floor(stored.length / 2)))
     const reader = openJournal({ path: at('data'), readOnly: true })
     await assert.rejects(reader.backup(at('backup')), refusal('JournalCorrupt', /positions 17 to 17/))
     reader.close()

@@ -5,13 +5,13 @@ import { chmodSync, mkdirSync, rmSync, statfsSync, statSync, writeFileSync } fro
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it, type TestContext } from 'node:test'
 import { openJournal } from '../../journal/index.js'
-import { CommitMaker } from '../support/journal-commits.js'
+import { CommitMaker, noise } from '../support/journal-commits.js'
 import { openForTest, temporaryDirectory, writers } from '../support/journal-files.js'
 import { refusal } from '../support/journal-refusal.js'
 import { pendingWorkAddresses } from '../support/pending-work-pages.js'
 
 /** Makes a commit about 40 KB large. */
-const filler = { type: 'FILL', text: 'x'.repeat(40_000) }
+const filler = { type: 'FILL', text: noise(50_000) }
 
 let path = ''
 let remove = () => {}

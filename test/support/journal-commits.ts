@@ -1,5 +1,6 @@
 /** Builds commits for journal tests, with consistent seqs and positions. */
 
+import { createHash } from 'node:crypto'
 import type { Address } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
 import type {
@@ -129,4 +130,9 @@ export async function prune(journal: Journal, address: Address, seq: number): Pr
   const [entry, next] = journal.entries(address, seq - 1, 2)
   if (entry?.seq !== seq || next === undefined) return
   await remove(journal, { bases: [{ ...journal.read(address)!.record, seq, position: entry.position }] })
+}
+
+/** A text of that length that compression shortens by only a quarter. The same arguments give the same text. */
+export function noise(length: number, seed = ''): string {
+  return createHash('shake256', { outputLength: length }).update(seed).digest('base64').slice(0, length)
 }

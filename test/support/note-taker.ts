@@ -1,6 +1,4 @@
-/** An actor that stores the text it receives in every part of a journal, and a search for those bytes in files. */
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+/** An actor that stores the text it receives in every part of a journal. */
 import { assign, emit, forwardTo, setup } from 'xstate'
 import { defineActor } from '../../runtime/index.js'
 
@@ -57,17 +55,3 @@ export function noteTakerWith(options: { retainMs?: number; keep?: { entries?: n
 }
 
 export const person = noteTakerWith()
-
-/** The files below a directory that contain the text. */
-export function filesWith(directory: string, text: string): string[] {
-  try {
-    return readdirSync(directory, { recursive: true, withFileTypes: true })
-      .filter(entry => entry.isFile())
-      .map(entry => join(entry.parentPath, entry.name))
-      .filter(file => readFileSync(file).includes(text))
-  } catch (error) {
-    // A running program has removed a file meanwhile.
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || readdirSync(directory).length === 0) throw error
-    return filesWith(directory, text)
-  }
-}

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { directoryBytes } from '../../journal/files/directory.js'
 import { createRuntime } from '../../runtime/index.js'
+import { noise } from './journal-commits.js'
 import { person } from './note-taker.js'
 import { until } from './until.js'
 
@@ -18,7 +19,7 @@ const runtime = await createRuntime({
   logger: { warn() {}, error() {} },
 })
 let sent = 0
-const send = () => runtime.actor(person, `p-${sent++}`).send({ type: 'NOTE', text: 'note'.repeat(5_000) })
+const send = () => runtime.actor(person, `p-${sent++}`).send({ type: 'NOTE', text: noise(20_000) })
 
 writeFileSync(quota, '20000000')
 let message: string | undefined

@@ -14,6 +14,7 @@ import type { ActorCount, EndedActor, ListedActor, StoredRecord } from '../../..
 import { type DeadLetterLocation, letterId, listedActor } from '../../common/query.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import { decompressed } from '../../segment/compression.js'
 import { stateIn, unpackRecord } from '../../segment/rows.js'
 import { readAttributes } from './attribute-text.js'
 
@@ -255,10 +256,16 @@ export class ActorTable {
   }
 }
 
+/** The bytes of a row's record, which may be stored compressed; undefined if it is damaged. */
+function recordIn({ record, checksum }: StoredRow): Buffer | undefined {
+  return crc32(record) === checksum ? decompressed(record) : undefined
+}
+
 /** Returns the record, or a description of its damage. */
 function decodeRow(row: StoredRow, address: Address): ActorRecord | string {
-  if (crc32(row.record) !== row.checksum) return 'it does not match its checksum'
-  const record = unpackRecord(row.record)
+  const bytes = recordIn(row)
+  if (bytes === undefined) return 'it does not match its checksum'
+  const record = unpackRecord(bytes)
   return record.address === address ? record : `it belongs to ${record.address}`
 }
 
@@ -272,8 +279,8 @@ export class MaterializedStates {
 
   /** Undefined when there is none, or it is damaged. */
   find(address: Address): StateAt | undefined {
-    const row = this.#record.get(address) as { seq: number; checksum: number; record: Buffer } | undefined
-    if (row === undefined || crc32(row.record) !== row.checksum) return undefined
-    return { seq: row.seq, state: stateIn(row.record) }
+    const row = this.#record.get(address) as StoredRow | undefined
+    const bytes = row && recordIn(row)
+    return row && bytes && { seq: row.seq, state: stateIn(bytes) }
   }
 }

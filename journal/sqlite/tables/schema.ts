@@ -341,7 +341,24 @@ const blobs = `
   END;
 `
 
+/** Commits that are not materialized yet (segment-table.ts). From this schema on, entries and records may be compressed. */
+const newSegments = `
+  CREATE TABLE new_segment (
+    number INTEGER PRIMARY KEY,
+    first INTEGER NOT NULL,
+    last INTEGER NOT NULL,
+    at REAL NOT NULL,
+    entries_hash BLOB NOT NULL,
+    records_hash BLOB NOT NULL,
+    hash BLOB NOT NULL,
+    base INTEGER, -- the commit on whose records these are a patch
+    entries BLOB NOT NULL,
+    records BLOB NOT NULL
+  ) STRICT;
+`
+
 const dropBlobs = `
+  DROP TABLE new_segment;
   DROP TRIGGER dead_letter_blobs_released;
   DROP TABLE blob_hold;
   DROP TABLE blob_chunk;
@@ -386,11 +403,16 @@ const migrations: readonly string[] = [
   losses,
   lists,
   removals,
-  blobs,
+  blobs + newSegments,
 ]
 
 /** The schema this code reads and writes. */
 export const schemaVersion = migrations.length
+
+/** False while the previous release may get the journal back: then only what that release reads may be written. */
+export function hasCurrentSchema(db: Connection): boolean {
+  return db.pragma('user_version', { simple: true }) === schemaVersion
+}
 
 /**
  * Migrates the database to the current schema.

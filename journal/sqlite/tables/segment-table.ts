@@ -1,6 +1,13 @@
 /**
  * Stores segments, finds them by position and iterates over them. Everything read is verified against its hash.
  *
+ * A commit appends one row to `new_segment`, so a small one changes one page. Materialization copies the row to `segment`
+ * and `segment_entries`, and then deletes it. `segment` therefore holds the oldest commits, `new_segment` the newest, and
+ * some may be in both. A lookup asks both in one statement, because the writer may move rows at any time. Bytes are
+ * stored compressed; hashes cover the original ones.
+ *
+ * A journal that the previous release may get back is written as that release does: three rows, uncompressed.
+ *
  * In a journal created from a checkpoint, the chain starts at the checkpoint's last materialized commit. Only the hash
  * of that commit is stored, and nothing of earlier ones.
  *
@@ -8,13 +15,28 @@
  * bytes of a segment, or the gap between a segment without entries and the row before it.
  */
 import { SetupError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
 import { type Connection, type Statement, statementCache } from '../../files/database.js'
-import { chainHash, chainStart, type Segment, type SegmentStub, sha256 } from '../../segment/segment.js'
+import { compressed, decompressed } from '../../segment/compression.js'
+import { patched, patchOf } from '../../segment/patch.js'
+import {
+  chainHash,
+  chainStart,
+  firstAddressIn,
+  type Segment,
+  type SegmentStub,
+  sha256,
+} from '../../segment/segment.js'
 import { readCheckpointBase } from './facts.js'
+import { hasCurrentSchema } from './schema.js'
 
 /** Segments whose entries are cached. Reading a history visits the same few segments repeatedly. */
 const ENTRIES_CACHED_MAX = 8
 const COLUMNS = 'number, first, last, at, entries_hash AS entriesHash, records_hash AS recordsHash, hash'
+
+const STORED = 'number, first, last, at, entries_hash, records_hash, hash'
+/** Stands for `new_segment` in a journal of an earlier schema. */
+const NO_NEW_SEGMENTS = `(SELECT ${STORED}, NULL AS base, NULL AS entries, NULL AS records FROM segment WHERE 0)`
 
 /** Rows on each side that one merge looks at. */
 const MERGED_MAX = 256
@@ -33,11 +55,44 @@ export interface KeptSegment {
   readonly records: Buffer | undefined
 }
 
+/** Records that `new_segment` holds whole, or as a patch on those of the commit `base`. */
+interface StoredRecords {
+  readonly base: number | null
+  readonly bytes: Buffer
+}
+
+const PATCH_BYTES_MAX = 1024
+const PATCHED_BYTES_MAX = 16 * 1024
+
+/**
+ * Stores the records of a small commit as a patch on an earlier commit of the same actor. A record repeats the ids of its
+ * recent commands, which would otherwise fill a page every few commits. A base is never a patch itself.
+ */
+export class RecordPatches {
+  readonly #bases = new Map<Address, Pick<Segment, 'number' | 'records'>>()
+
+  /** Call after a rollback, and when materialization begins, which will delete the commits so far. */
+  forget(): void {
+    this.#bases.clear()
+  }
+
+  of({ number, records }: Segment): StoredRecords | undefined {
+    if (records.length <= PATCH_BYTES_MAX || records.length > PATCHED_BYTES_MAX) return undefined
+    const address = firstAddressIn(records)
+    if (address === undefined) return undefined
+    const base = this.#bases.get(address)
+    const bytes = base && patchOf(base.records, records)
+    if (base && bytes && bytes.length <= PATCH_BYTES_MAX) return { base: base.number, bytes }
+    this.#bases.set(address, { number, records })
+    return undefined
+  }
+}
+
 export class SegmentTable {
   readonly #file: string
-  readonly #insert: Statement
-  readonly #insertEntries: Statement
-  readonly #insertRecords: Statement
+  /** Whether commits are written as one row, and compressed. */
+  readonly #isCurrent: boolean
+  readonly #newSegments: string
   readonly #byNumber: Statement
   readonly #byPosition: Statement
   readonly #newest: Statement
@@ -52,45 +107,80 @@ export class SegmentTable {
   constructor(db: Connection, file: string) {
     this.#file = file
     this.#base = readCheckpointBase(db)
-    this.#insert = db.prepare(
-      'INSERT INTO segment (number, first, last, at, live, entries_hash, records_hash, hash) VALUES (?, ?, ?, ?, ?, ?, ?, ?)',
-    )
-    this.#insertEntries = db.prepare('INSERT INTO segment_entries VALUES (?, ?)')
-    this.#insertRecords = db.prepare('INSERT INTO segment_records VALUES (?, ?)')
-    this.#byNumber = db.prepare(`SELECT ${COLUMNS} FROM segment WHERE number = ?`)
+    this.#isCurrent = hasCurrentSchema(db)
+    this.#prepare = statementCache(db)
+    // Readers and backups open journals of earlier schemas as they are.
+    const has = (table: string, column: string) =>
+      this.#prepare('SELECT 1 FROM pragma_table_info(?) WHERE name = ?').get(table, column) !== undefined
+    const keptHash = `${has('segment', 'kept_hash') ? 'kept_hash' : 'NULL'} AS keptHash`
+    const newSegments = has('new_segment', 'number') ? 'new_segment' : NO_NEW_SEGMENTS
+    this.#newSegments = newSegments
+    const inBoth = (columns: string, where: string) =>
+      `SELECT ${columns} FROM segment WHERE ${where} UNION ALL SELECT ${columns} FROM ${newSegments} WHERE ${where}`
+    this.#byNumber = db.prepare(inBoth(COLUMNS, 'number = @number'))
     this.#byPosition = db.prepare(
       `SELECT ${COLUMNS} FROM segment WHERE last >= ? ORDER BY last, number LIMIT 1`,
     )
-    this.#newest = db.prepare(`SELECT ${COLUMNS} FROM segment ORDER BY number DESC LIMIT 1`)
-    // Readers and backups open journals of earlier schemas as they are.
-    const isMigrated = db.prepare("SELECT 1 FROM pragma_table_info('segment') WHERE name = 'kept_hash'").get()
-    const keptHash = `${isMigrated === undefined ? 'NULL' : 'kept_hash'} AS keptHash`
-    const before = 'FROM segment WHERE number < own.number ORDER BY number DESC LIMIT 1'
+    this.#newest = db.prepare(`${inBoth(COLUMNS, 'true')} ORDER BY number DESC LIMIT 1`)
+    const before = `FROM (${inBoth('number, hash', 'number < own.number')} ORDER BY number DESC LIMIT 1)`
     this.#linked = db.prepare(
-      `SELECT ${COLUMNS}, ${keptHash}, (SELECT number ${before}) AS beforeNumber, (SELECT hash ${before}) AS beforeHash
-       FROM segment AS own WHERE number >= ? ORDER BY number LIMIT 1`,
+      `SELECT *, (SELECT number ${before}) AS beforeNumber, (SELECT hash ${before}) AS beforeHash
+       FROM (SELECT ${COLUMNS}, ${keptHash} FROM segment WHERE number >= @from
+         UNION ALL SELECT ${COLUMNS}, NULL FROM ${newSegments} WHERE number >= @from ORDER BY number LIMIT 1) AS own`,
     )
     this.#entries = db.prepare(
-      `SELECT bytes, ${keptHash} FROM segment_entries JOIN segment USING (number) WHERE number = ?`,
+      `SELECT bytes, ${keptHash} FROM segment_entries JOIN segment USING (number) WHERE number = @number
+       UNION ALL SELECT entries, NULL FROM ${newSegments} WHERE number = @number`,
     )
-    this.#prepare = statementCache(db)
-    this.#records = db.prepare('SELECT bytes FROM segment_records WHERE number = ?').pluck()
+    this.#records = db.prepare(
+      `SELECT bytes, NULL AS base FROM segment_records WHERE number = @number
+       UNION ALL SELECT records, (SELECT records FROM ${newSegments} WHERE number = own.base)
+       FROM ${newSegments} AS own WHERE number = @number`,
+    )
   }
 
-  insert(segment: Segment): void {
+  insert(segment: Segment, patches?: RecordPatches): void {
+    const { number, first, last, at, entriesHash, recordsHash, hash, entries, records } = segment
+    if (this.#isCurrent) {
+      const insert = this.#prepare('INSERT INTO new_segment VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)')
+      const { base, bytes } = patches?.of(segment) ?? { base: null, bytes: compressed(records) }
+      insert.run(number, first, last, at, entriesHash, recordsHash, hash, base, compressed(entries), bytes)
+      return
+    }
     this.insertMaterialized(segment)
-    this.#insertRecords.run(segment.number, segment.records)
+    this.#prepare('INSERT INTO segment_records VALUES (?, ?)').run(number, records)
   }
 
-  /** Omits the records. For a segment that is materialized in the same transaction. */
+  /** Omits the records. For a segment that is materialized in the same transaction, after all earlier ones. */
   insertMaterialized(segment: Segment): void {
-    const { number, first, last, at, entriesHash, recordsHash, hash } = segment
-    this.#insert.run(number, first, last, at, last - first + 1, entriesHash, recordsHash, hash)
-    this.#insertEntries.run(number, segment.entries)
+    const { number, first, last, at, entriesHash, recordsHash, hash, entries } = segment
+    const insert = this.#prepare(`INSERT INTO segment (${STORED}, live) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`)
+    insert.run(number, first, last, at, entriesHash, recordsHash, hash, last - first + 1)
+    this.#prepare('INSERT INTO segment_entries VALUES (?, ?)').run(number, this.#stored(entries))
+  }
+
+  /** Copies the new segments up to a number into the tables that keep them, unless they are there. */
+  keepUpTo(number: number): void {
+    const rows =
+      'FROM new_segment WHERE number > (SELECT coalesce(max(number), 0) FROM segment) AND number <= ?'
+    this.#prepare(`INSERT INTO segment_entries SELECT number, entries ${rows}`).run(number)
+    this.#prepare(`INSERT INTO segment (${STORED}, live) SELECT ${STORED}, last - first + 1 ${rows}`).run(
+      number,
+    )
+  }
+
+  /** For segments that are materialized. */
+  dropRecordsUpTo(number: number): void {
+    this.#prepare('DELETE FROM new_segment WHERE number <= ?').run(number)
+    this.#prepare('DELETE FROM segment_records WHERE number <= ?').run(number)
+  }
+
+  #stored(bytes: Buffer): Buffer {
+    return this.#isCurrent ? compressed(bytes) : bytes
   }
 
   stub(number: number): SegmentStub | undefined {
-    return this.#byNumber.get(number) as SegmentStub | undefined
+    return this.#byNumber.get({ number }) as SegmentStub | undefined
   }
 
   /** The commit after which the chain starts; undefined if the chain is complete. */
@@ -104,7 +194,29 @@ export class SegmentTable {
 
   /** The segment an entry is in; undefined past the end. */
   at(position: number): SegmentStub | undefined {
-    return this.#byPosition.get(position) as SegmentStub | undefined
+    const find = () => this.#byPosition.get(position) as SegmentStub | undefined
+    const old = find()
+    if (old !== undefined) return old
+    const found = this.#newAt(position)
+    // The writer may have moved it during the search.
+    return find() ?? found
+  }
+
+  /** A binary search, since an index would cost each commit another page. */
+  #newAt(position: number): SegmentStub | undefined {
+    const firstFrom = this.#prepare(
+      `SELECT ${COLUMNS} FROM ${this.#newSegments} WHERE number >= ? ORDER BY number LIMIT 1`,
+    )
+    const oldest = firstFrom.get(0) as SegmentStub | undefined
+    let found = this.newest()
+    if (oldest === undefined || found === undefined || found.last < position) return undefined
+    for (let [from, to] = [oldest.number, found.number]; from < to; ) {
+      const middle = Math.floor((from + to) / 2)
+      const stub = firstFrom.get(middle) as SegmentStub | undefined
+      if (stub !== undefined && stub.last < position) from = middle + 1
+      else [to, found] = [middle, stub]
+    }
+    return found
   }
 
   /** Verified entry bytes; undefined when they are pruned. */
@@ -141,7 +253,7 @@ export class SegmentTable {
    * @throws SetupError `JournalCorrupt` when it does not follow from the row before it.
    */
   next(from: number): LinkedStub | undefined {
-    const stub = this.#linked.get(Math.max(from, this.#base + 1)) as LinkedStub | undefined
+    const stub = this.#linked.get({ from: Math.max(from, this.#base + 1) }) as LinkedStub | undefined
     if (stub === undefined) return undefined
     const before = stub.beforeHash ?? chainStart
     if ((stub.beforeNumber ?? 0) < stub.number - 1) {
@@ -154,7 +266,10 @@ export class SegmentTable {
 
   /** Replaces a segment's entries by the `live` ones that remain. */
   rewrite(stub: SegmentStub, entries: Buffer, live: number): void {
-    this.#prepare('UPDATE segment_entries SET bytes = ? WHERE number = ?').run(entries, stub.number)
+    this.#prepare('UPDATE segment_entries SET bytes = ? WHERE number = ?').run(
+      this.#stored(entries),
+      stub.number,
+    )
     this.#mark(stub, live, remainderHash(stub, entries))
   }
 
@@ -195,17 +310,22 @@ export class SegmentTable {
 
   /** Like `entries`, without the cache. */
   readEntries(stub: SegmentStub): Buffer | undefined {
-    const row = this.#entries.get(stub.number) as { bytes: Buffer; keptHash: Buffer | null } | undefined
+    const row = this.#entries.get({ number: stub.number }) as
+      | { bytes: Buffer; keptHash: Buffer | null }
+      | undefined
     if (row === undefined) return undefined
-    const { bytes, keptHash } = row
-    const isIntact = keptHash?.equals(remainderHash(stub, bytes)) ?? sha256(bytes).equals(stub.entriesHash)
+    const bytes = decompressed(row.bytes)
+    const isIntact =
+      bytes && (row.keptHash?.equals(remainderHash(stub, bytes)) ?? sha256(bytes).equals(stub.entriesHash))
     if (!isIntact) throw this.corrupt(stub, 'its entries do not match their hash')
     return bytes
   }
 
   #readRecords(stub: SegmentStub): Buffer | undefined {
-    const bytes = this.#records.get(stub.number) as Buffer | undefined
-    if (bytes !== undefined && !sha256(bytes).equals(stub.recordsHash))
+    const stored = this.#records.get({ number: stub.number }) as RecordsRow | undefined
+    if (stored === undefined) return undefined
+    const bytes = recordsOf(stored)
+    if (bytes === undefined || !sha256(bytes).equals(stub.recordsHash))
       throw this.corrupt(stub, 'its records do not match their hash')
     return bytes
   }
@@ -216,6 +336,22 @@ export class SegmentTable {
       `${this.#file}: the commit of positions ${first} to ${last} is damaged: ${reason}`,
       { file: this.#file, segment: number, from: first, to: last, reason },
     )
+  }
+}
+
+interface RecordsRow {
+  readonly bytes: Buffer
+  readonly base: Buffer | null
+}
+
+/** Undefined if they cannot be decoded. */
+function recordsOf({ bytes, base }: RecordsRow): Buffer | undefined {
+  if (base === null) return decompressed(bytes)
+  const before = decompressed(base)
+  try {
+    return before && bytes.readUInt32LE(0) <= PATCHED_BYTES_MAX ? patched(before, bytes) : undefined
+  } catch {
+    return undefined
   }
 }
 

@@ -9,10 +9,10 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { contentsOf, type PackedSegment } from '../../segment/segment.js'
 import { MemTable, type MemTableActor, type StatesBefore } from '../memtable/memtable.js'
 import { ACTORS_AT_ONCE, type Materializer } from './materializer.js'
-import type { RemovalStep, RowRemoval } from './row-removal.js'
+import type { RemovalStep } from './row-removal.js'
 
 /** Bytes of commits that may wait to be materialized; beyond that, a commit materializes first. */
-export const BACKLOG_BYTES_MAX = 16 * 1024 * 1024
+export const BACKLOG_BYTES_MAX = 8 * 1024 * 1024
 
 export type JournalLimits = Pick<
   Limits,
@@ -138,12 +138,13 @@ export class Backlog {
   }
 
   /** Freezes the active memtable for materialization. No other may be in progress. */
-  begin(removal: RowRemoval): void {
+  begin(materializer: Materializer): void {
+    const { removal } = materializer
     const memTable = this.#active
     this.#active = new MemTable(this.#before)
     const actors = memTable.keptActors()
     const removals = removal.removals(memTable)
-    const steps = [...removals, ...removal.prunings(memTable)]
+    const steps = [...removals, ...removal.prunings(memTable), ...materializer.segmentSteps(memTable)]
     const cursor = { step: 0, actor: 0, entry: 0, numbers: [] }
     this.#materializing = { memTable, actors, steps, stepsBefore: removals.length, cursor }
   }

@@ -12,21 +12,28 @@ import { statePaths } from '../../common/query.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import type { Connection, Statement } from '../../files/database.js'
 import { ERASURE_FACT, REMOVAL_FACT, readRemovalMark } from '../../files/file-space.js'
+import { compressed } from '../../segment/compression.js'
 import { entryBytesAt, pendingBytes } from '../../segment/segment.js'
 import { materializedFact } from '../memtable/load.js'
 import type { MemTable, MemTableActor } from '../memtable/memtable.js'
 import { writeAttributes } from '../tables/attribute-text.js'
 import { AttributeProgress } from '../tables/facts.js'
+import { hasCurrentSchema } from '../tables/schema.js'
+import type { SegmentTable } from '../tables/segment-table.js'
 import { BlobRows } from './blob-rows.js'
 import { HistoryJson } from './history-json.js'
 import type { KindRows } from './kind-rows.js'
-import { type LetterRows, RowRemoval } from './row-removal.js'
+import { type LetterRows, type RemovalStep, RowRemoval } from './row-removal.js'
 
 /** Entries in one row of history. */
 export const PAGE_ENTRIES_MAX = 256
 
 /** Rows per statement, to amortize its overhead: 13 µs for a single row, 8 µs per row in a group. */
 export const ACTORS_AT_ONCE = 25
+
+const SEGMENT_STEP_BYTES = 256 * 1024
+/** Copying this many bytes of a segment takes about as long as materializing an entry. */
+const SEGMENT_BYTES_PER_ROW = 8 * 1024
 
 export class Materializer {
   readonly removal: RowRemoval
@@ -40,13 +47,14 @@ export class Materializer {
   readonly #dropSnapshots: Statement
   readonly #letters: LetterRows
   readonly #kinds: KindRows
-  readonly #dropRecords: Statement
+  readonly #segments: SegmentTable
+  readonly #mayCompress: boolean
   readonly #writeFact: Statement
   readonly #removalMark: () => number
   readonly #json = new HistoryJson()
   #columnsByValue = new Map<string, ValueColumns>()
 
-  constructor(db: Connection, letters: LetterRows, kinds: KindRows) {
+  constructor(db: Connection, segments: SegmentTable, letters: LetterRows, kinds: KindRows) {
     this.removal = new RowRemoval(db, letters)
     this.blobs = new BlobRows(db)
     this.#letters = letters
@@ -66,7 +74,8 @@ export class Materializer {
        AND (seq < ${MILESTONE_ENTRIES} OR EXISTS (SELECT 1 FROM snapshot AS older WHERE older.actor = @no
          AND older.seq < snapshot.seq AND older.seq / ${MILESTONE_ENTRIES} = snapshot.seq / ${MILESTONE_ENTRIES}))`,
     )
-    this.#dropRecords = db.prepare('DELETE FROM segment_records WHERE number <= ?')
+    this.#segments = segments
+    this.#mayCompress = hasCurrentSchema(db)
     this.#writeFact = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
     this.#removalMark = () => readRemovalMark(db)
   }
@@ -83,6 +92,23 @@ export class Materializer {
     }
     for (const step of this.removal.prunings(memTable)) while (!step().isDone);
     this.finish(memTable)
+  }
+
+  /** Steps that copy the memtable's segments to their tables, which leaves little for `finish`. */
+  segmentSteps({ segments }: MemTable): RemovalStep[] {
+    const steps: RemovalStep[] = []
+    let bytes = 0
+    for (const { number, entries } of segments) {
+      bytes += entries.length
+      if (bytes < SEGMENT_STEP_BYTES) continue
+      const rows = Math.ceil(bytes / SEGMENT_BYTES_PER_ROW)
+      steps.push(() => {
+        this.#segments.keepUpTo(number)
+        return { rows, isDone: true }
+      })
+      bytes = 0
+    }
+    return steps
   }
 
   /** Writes up to `ACTORS_AT_ONCE` actors, without their history. Returns their row numbers in the same order. */
@@ -108,7 +134,7 @@ export class Materializer {
 
   #rowOf(actor: MemTableActor): unknown[] {
     const { index, address, status, version } = actor
-    const { record, checksum } = recordOf(actor)
+    const { record, checksum } = recordOf(actor, this.#mayCompress)
     const { value, states } = this.#valueColumns(index.value)
     const tags = index.tags.length === 0 ? NO_TAGS : JSON.stringify(index.tags)
     const quarantined = index.quarantined === true ? 1 : 0
@@ -151,7 +177,8 @@ export class Materializer {
     for (const letter of memTable.deadLetters.values()) this.#letters.insert(letter)
     for (const id of memTable.settledLetters) this.#letters.delete(id)
     const pending = pendingBytes(last.records)
-    if (!this.keepsRecords) this.#dropRecords.run(last.number)
+    this.#segments.keepUpTo(last.number)
+    if (!this.keepsRecords) this.#segments.dropRecordsUpTo(last.number)
     if (memTable.erasure > 0) this.#writeFact.run(ERASURE_FACT, memTable.erasure)
     if (memTable.erasure > 0 || memTable.removed.size > 0)
       this.#writeFact.run(REMOVAL_FACT, finite(memTable.removedSinceAfter(this.#removalMark())))
@@ -202,11 +229,17 @@ function upsertOf(rows: number): string {
     RETURNING address, no`
 }
 
-/** An unrecoverable record is stored as damaged, so that the next read rebuilds it from a snapshot. */
-function recordOf({ record }: MemTableActor): { readonly record: Buffer; readonly checksum: number } {
-  return record === undefined
-    ? { record: NO_RECORD, checksum: NO_CHECKSUM }
-    : { record, checksum: crc32(record) }
+/**
+ * An unrecoverable record is stored as damaged, so that the next read rebuilds it from a snapshot. That of an ended actor
+ * is compressed, since it is written once and rarely read.
+ */
+function recordOf(
+  { record, status }: MemTableActor,
+  mayCompress: boolean,
+): { readonly record: Buffer; readonly checksum: number } {
+  if (record === undefined) return { record: NO_RECORD, checksum: NO_CHECKSUM }
+  const stored = mayCompress && status !== 'active' ? compressed(record) : record
+  return { record: stored, checksum: crc32(stored) }
 }
 
 const NO_RECORD = Buffer.alloc(0)

@@ -68,6 +68,8 @@ export class SegmentCleaner {
   /** Cleans some segments, in the caller's transaction. Returns whether the pass has ended. */
   slice(): boolean {
     const materialized = (this.#materialized.get() as number | undefined) ?? 0
+    // A compaction may have left them, with the entries that are removed here.
+    this.#segments.dropRecordsUpTo(materialized)
     const emptied: number[] = []
     let isEnd = false
     for (let count = 0, entries = 0; count < SLICE_SEGMENTS_MAX && entries < SLICE_ENTRIES_MAX; count++) {

@@ -19,7 +19,7 @@ import { endOf, readMaterialized, unmaterializedSegments } from '../memtable/loa
 import type { MemTable } from '../memtable/memtable.js'
 import { MaterializedStates } from '../tables/actor-table.js'
 import { FingerprintTable, MetadataRow } from '../tables/facts.js'
-import { SegmentTable } from '../tables/segment-table.js'
+import { RecordPatches, SegmentTable } from '../tables/segment-table.js'
 import { Backlog, type JournalLimits, type Progress } from './backlog.js'
 import type { MaintenanceTask, Report } from './journal-writer.js'
 import { KindBackfill, KindRows } from './kind-rows.js'
@@ -48,6 +48,7 @@ export interface WriterDeps {
 export class Writer {
   readonly #deps: WriterDeps
   readonly #segments: SegmentTable
+  readonly #patches = new RecordPatches()
   readonly #fingerprints: FingerprintTable
   readonly #cleaner: SegmentCleaner
   readonly #attributes: AttributeRows
@@ -97,13 +98,13 @@ export class Writer {
     const kinds = new KindRows(db)
     this.#kinds = kinds
     this.#kindBackfill = new KindBackfill(db, kinds)
-    this.#materializer = new Materializer(db, letters, kinds)
+    this.#materializer = new Materializer(db, this.#segments, letters, kinds)
     const states = new MaterializedStates(db)
     this.#backlog = new Backlog(limits, address => states.find(address), deps.journals ?? (() => 1))
     this.#wal = new WriteAheadLog(db, journal, limits)
     const metadataRow = new MetadataRow(db)
     this.#insert = db.transaction((segments: readonly Segment[], metadata: JournalMetadata | undefined) => {
-      for (const segment of segments) this.#segments.insert(segment)
+      for (const segment of segments) this.#segments.insert(segment, this.#patches)
       if (metadata !== undefined) metadataRow.write(metadata)
     }).immediate
     this.#insertMaterialized = db.transaction(
@@ -140,6 +141,7 @@ export class Writer {
       this.#setSynchronous(this.#deps.durability)
       this.#insert(segments, metadata)
     } catch (error) {
+      this.#patches.forget()
       throw this.#withSpaceNeeded(error, packed)
     }
     this.#end = endOf(segments.at(-1))
@@ -349,7 +351,8 @@ export class Writer {
 
   #begin(): void {
     if (this.#backlog.isEmpty) return
-    this.#backlog.begin(this.#materializer.removal)
+    this.#patches.forget()
+    this.#backlog.begin(this.#materializer)
     this.#deps.notify({ kind: 'begun' })
   }
 

@@ -1,7 +1,7 @@
 /** What a backup and a restore keep besides actors, and what they refuse. */
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
-import { appendFileSync, cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { appendFileSync, cpSync, existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { Kvm } from '@nats-io/kv'
@@ -11,6 +11,7 @@ import { defineActor, type Runtime, workflow } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { account, all, BackupWorld, OPENING, report, textsIn, vault } from '../../support/bank.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-world.js'
+import { filesWith } from '../../support/stored-text.js'
 import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
@@ -104,7 +105,7 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   await last.deadLetters.drop(letter!.id)
   await last.actor(vault, 'v').erase()
   for (const erased of ['deed', 'secret'])
-    assert.ok(!readFileSync(join(world.path('last'), 'journal.db')).includes(erased), erased)
+    assert.ok(!filesWith(world.path('last'), erased).includes(join(world.path('last'), 'journal.db')), erased)
   await last.actor(account, 'ann').reset({ toSeq: 1, reason: 'a test' })
   assert.equal(await last.actor(account, 'ann').select('balance'), OPENING)
   await world.stopAll()

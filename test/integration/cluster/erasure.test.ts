@@ -9,8 +9,9 @@ import { namesOf } from '../../../cluster/connection/names.js'
 import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
-import { filesWith, noteTakerWith, person } from '../../support/note-taker.js'
+import { noteTakerWith, person } from '../../support/note-taker.js'
 import { RepairWorld } from '../../support/repair-world.js'
+import { filesWith } from '../../support/stored-text.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = { shards: 2 }

@@ -3,12 +3,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import { noise } from '../../support/journal-commits.js'
 import { RepairWorld } from '../../support/repair-world.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { counter } from '../../support/troubled-actors.js'
 import { ended, until } from '../../support/until.js'
 
-const PAD = 'x'.repeat(50_000)
+const PAD = noise(50_000)
 const LIMITS = { copyHeldCommitsMax: 2, journalFullRetryMs: 20 }
 const NO_ROOM = 'commits cannot be stored at present; they will be tried again'
 

@@ -11,7 +11,7 @@ import type { LogPosition } from '../../../actors/ports/journal.js'
 import { openJournal, type SqliteJournal, type WriterOptions } from '../../../journal/index.js'
 import { CopyLag } from '../../../journal/sqlite/copy-lag.js'
 import { ACTORS_AT_ONCE } from '../../../journal/sqlite/writer/materializer.js'
-import { type Applied, type CommitExtras, CommitMaker } from '../../support/journal-commits.js'
+import { type Applied, type CommitExtras, CommitMaker, noise } from '../../support/journal-commits.js'
 import { assertSameAsModel } from '../../support/journal-comparison.js'
 import { copyJournal, openForTest, temporaryDirectory } from '../../support/journal-files.js'
 import { journalFixture } from '../../support/journal-fixture.js'
@@ -191,7 +191,7 @@ describe('a copy without disk space', () => {
   it('keeps its accepted commits readable, and accepts no more than its lag limit', async () => {
     open({ bytesMax: 600_000, limits: { copyHeldMs: FOREVER_MS, copyHeldCommitsMax: 2 } })
     const isFull = { code: 'JournalFull' }
-    const event = { type: 'GO', text: 'x'.repeat(400_000) }
+    const event = { type: 'GO', text: noise(400_000) }
     let known = 0
     await assert.rejects(async () => {
       for (; known < COMMITS; known++) await commit([{ address: 'order/1', event }])

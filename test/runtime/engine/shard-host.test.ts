@@ -21,6 +21,7 @@ import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { shardFeatures } from '../../../runtime/features/built-in.js'
 import { defineActor, ref } from '../../../runtime/index.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { noise } from '../../support/journal-commits.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
 import { createRuntime } from '../../support/runtime-here.js'
 import { until } from '../../support/until.js'
@@ -37,7 +38,7 @@ const note = defineActor({
   }),
 })
 
-const textOf = (n: number) => `${n}`.padEnd(24_000, '.')
+const textOf = (n: number) => noise(24_000, `${n}`)
 
 suite('a shard host', () => {
   let path: string

@@ -10,7 +10,8 @@ import { connect, createRuntime, defineActor, starts } from '../../../runtime/in
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { slowTest } from '../../support/effort.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { filesWith, person } from '../../support/note-taker.js'
+import { person } from '../../support/note-taker.js'
+import { filesWith } from '../../support/stored-text.js'
 
 const logger = { warn() {}, error: (_: object, message: string) => assert.fail(message) }
 

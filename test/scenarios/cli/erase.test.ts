@@ -4,7 +4,8 @@ import { test } from 'node:test'
 import { createRuntime } from '../../../runtime/index.js'
 import { parcel } from '../../support/http-world.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { filesWith, person } from '../../support/note-taker.js'
+import { person } from '../../support/note-taker.js'
+import { filesWith } from '../../support/stored-text.js'
 import { perdure } from './terminal.js'
 
 test('erase leaves nothing of an actor and says what it does not cover', async t => {

@@ -9,7 +9,7 @@ import type { EmbeddedRuntime } from '../../../../runtime/embedded/embedded-runt
 import { createRuntime, defineActor } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
 import { engineWorld } from '../../../support/engine-world.js'
-import { filesWith } from '../../../support/note-taker.js'
+import { filesWith } from '../../../support/stored-text.js'
 import { until } from '../../../support/until.js'
 
 const machine = setup({ types: { events: {} as { type: 'END' } } }).createMachine({

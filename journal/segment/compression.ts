@@ -1,0 +1,64 @@
+/**
+ * Compresses stored bytes with Brotli, which every supported Node.js has, and at its lowest levels is faster than deflate.
+ *
+ * Layout: `COMPRESSED_MARK`, the original length, then the stream. Neither frames nor records can begin with the mark, so
+ * bytes without it are read as they are.
+ */
+import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
+
+/** As a number of frames, or the length of a record's fields, it would be over 2 GB. */
+export const COMPRESSED_MARK = Buffer.from('Pbr\xff', 'latin1')
+const LENGTH_AT = COMPRESSED_MARK.length
+export const COMPRESSED_HEAD_BYTES = LENGTH_AT + 4
+
+/** Less saves too little for the 20 µs that each call takes. */
+const BYTES_MIN = 1024
+/** Below this, setting up takes most of the time, so a better level costs little. */
+const SMALL_BYTES = 4096
+const WINDOW_BITS = 18
+const CHUNK_BYTES_MAX = 1024 * 1024
+
+const MARK = COMPRESSED_MARK.readUInt32LE(0)
+
+/** Returns `bytes` itself unless compressing saves an eighth. */
+export function compressed(bytes: Buffer): Buffer {
+  if (bytes.length < BYTES_MIN) return bytes
+  const stream = brotliCompressSync(bytes, {
+    chunkSize: Math.min(bytes.length, CHUNK_BYTES_MAX),
+    params: {
+      [constants.BROTLI_PARAM_QUALITY]: bytes.length < SMALL_BYTES ? 2 : 0,
+      [constants.BROTLI_PARAM_LGWIN]: WINDOW_BITS,
+    },
+  })
+  if (stream.length > bytes.length * (7 / 8)) return bytes
+  const stored = Buffer.allocUnsafe(COMPRESSED_HEAD_BYTES + stream.length)
+  stored.writeUInt32LE(MARK, 0)
+  stored.writeUInt32LE(bytes.length, LENGTH_AT)
+  stream.copy(stored, COMPRESSED_HEAD_BYTES)
+  return stored
+}
+
+/** What zlib returns with the option `info`. `bytesWritten` counts the input that was consumed. */
+interface Decompressed {
+  readonly buffer: Buffer
+  readonly engine: { readonly bytesWritten: number }
+}
+
+/** The bytes that `compressed` was given; undefined if the stream is damaged. */
+export function decompressed(stored: Buffer): Buffer | undefined {
+  if (stored.length < COMPRESSED_HEAD_BYTES || stored.readUInt32LE(0) !== MARK) return stored
+  const length = stored.readUInt32LE(LENGTH_AT)
+  try {
+    const stream = stored.subarray(COMPRESSED_HEAD_BYTES)
+    const options = {
+      info: true,
+      // One more, so that the end of the stream needs no second chunk.
+      chunkSize: Math.min(length + 1, CHUNK_BYTES_MAX),
+      maxOutputLength: length,
+    }
+    const { buffer, engine } = brotliDecompressSync(stream, options) as unknown as Decompressed
+    return buffer.length === length && engine.bytesWritten === stream.length ? buffer : undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,65 @@
+/** Searches files for a text, also where a journal has stored it compressed. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { brotliDecompressSync, constants } from 'node:zlib'
+import Database from 'better-sqlite3'
+import { COMPRESSED_HEAD_BYTES, COMPRESSED_MARK, decompressed } from '../../journal/segment/compression.js'
+
+const PAGE_BYTES = 8192
+const COMPRESSED_VALUES = `SELECT bytes FROM segment_entries UNION ALL SELECT record FROM actor
+  UNION ALL SELECT entries FROM new_segment UNION ALL SELECT records FROM new_segment`
+
+/** The files below a directory that contain the text. */
+export function filesWith(directory: string, text: string): string[] {
+  try {
+    return readdirSync(directory, { recursive: true, withFileTypes: true })
+      .filter(entry => entry.isFile())
+      .map(entry => join(entry.parentPath, entry.name))
+      .filter(file => contains(file, text))
+  } catch (error) {
+    // A running program has removed a file meanwhile.
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || readdirSync(directory).length === 0) throw error
+    return filesWith(directory, text)
+  }
+}
+
+function contains(file: string, text: string): boolean {
+  const bytes = readFileSync(file)
+  if (bytes.includes(text)) return true
+  // Finds streams in deleted rows, free pages and the write-ahead log too, as far as they lie in one page.
+  for (let at = bytes.indexOf(COMPRESSED_MARK); at !== -1; at = bytes.indexOf(COMPRESSED_MARK, at + 1))
+    if (beginningOf(bytes.subarray(at + COMPRESSED_HEAD_BYTES, at + PAGE_BYTES)).includes(text)) return true
+  return basename(file) === 'journal.db' && valuesIn(bytes).some(value => decompressed(value)?.includes(text))
+}
+
+/** Decompresses the longest part of a stream that is valid. */
+function beginningOf(stream: Buffer): Buffer {
+  let found = Buffer.alloc(0)
+  for (let [valid, invalid, length] = [0, stream.length + 1, stream.length]; length > valid; ) {
+    try {
+      const finishFlush = constants.BROTLI_OPERATION_FLUSH
+      found = brotliDecompressSync(stream.subarray(0, length), { finishFlush })
+      valid = length
+    } catch {
+      invalid = length
+    }
+    length = Math.floor((valid + invalid) / 2)
+  }
+  return found
+}
+
+/** Reads the rows from a copy in memory, so that a running program is not disturbed. */
+function valuesIn(file: Buffer): Buffer[] {
+  if (!file.includes(COMPRESSED_MARK)) return []
+  // The header's two bytes that ask for a write-ahead log.
+  const db = new Database(file.fill(1, 18, 20))
+  try {
+    return db.prepare(COMPRESSED_VALUES).pluck().all() as Buffer[]
+  } catch (error) {
+    // Without its log, the file of a running or killed program may be incomplete.
+    if (/malformed|no such table/.test(String(error))) return []
+    throw error
+  } finally {
+    db.close()
+  }
+}
