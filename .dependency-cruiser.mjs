@@ -40,10 +40,12 @@ const LAYERS = {
     'client/handle', 'api/common', 'shard', 'features/queues', 'features/schedules', 'features/batches',
     'features/consumer-groups', 'features', 'system',
     // Clients, and the servers they talk to
-    'api/http', 'client', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',
+    'api/http', 'console', 'client', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',
     'api', 'inspector',
     // The two kinds of runtime, and the entry point `perdure`
     'embedded', 'member/shards', 'member/repair', 'member/api', 'member/history', 'member/doctor', 'member', 'backup', '.',
+    // The console's page: its folders are one layer
+    'console/page(/.+)?',
     // The command line
     'cli/output', 'cli/input', 'cli/sources', 'cli/doctor', 'cli/commands', 'cli',
     // The entry point `perdure/testing`
@@ -117,7 +119,7 @@ const otherRules = [
     from: { path: under('test') },
     to: { circular: true, viaOnly: { dependencyTypesNot: ['type-only'] } },
   },
-  ...['runtime/cli', 'runtime/testing', 'machines/agent'].map(part => ({
+  ...['runtime/cli', 'runtime/console/page', 'runtime/testing', 'machines/agent'].map(part => ({
     name: 'optional-parts',
     comment: `${part}/ is loaded on demand, so the rest of the product may not import it.`,
     from: { path: PRODUCT, pathNot: under(part) },
@@ -137,7 +139,7 @@ const otherRules = [
     name: 'no-dev-dependencies',
     comment:
       'This file is shipped, and an installed perdure has only its dependencies and peer dependencies.',
-    from: { path: [PRODUCT, under('examples/orders')] },
+    from: { path: [PRODUCT, under('examples/orders')], pathNot: under('runtime/console/page') },
     to: { path: '(^|/)node_modules/', dependencyTypesNot: ['npm', 'npm-peer'] },
   },
   {

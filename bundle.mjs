@@ -21,6 +21,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { rolldown } from 'rolldown'
 import { dts } from 'rolldown-plugin-dts'
+import { bundleConsole, PAGE_FILES } from './bundle-console.mjs'
 
 const OUT = 'dist/bundle'
 const PROGRAMS = {
@@ -49,9 +50,11 @@ const SOURCES = [
   'examples',
   'package.json',
   'bundle.mjs',
+  'bundle-console.mjs',
 ]
 /** Written last, with the build's start time: sources modified later may be missing from the bundle. */
 const MARK = join(OUT, '.made')
+const LICENSES = 'console-licenses.txt'
 const OPTIONS = { bundle: true, platform: 'node', target: 'node20', sourcemap: true, logLevel: 'warning' }
 /** Keeps an embedded program out of the source map. */
 const NO_SOURCE =
@@ -88,6 +91,7 @@ function under(path) {
 async function bundle() {
   const begun = new Date()
   mkdirSync(OUT, { recursive: true })
+  writeFileSync(join(OUT, LICENSES), await bundleConsole())
   const { metafile } = await build({
     ...OPTIONS,
     entryPoints: PROGRAMS,
@@ -102,6 +106,7 @@ async function bundle() {
     ...Object.keys(metafile.outputs).map(path => basename(path)),
     ...Object.values(THREADS).map(name => `${name}.map`),
     ...(await bundleTypes()),
+    LICENSES,
   ]
   for (const name of readdirSync(OUT)) if (!made.includes(name)) rmSync(join(OUT, name))
   writeFileSync(MARK, '')
@@ -129,6 +134,11 @@ function replaceModules({ onLoad, onResolve }) {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
   onLoad({ filter: /package-version\.ts$/ }, () => ({
     contents: `export const packageVersion = () => ${JSON.stringify(version)}`,
+  }))
+
+  onResolve({ filter: /\/page-files\.js$/ }, () => ({ path: 'page-files.js', namespace: 'console' }))
+  onLoad({ filter: /./, namespace: 'console' }, () => ({
+    contents: `${readFileSync(PAGE_FILES, 'utf8')}${NO_SOURCE}`,
   }))
 
   onLoad({ filter: /demo-program\.ts$/ }, ({ path }) => ({

@@ -45,7 +45,7 @@ export function encodeToken(text: string): string {
   if (PLAIN.test(text)) return text
   let token = ''
   for (const char of text)
-    token += ASCII[char.codePointAt(0)!] ?? [...Buffer.from(char, 'utf8')].map(escapeByte).join('')
+    token += ASCII[char.codePointAt(0)!] ?? [...new TextEncoder().encode(char)].map(escapeByte).join('')
   return token
 }
 

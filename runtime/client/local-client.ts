@@ -17,6 +17,7 @@ import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/
 import type { HttpHandler } from '../api/http/exchange.js'
 import { type FetchHandler, fetchHandler } from '../api/http/fetch.js'
 import { type HandlerDeps, httpHandler } from '../api/http/handler.js'
+import { type ConsoleHandler, consoleHandler } from '../console/console-handler.js'
 import type { BatchOperation, BatchQuery } from '../features/batches/batch-workflow.js'
 import { type BatchHandle, type BatchOperationFor, batchOf } from '../features/batches/client.js'
 import { ConsumerGroups } from '../features/consumer-groups/client.js'
@@ -54,6 +55,7 @@ export class LocalClient {
     this.#handler(request, response)
   }
   readonly fetch: FetchHandler = fetchHandler(this.handler)
+  readonly console: ConsoleHandler = consoleHandler(this.handler)
 
   constructor(service: ActorService, logger?: HostLogger) {
     this.groups = new ConsumerGroups(service, logger)

@@ -79,6 +79,13 @@ export interface Client extends AsyncDisposable {
    */
   readonly fetch: (request: Request, context?: { readonly basePath: string } | object) => Promise<Response>
   /**
+   * The console, under any path: `app.use('/console', login, runtime.console)`, or `runtime.console.fetch` for web requests. Like `handler`,
+   * it has no login of its own.
+   */
+  readonly console: Client['handler'] & {
+    readonly fetch: (request: Request, context?: object) => Promise<Response>
+  }
+  /**
    * Closes the client, as the end of an `await using` block does. Waits and subscriptions fail with `Unavailable`. The runtime it is connected
    * to keeps running; a `Runtime` itself is stopped.
    */

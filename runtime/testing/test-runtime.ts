@@ -214,6 +214,10 @@ export class VirtualTimeRuntime implements TestRuntime {
     return this.engine.handler
   }
 
+  get console(): Runtime['console'] {
+    return this.engine.console
+  }
+
   metrics(): Promise<string> {
     return this.engine.metrics()
   }

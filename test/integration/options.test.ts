@@ -189,6 +189,7 @@ const ofRuntimes: Cases<perdure.EventTimeRuntime & testing.TestRuntime & typeof 
   close: 'no options',
   handler: 'no options',
   fetch: 'no options',
+  console: 'no options',
   stats: 'no options',
   backup: 'no options',
   deadLetters: 'no options',

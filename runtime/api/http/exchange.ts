@@ -8,7 +8,7 @@ import type { Readable, Writable } from 'node:stream'
 export interface HttpRequest extends Readable {
   readonly method?: string | undefined
   /** Path and query, without the mount path. */
-  readonly url?: string | undefined
+  url?: string | undefined
   readonly headers: IncomingHttpHeaders
   /** Whether the client has sent all of the request. */
   readonly complete: boolean

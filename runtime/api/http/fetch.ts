@@ -16,10 +16,14 @@ const CLIENT_CLOSED = 499
 /** Bytes of a stream that are buffered for a slow client. */
 const STREAM_BUFFER_BYTES = 16 * 1024
 
-export function fetchHandler(handler: HttpHandler): FetchHandler {
+/** @param pathFor returns the path that the handler gets; by default the route without the mount path. */
+export function fetchHandler(
+  handler: HttpHandler,
+  pathFor: (path: string, context: { basePath?: unknown }) => string | Promise<string> = routePath,
+): FetchHandler {
   return async (request, context) => {
     const url = new URL(request.url)
-    const path = await routePath(url.pathname, Object(context))
+    const path = await pathFor(url.pathname, Object(context))
     return new Promise(resolve => {
       if (request.signal.aborted) resolve(new Response(null, { status: CLIENT_CLOSED }))
       else handler(requestOf(request, url, path), new WebResponse(request, resolve))

@@ -197,7 +197,7 @@ async function assertReached(api: Api, address: string, id: string): Promise<voi
 }
 
 /** Path and query as they were sent. `URL` would resolve `%2E%2E` as a step up. */
-function targetIn(url: string): { path: string; search: string } {
+export function targetIn(url: string): { path: string; search: string } {
   const target = url.startsWith('/') ? url : url.replace(/^[a-z][a-z0-9+.-]*:\/\/[^/?#]*/i, '')
   const end = target.indexOf('?')
   const path = end === -1 ? target : target.slice(0, end)

@@ -1,0 +1,88 @@
+/**
+ * Builds the console's page into one module, `dist/runtime/console/page-files.js`, which holds every file gzipped. As a
+ * module it is part of any bundle that the runtime is part of. bundle.mjs calls this; run it alone after a change to the
+ * page only.
+ */
+import { createHash } from 'node:crypto'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, dirname, extname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { gzipSync } from 'node:zlib'
+import { build } from 'esbuild'
+
+export const PAGE_FILES = 'dist/runtime/console/page-files.js'
+const PAGE = 'runtime/console/page'
+const LAYOUT_WORKER = 'node_modules/elkjs/lib/elk-worker.min.js'
+const OPTIONS = {
+  bundle: true,
+  minify: true,
+  format: 'esm',
+  target: ['chrome123', 'firefox120', 'safari17.5'],
+  outdir: 'page',
+  entryNames: '[name]-[hash]',
+  chunkNames: '[name]-[hash]',
+  legalComments: 'none',
+  metafile: true,
+  write: false,
+  logLevel: 'warning',
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  process.chdir(dirname(process.argv[1]))
+  await bundleConsole()
+}
+
+/** Returns the licenses of the libraries in the page. */
+export async function bundleConsole() {
+  const files = new Map()
+  const add = (name, bytes) => files.set(name, bytes) && name
+  const worker = add(...hashed(LAYOUT_WORKER))
+  const { metafile, outputFiles } = await build({
+    ...OPTIONS,
+    entryPoints: [`${PAGE}/main.tsx`],
+    splitting: true,
+    define: { LAYOUT_WORKER: JSON.stringify(worker), 'process.env.NODE_ENV': '"production"' },
+  })
+  const [script, { cssBundle, imports }] = Object.entries(metafile.outputs).find(
+    ([, { entryPoint }]) => entryPoint === `${PAGE}/main.tsx`,
+  )
+  // The entry's style sheet includes those of all chunks.
+  for (const { path, contents } of outputFiles)
+    if (extname(path) !== '.css' || basename(path) === basename(cssBundle)) add(basename(path), contents)
+  const first = {
+    script: basename(script),
+    style: basename(cssBundle),
+    imports: imports.filter(({ kind }) => kind === 'import-statement').map(({ path }) => basename(path)),
+  }
+  const [loader] = (
+    await build({ ...OPTIONS, entryPoints: [`${PAGE}/loader.ts`], define: { FILES: JSON.stringify(first) } })
+  ).outputFiles
+  const html = readFileSync(`${PAGE}/index.html`, 'utf8')
+    .replace('loader.ts', `?file=${add(basename(loader.path), loader.contents)}`)
+    .replace('icon.svg', `?file=${add(...hashed(`${PAGE}/icon.svg`))}`)
+  const licenses = licensesOf([LAYOUT_WORKER, ...Object.keys(metafile.inputs)])
+  add('index.html', html)
+  add('licenses.txt', licenses)
+  const packed = [...files].map(([name, bytes]) => [name, gzipSync(bytes).toString('base64')])
+  mkdirSync(dirname(PAGE_FILES), { recursive: true })
+  writeFileSync(PAGE_FILES, `export const files = new Map(${JSON.stringify(packed)})\n`)
+  return licenses
+}
+
+/** A file as it is, under a name that changes with its content. */
+function hashed(path) {
+  const bytes = readFileSync(path)
+  const hash = createHash('sha256').update(bytes).digest('hex').slice(0, 8)
+  return [basename(path).replace(/\.\w+$/, `-${hash}$&`), bytes]
+}
+
+function licensesOf(inputs) {
+  const folders = inputs.flatMap(path => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? [])
+  const notices = [...new Set(folders)].sort().map(folder => {
+    const { name, version, license, repository } = JSON.parse(readFileSync(join(folder, 'package.json')))
+    const file = readdirSync(folder).find(one => /^(un)?licen[cs]e/i.test(one))
+    const text = file === undefined ? '' : readFileSync(join(folder, file), 'utf8').trim()
+    return `${name} ${version} (${license})\nSource: ${repository?.url ?? repository}\n\n${text}\n`
+  })
+  return ["Perdure's console contains these libraries.\n", ...notices].join(`\n${'-'.repeat(80)}\n\n`)
+}

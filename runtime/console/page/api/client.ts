@@ -1,0 +1,83 @@
+/** Calls the verbs of the contract over HTTP. Special values in responses stay in their JSON form, such as `{ $date }`. */
+import { type Api, type Input, type VerbName, verbOf } from '../../../../actors/contract/contract.js'
+import { writeRequest } from '../../../api/http/write-request.js'
+import { apiUrl } from '../urls.js'
+
+/** The verbs that are not streams. */
+export type Callable = {
+  [Name in VerbName]: ReturnType<Api[Name]> extends Promise<unknown> ? Name : never
+}[VerbName]
+export type Output<Name extends Callable> = Awaited<ReturnType<Api[Name]>>
+
+interface Failure {
+  readonly code: string
+  readonly message: string
+  readonly retryable?: boolean
+  readonly actorId?: string
+  readonly details?: Readonly<Record<string, unknown>>
+}
+
+export class ApiError extends Error {
+  /** The HTTP status; 0 if the server was not reached. */
+  readonly status: number
+  readonly code: string
+  readonly retryable: boolean
+  readonly details: Failure['details']
+
+  constructor(status: number, { code, message, retryable = false, details }: Failure) {
+    super(message)
+    this.status = status
+    this.code = code
+    this.retryable = retryable
+    this.details = details
+  }
+}
+
+/** Sends every request of the page. @throws ApiError if the server is not reached */
+export async function send(name: VerbName, input: object, signal?: AbortSignal): Promise<Response> {
+  const { method, target, body } = writeRequest(name, input as Record<string, unknown>)
+  return await fetch(apiUrl(target.replace('encoding=msgpack', 'encoding=json')), {
+    method,
+    signal,
+    headers: { accept: 'application/json', ...(method !== 'GET' && { 'content-type': 'application/json' }) },
+    body: JSON.stringify(body),
+  }).catch(error => {
+    if (signal?.aborted) throw error
+    throw new ApiError(0, { code: 'Unavailable', message: 'The server cannot be reached.', retryable: true })
+  })
+}
+
+/** @throws ApiError */
+export async function call<Name extends Callable>(
+  name: Name,
+  input: Input<Name>,
+  signal?: AbortSignal,
+): Promise<Output<Name>> {
+  const response = await send(name, input, signal)
+  const { ok, ...fields } = Object(await response.json().catch(() => undefined))
+  const { http, mayBeMissing } = verbOf(name)
+  if (ok === true) return http.reply === undefined ? fields : fields[http.reply]
+  if (ok !== false) throw foreignResponse(response)
+  const failure: Failure = fields.error
+  const isMissing = failure.code === 'NotFound' && (failure.actorId !== undefined || !('address' in input))
+  if (mayBeMissing && isMissing) return undefined as Output<Name>
+  throw new ApiError(response.status, failure)
+}
+
+/** A response of a proxy or a login in front of the console. */
+function foreignResponse({ status, redirected }: Response): ApiError {
+  if (redirected || status === 401)
+    return new ApiError(401, {
+      code: 'Unauthorized',
+      message: 'You are signed out. Reload the page to sign in.',
+    })
+  const message = `A server in front of the console responded with status ${status}.`
+  return new ApiError(status, { code: 'Unavailable', message, retryable: status >= 500 })
+}
+
+/** An id for a command or a batch. `crypto.randomUUID` is missing on pages without HTTPS. */
+export function newId(): string {
+  return Array.from(crypto.getRandomValues(new Uint8Array(8)), byte =>
+    byte.toString(16).padStart(2, '0'),
+  ).join('')
+}

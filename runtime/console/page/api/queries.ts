@@ -1,0 +1,165 @@
+/** Keeps what views show up to date: queries are repeated while the tab is visible, and after every action. */
+import { signal } from '@preact/signals'
+import { QueryCache, QueryClient, QueryObserver, type QueryObserverOptions } from '@tanstack/query-core'
+import { useEffect, useLayoutEffect, useReducer, useState } from 'preact/hooks'
+import type { Input } from '../../../../actors/contract/contract.js'
+import { ApiError, type Callable, call, type Output, send } from './client.js'
+
+const EVERY_MS = 2_000
+/** The changes of a busy actor are shown this often at most. */
+const CHANGES_MS = 250
+const RECONNECT_MS = 5_000
+
+/** Whether the last request reached the server. */
+export const isConnected = signal(true)
+
+const client = new QueryClient({
+  queryCache: new QueryCache({
+    onSettled(_, error) {
+      isConnected.value = !(error instanceof ApiError && error.status === 0)
+    },
+  }),
+  // A server on this machine can be reached without a network.
+  defaultOptions: { queries: { retry: false, networkMode: 'always', gcTime: 60_000 } },
+})
+client.mount()
+
+export interface QueryOptions {
+  /** Milliseconds between requests; false for data that does not change. Default: 2,000. */
+  readonly everyMs?: number | false
+  readonly enabled?: boolean
+  /** Keeps the previous data while that of a new input loads. */
+  readonly keepsPrevious?: boolean
+}
+
+export interface Query<Data> {
+  /** The last result. It stays when a later request fails. */
+  readonly data: Data | undefined
+  /** Whether there is a result, which may be undefined. */
+  readonly isLoaded: boolean
+  /** Whether the result is that of a previous input. */
+  readonly isPrevious: boolean
+  readonly error: Error | undefined
+  refetch(): void
+}
+
+export function useQuery<Name extends Callable>(
+  name: Name,
+  input: Input<Name>,
+  options?: QueryOptions,
+): Query<Output<Name>> {
+  return useLoaded([name, input], abort => call(name, input, abort), options)
+}
+
+/** A query of several requests. `key` must hold everything that `load` depends on, as JSON. */
+export function useLoaded<Data>(
+  key: readonly unknown[],
+  load: (signal: AbortSignal) => Promise<Data>,
+  { everyMs = EVERY_MS, enabled = true, keepsPrevious = false }: QueryOptions = {},
+): Query<Data> {
+  const options = client.defaultQueryOptions({
+    queryKey: key,
+    queryFn: async context => ({ value: await load(context.signal) }),
+    enabled,
+    refetchInterval: everyMs,
+    staleTime: everyMs === false ? Number.POSITIVE_INFINITY : 500,
+    placeholderData: keepsPrevious ? previous => previous : undefined,
+  } as QueryObserverOptions<{ value: Data }>)
+  const [observer] = useState(() => new QueryObserver(client, options))
+  const [, render] = useReducer<number, void>(count => count + 1, 0)
+  useLayoutEffect(() => observer.setOptions(options))
+  useLayoutEffect(() => observer.subscribe(() => render()), [observer])
+  const result = observer.trackResult(observer.getOptimisticResult(options))
+  // The library forgets the error of a query without data while it tries again.
+  const [failed] = useState<{ hash?: string; error?: Error }>({})
+  const { data, error, isPlaceholderData } = result
+  const hasOwnData = data !== undefined && !isPlaceholderData
+  if (error !== null || hasOwnData || failed.hash !== options.queryHash)
+    Object.assign(failed, { hash: options.queryHash, error: error ?? undefined })
+  const isLoaded = hasOwnData || (data !== undefined && failed.error === undefined)
+  return {
+    data: isLoaded ? data?.value : undefined,
+    isLoaded,
+    isPrevious: isPlaceholderData,
+    error: failed.error,
+    refetch: () => void observer.refetch(),
+  }
+}
+
+/** Repeats the queries that are shown. */
+export function refresh(): Promise<void> {
+  return client.invalidateQueries()
+}
+
+export interface Action<Arguments extends unknown[]> {
+  /** Resolves to whether it succeeded. */
+  run(...given: Arguments): Promise<boolean>
+  readonly isPending: boolean
+  readonly error: Error | undefined
+}
+
+/** Runs something that changes the system, and then repeats the queries. */
+export function useAction<Arguments extends unknown[]>(
+  perform: (...given: Arguments) => Promise<unknown>,
+): Action<Arguments> {
+  const [state, setState] = useState<{ isPending: boolean; error?: Error }>({ isPending: false })
+  return {
+    isPending: state.isPending,
+    error: state.error,
+    async run(...given) {
+      setState({ isPending: true })
+      try {
+        await perform(...given)
+        setState({ isPending: false })
+        return true
+      } catch (error) {
+        setState({ isPending: false, error: error as Error })
+        return false
+      } finally {
+        void refresh()
+      }
+    },
+  }
+}
+
+/** A browser has six connections to a server for all its tabs, so a tab has one stream at most, and none while hidden. */
+let stream: AbortController | undefined
+
+/** Repeats the queries whose key contains the address as soon as that actor changes. Without the stream they are still polled. */
+export function useChanges(address: string | undefined): void {
+  useEffect(() => {
+    if (address === undefined) return undefined
+    let own: AbortController | undefined
+    const connect = () => {
+      stream?.abort()
+      if (document.hidden) return
+      own = stream = new AbortController()
+      void follow(address, own.signal)
+    }
+    connect()
+    document.addEventListener('visibilitychange', connect)
+    return () => {
+      document.removeEventListener('visibilitychange', connect)
+      own?.abort()
+    }
+  }, [address])
+}
+
+/** Only that something has arrived matters, so the events are not parsed. */
+async function follow(address: string, signal: AbortSignal): Promise<void> {
+  const pause = (ms: number) => new Promise(resolve => setTimeout(resolve, ms))
+  const predicate = ({ queryHash }: { queryHash: string }) => queryHash.includes(JSON.stringify(address))
+  while (!signal.aborted) {
+    try {
+      const response = await send('changes', { address }, signal)
+      const reader = response.body!.getReader()
+      while (!(await reader.read()).done && response.ok) {
+        await client.invalidateQueries({ predicate }, { cancelRefetch: false })
+        await pause(CHANGES_MS)
+      }
+    } catch {
+      // The polled queries report what is wrong.
+    }
+    await pause(RECONNECT_MS)
+  }
+}

@@ -1,0 +1,104 @@
+/** What surrounds every view: navigation, the state of the connection, the theme. */
+import './layout.css'
+import type { ComponentChildren } from 'preact'
+import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
+import { isConnected } from '../api/queries.js'
+import { useIsReadOnly } from '../api/runtime.js'
+import { href, path } from '../links.js'
+import { Button } from '../ui/controls.js'
+import { Overlays } from '../ui/dialog.js'
+import { Icon, type IconName } from '../ui/icon.js'
+import { Failed, Notice } from '../ui/states.js'
+
+const THEME_KEY = 'perdure-theme'
+
+const SECTIONS: readonly { label: string; icon: IconName; link: string; paths: RegExp }[] = [
+  { label: 'Problems', icon: 'alert', link: href.problems(), paths: /^\/problems/ },
+  { label: 'Find', icon: 'search', link: href.find(), paths: /^\/(find|actors)/ },
+  { label: 'Types', icon: 'chart', link: href.types(), paths: /^\/types/ },
+  { label: 'System', icon: 'pulse', link: href.system(), paths: /^\/system/ },
+  { label: 'Audit', icon: 'list', link: href.audit(), paths: /^\/audit/ },
+]
+
+export function Layout({ children }: { children: ComponentChildren }) {
+  const main = useRef<HTMLElement>(null)
+  const isReadOnly = useIsReadOnly()
+  // The keyboard and screen readers continue at the top of a new view.
+  useEffect(() => {
+    scrollTo(0, 0)
+    if (!main.current!.contains(document.activeElement)) main.current!.focus({ preventScroll: true })
+  }, [path.value])
+  return (
+    <div class="layout">
+      <header class="sidebar">
+        <a class="brand" href="#/">
+          <Icon name="logo" />
+          Perdure
+        </a>
+        <nav aria-label="Views">
+          {SECTIONS.map(({ label, icon, link, paths }) => (
+            <a key={label} href={link} aria-current={paths.test(path.value) ? 'page' : undefined}>
+              <Icon name={icon} />
+              {label}
+            </a>
+          ))}
+        </nav>
+        <div class="sidebar-status">
+          <span
+            class="connection"
+            data-tone={isConnected.value ? (isReadOnly ? 'neutral' : 'success') : 'danger'}
+          >
+            {isConnected.value ? (isReadOnly ? 'Read-only' : 'Live') : 'Disconnected'}
+          </span>
+          <Button
+            variant="quiet"
+            isSmall
+            icon="theme"
+            aria-label="Switch between dark and light"
+            onClick={switchTheme}
+          />
+        </div>
+      </header>
+      <main ref={main} tabIndex={-1}>
+        {!isConnected.value && (
+          <Notice tone="danger">
+            The server cannot be reached. The page continues as soon as it is back.
+          </Notice>
+        )}
+        {isConnected.value && isReadOnly && (
+          <Notice tone="neutral">
+            No runtime is running on this data directory. Start one to make changes.
+          </Notice>
+        )}
+        <Guarded key={path.value}>{children}</Guarded>
+      </main>
+      <Overlays />
+    </div>
+  )
+}
+
+/** A view that throws leaves the navigation working. */
+function Guarded({ children }: { children: ComponentChildren }) {
+  const [error, reset] = useErrorBoundary(reportError)
+  return error === undefined ? children : <Failed title="This view has failed" error={error} retry={reset} />
+}
+
+/** A browser may refuse storage; the theme then lasts until the page is closed. */
+function storage(): Storage | undefined {
+  try {
+    return localStorage
+  } catch {
+    return undefined
+  }
+}
+
+const { dataset } = document.documentElement
+dataset.theme = storage()?.getItem(THEME_KEY) ?? 'system'
+
+function switchTheme(): void {
+  const [system, other] = matchMedia('(prefers-color-scheme: dark)').matches
+    ? ['dark', 'light']
+    : ['light', 'dark']
+  dataset.theme = dataset.theme === 'system' || dataset.theme === system ? other : 'system'
+  storage()?.setItem(THEME_KEY, dataset.theme)
+}

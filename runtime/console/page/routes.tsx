@@ -1,0 +1,59 @@
+/** Which view each path shows. A view's code is loaded when it is first shown. */
+import type { FunctionComponent } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import { Route, Router, Switch } from 'wouter-preact'
+import { href, navigate, path } from './links.js'
+import { Empty, Failed, Loading } from './ui/states.js'
+import { View } from './ui/view.js'
+
+const Problems = lazy(async () => (await import('./views/problems/problems.js')).ProblemsView)
+
+export function Routes() {
+  return (
+    <Router hook={useLocation}>
+      <Switch>
+        <Route path="/" component={Problems} />
+        <Route path="/problems" component={Problems} />
+
+        {/* Actor: <Route path="/actors/*">{({ '*': address }) => <Actor key={address} address={address!} />}</Route> */}
+
+        {/* Types: /types, /types/:type (decodeURIComponent it), /system */}
+
+        {/* Audit: /audit */}
+
+        <Route>
+          <View title="Not found">
+            <Empty title="The console has no view at this link">
+              <a href={href.find()}>Find an actor</a> by its key or its attributes.
+            </Empty>
+          </View>
+        </Route>
+      </Switch>
+    </Router>
+  )
+}
+
+/** The router decodes the path once, and parameters must stay as they are in the link. */
+function useLocation(): [string, (to: string) => void] {
+  return [path.value.replaceAll('%', '%25'), to => navigate(`#${to}`)]
+}
+
+function lazy<Props extends object>(load: () => Promise<FunctionComponent<Props>>): FunctionComponent<Props> {
+  let Loaded: FunctionComponent<Props> | undefined
+  return props => {
+    const [outcome, setOutcome] = useState<{ error?: unknown }>()
+    useEffect(() => {
+      if (Loaded !== undefined) return
+      load().then(
+        view => {
+          Loaded = view
+          setOutcome({})
+        },
+        error => setOutcome({ error }),
+      )
+    }, [])
+    if (Loaded !== undefined) return <Loaded {...props} />
+    if (outcome?.error === undefined) return <Loading />
+    return <Failed title="This view cannot be loaded" error={outcome.error} retry={() => location.reload()} />
+  }
+}

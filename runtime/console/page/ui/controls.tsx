@@ -1,0 +1,67 @@
+/** Buttons, badges and progress bars. */
+import './controls.css'
+import type { ButtonHTMLAttributes, ComponentChildren } from 'preact'
+import type { VerbName } from '../../../../actors/contract/contract.js'
+import { useRefusal } from '../api/runtime.js'
+import { Icon, type IconName } from './icon.js'
+
+export type Tone = 'neutral' | 'info' | 'success' | 'warning' | 'danger'
+
+interface ButtonProps extends Omit<ButtonHTMLAttributes<HTMLButtonElement>, 'icon' | 'class'> {
+  /** `primary` once in a view or dialog; `danger` for what cannot be undone. */
+  readonly variant?: 'primary' | 'danger' | 'quiet'
+  /** The verb that it leads to, if that changes something. The button is disabled, with the reason, where the verb would be refused. */
+  readonly verb?: VerbName
+  readonly icon?: IconName
+  readonly isSmall?: boolean
+  /** Shows a spinner and ignores clicks, but keeps the focus. */
+  readonly isPending?: boolean
+}
+
+export function Button({ verb, ...rest }: ButtonProps) {
+  return verb === undefined ? <PlainButton {...rest} /> : <VerbButton verb={verb} {...rest} />
+}
+
+function VerbButton({ verb, ...rest }: ButtonProps) {
+  const refusal = useRefusal(verb!)
+  return <PlainButton {...rest} {...(refusal !== undefined && { disabled: true, title: refusal })} />
+}
+
+function PlainButton({ variant, icon, isSmall, isPending, children, onClick, ...rest }: ButtonProps) {
+  return (
+    <button
+      type="button"
+      {...rest}
+      class={isSmall ? 'button button-small' : 'button'}
+      data-variant={variant}
+      aria-disabled={isPending || undefined}
+      onClick={isPending ? event => event.preventDefault() : onClick}
+    >
+      {isPending ? <span class="spinner" /> : icon && <Icon name={icon} />}
+      {children}
+    </button>
+  )
+}
+
+export function Badge({ tone = 'neutral', children }: { tone?: Tone; children: ComponentChildren }) {
+  return (
+    <span class="badge" data-tone={tone}>
+      {children}
+    </span>
+  )
+}
+
+export const STATUSES = {
+  active: { label: 'Active', tone: 'info' },
+  done: { label: 'Done', tone: 'success' },
+  error: { label: 'Failed', tone: 'danger' },
+  stopped: { label: 'Stopped', tone: 'neutral' },
+} as const
+
+export function StatusBadge({ status }: { status: keyof typeof STATUSES }) {
+  return <Badge tone={STATUSES[status].tone}>{STATUSES[status].label}</Badge>
+}
+
+export function Progress({ value, max, label }: { value: number; max: number; label: string }) {
+  return <progress class="progress" value={value} max={Math.max(max, value, 1)} aria-label={label} />
+}

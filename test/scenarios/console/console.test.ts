@@ -1,0 +1,31 @@
+/**
+ * The console in Chromium. All views share one browser and one running shop; each has its tasks in a module beside this
+ * file. `PERDURE_CONSOLE=problems,cluster` runs only the parts of those names, and `cluster` only if it is named.
+ */
+import { after, type TestContext, test } from 'node:test'
+import { launchBrowser } from '../../support/console/tab.js'
+import { startWorld, type World } from '../../support/console/world.js'
+import { problemTasks } from './problems.js'
+
+/** Each runs on a cluster too, where it leaves out what `world.isCluster` makes no difference to. */
+const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
+  problems: problemTasks,
+
+  // actor
+
+  // types, system
+
+  // audit
+}
+
+const only = process.env.PERDURE_CONSOLE?.split(',')
+const browser = await launchBrowser()
+after(() => browser.close())
+
+for (const isCluster of [false, true])
+  if (!isCluster || (only?.includes('cluster') ?? true))
+    test(isCluster ? 'the console of a cluster' : 'the console of an embedded runtime', async t => {
+      const world = await startWorld(t, browser, isCluster)
+      for (const [name, tasks] of Object.entries(PARTS))
+        if (only?.includes(name) ?? true) await tasks(t, world)
+    })

@@ -1,0 +1,108 @@
+/**
+ * A tab with the console in Chromium. Its test fails after a page error, a violation of the content security policy, a
+ * request to another origin, or more than five clicks.
+ *
+ * With `PERDURE_SCREENSHOTS=1`, `check` leaves four screenshots in `dist/screenshots`: desktop and phone, light and dark.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import type { TestContext } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import type { AxeResults } from 'axe-core'
+import { type Browser, type BrowserContext, chromium, type Locator, type Page } from 'playwright-core'
+import { findChromium } from '../programs.js'
+import { TIMEOUT_MS } from '../timeouts.js'
+
+const CLICKS_MAX = 5
+const SIZES = { desktop: { width: 1360, height: 860 }, phone: { width: 390, height: 844 } }
+const FLAGS = ['gpu', 'quic', 'background-networking', 'component-update', 'sync'].map(
+  one => `--disable-${one}`,
+)
+const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
+
+export function launchBrowser(): Promise<Browser> {
+  const executablePath = findChromium()
+  assert.ok(executablePath, 'install Chromium, or set CHROMIUM to the path of a browser')
+  return chromium.launch({ executablePath, args: FLAGS, timeout: TIMEOUT_MS })
+}
+
+export class Tab {
+  readonly page: Page
+  readonly faults: string[] = []
+  clicks = 0
+
+  static async open(t: TestContext, context: BrowserContext, url: string): Promise<Tab> {
+    const tab = new Tab(await context.newPage(), new URL(url).origin)
+    t.after(async () => {
+      await tab.page.close()
+      assert.deepEqual(tab.faults, [])
+    })
+    await tab.page.setViewportSize(SIZES.desktop)
+    await tab.page.goto(url)
+    return tab
+  }
+
+  private constructor(page: Page, origin: string) {
+    this.page = page
+    page.setDefaultTimeout(Number(process.env.PERDURE_PAGE_TIMEOUT_MS ?? TIMEOUT_MS))
+    page.on('pageerror', error => this.faults.push(error.stack ?? error.message))
+    page.on('console', message => {
+      if (/Content.Security.Policy/i.test(message.text())) this.faults.push(message.text())
+    })
+    page.on('request', request => {
+      if (new URL(request.url()).origin !== origin) this.faults.push(`a request to ${request.url()}`)
+    })
+  }
+
+  /** Clicks an element, or the button, link or tab of that name; within the dialog while one is open. */
+  async click(target: string | RegExp | Locator): Promise<void> {
+    assert.ok(++this.clicks <= CLICKS_MAX, `a task may take ${CLICKS_MAX} clicks`)
+    if (typeof target !== 'string' && !(target instanceof RegExp)) return await target.click()
+    const scope = this.page.locator('dialog[open], body:not(:has(dialog[open]))')
+    const named = (role: 'button' | 'link' | 'tab') => scope.getByRole(role, { name: target, exact: true })
+    await named('button').or(named('link')).or(named('tab')).first().click()
+  }
+
+  /** Types into the field with that label. It is no click. */
+  fill(label: string | RegExp, text: string): Promise<void> {
+    return this.page.getByLabel(label).last().fill(text)
+  }
+
+  /** Waits until the text is visible. */
+  shows(text: string | RegExp): Promise<void> {
+    return this.page.getByText(text).filter({ visible: true }).first().waitFor()
+  }
+
+  /** Checks what is shown: Axe finds nothing serious, and a phone need not scroll sideways. */
+  async check(name: string): Promise<void> {
+    const { page } = this
+    if (process.env.PERDURE_SCREENSHOTS) await this.#screenshots(name)
+    await page.evaluate(`window.axe || ${`(() => {${AXE}\n})()`}`)
+    const { violations } = await page.evaluate<AxeResults>("axe.run({ resultTypes: ['violations'] })")
+    const serious = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical')
+    assert.deepEqual(
+      serious.flatMap(({ id, nodes }) => nodes.map(node => `${id}: ${node.html}\n${node.failureSummary}`)),
+      [],
+    )
+    await page.setViewportSize(SIZES.phone)
+    assert.equal(
+      await page.evaluate('document.documentElement.scrollWidth - document.documentElement.clientWidth'),
+      0,
+    )
+    await page.setViewportSize(SIZES.desktop)
+  }
+
+  async #screenshots(name: string): Promise<void> {
+    for (const size of ['phone', 'desktop'] as const)
+      for (const colorScheme of ['dark', 'light'] as const) {
+        await this.page.setViewportSize(SIZES[size])
+        await this.page.emulateMedia({ colorScheme })
+        const file = new URL(
+          `../../../screenshots/console-${name}-${size}-${colorScheme}.png`,
+          import.meta.url,
+        )
+        await this.page.screenshot({ path: fileURLToPath(file), fullPage: true })
+      }
+  }
+}
