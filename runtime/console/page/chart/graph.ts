@@ -1,0 +1,198 @@
+/**
+ * Decides what a chart shows: a box for each state with lines of text, and arrows. Transitions with the same ends share an arrow.
+ * Those that would make it unreadable, or that the layout cannot draw, are lines in their source's box instead.
+ */
+import type { ChartState, ChartTransition } from '../../../../actors/contract/definition.js'
+import { formatDuration } from '../ui/text.js'
+
+export interface Box {
+  readonly id: string
+  readonly state: ChartState
+  readonly parent: Box | undefined
+  readonly children: Box[]
+  readonly lines: Line[]
+}
+
+export interface Line {
+  readonly text: string
+  /** Set if the line stands for transitions to that state. */
+  readonly link?: Link
+}
+
+/** All transitions from one state to another. */
+export interface Link {
+  readonly source: Box
+  readonly target: Box
+  readonly transitions: ChartTransition[]
+}
+
+export interface Arrow {
+  readonly id: string
+  readonly source: Box
+  readonly target: Box
+  readonly labels: readonly string[]
+  readonly links: readonly Link[]
+}
+
+export interface Graph {
+  readonly root: Box
+  /** Parents before their children. */
+  readonly boxes: readonly Box[]
+  readonly links: readonly Link[]
+  readonly arrows: readonly Arrow[]
+}
+
+/** A target with this many sources gets one arrow, and a line in each source. */
+const COMMON_SOURCES = 6
+
+export function graphOf(chart: ChartState): Graph {
+  const boxes: Box[] = []
+  const add = (state: ChartState, parent: Box | undefined): Box => {
+    const box: Box = { id: `s${boxes.length}`, state, parent, children: [], lines: ownLines(state) }
+    boxes.push(box)
+    for (const child of state.children) box.children.push(add(child, box))
+    return box
+  }
+  const root = add(chart, undefined)
+  const links = linksOf(boxes)
+  const arrows: Arrow[] = []
+  const draw = (source: Box, target: Box, labels: string[], own: readonly Link[]) =>
+    arrows.push({ id: `a${arrows.length}`, source, target, labels, links: own })
+  const write = (link: Link, text: string) => link.source.lines.push({ text, link })
+  for (const [target, incoming] of groupBy(links, link => link.target)) {
+    const isNested = ({ source }: Link) => contains(source, target) || contains(target, source)
+    const others = incoming.filter(link => !isNested(link))
+    for (const link of incoming.filter(isNested))
+      write(link, `${labelsOf(link).join(', ')} → ${target.state.key}`)
+    if (others.length < COMMON_SOURCES) {
+      for (const link of others) draw(link.source, target, labelsOf(link), [link])
+      continue
+    }
+    for (const link of others) write(link, `→ ${target.state.key}`)
+    const groups = [...groupBy(others, link => outermostWithout(link.source, target))]
+    const [source, own] = groups.reduce((most, one) => (one[1].length >= most[1].length ? one : most))
+    draw(source, target, own.length > 1 ? [`from ${own.length} states`] : labelsOf(own[0]!), own)
+  }
+  return { root, boxes, links, arrows }
+}
+
+function ownLines({ invokes, transitions }: ChartState): Line[] {
+  const internal = transitions.filter(one => one.targets.length === 0)
+  const causes = (isDelayed: boolean) => [
+    ...new Set(internal.filter(one => (one.delay !== undefined) === isDelayed).map(causeOf)),
+  ]
+  return [
+    ...invokes.map(name => ({ text: `invoke ${name}` })),
+    ...(causes(false).length === 0 ? [] : [{ text: `on ${causes(false).join(', ')}` }]),
+    ...causes(true).map(text => ({ text })),
+  ]
+}
+
+function linksOf(boxes: readonly Box[]): Link[] {
+  const byPath = new Map(boxes.map(box => [box.state.path, box]))
+  return boxes.flatMap(source => {
+    const pairs = source.state.transitions.flatMap(transition =>
+      transition.targets.flatMap(path => (byPath.has(path) ? { transition, path } : [])),
+    )
+    return [...groupBy(pairs, pair => pair.path)].map(([path, own]) => ({
+      source,
+      target: byPath.get(path)!,
+      transitions: own.map(pair => pair.transition),
+    }))
+  })
+}
+
+export function labelsOf({ transitions }: Link): string[] {
+  return [...new Set(transitions.map(labelOf))]
+}
+
+/** `PAY [isValid]`, `after 5m`, `[isLate]`. */
+export function labelOf(transition: ChartTransition): string {
+  const { event, guard } = transition
+  const condition = guard === undefined ? '' : `[${guard === 'inline' ? '…' : guard}]`
+  return event === '' && condition !== '' ? condition : `${causeOf(transition)} ${condition}`.trimEnd()
+}
+
+function causeOf({ event, label, delay }: ChartTransition): string {
+  if (typeof delay === 'number') return `after ${formatDuration(delay)}`
+  if (event === '') return 'always'
+  return label
+}
+
+function contains(outer: Box, inner: Box | undefined): boolean {
+  return inner !== undefined && (inner === outer || contains(outer, inner.parent))
+}
+
+/** The outermost state around `box`, or itself, that does not contain `other`. */
+function outermostWithout(box: Box, other: Box): Box {
+  return box.parent === undefined || contains(box.parent, other) ? box : outermostWithout(box.parent, other)
+}
+
+function groupBy<Item, Key>(items: readonly Item[], keyOf: (item: Item) => Key): Map<Key, Item[]> {
+  const groups = new Map<Key, Item[]>()
+  for (const item of items) {
+    const key = keyOf(item)
+    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
+  }
+  return groups
+}
+
+/** The states of these paths, with their ancestors. */
+export function boxesAt({ boxes }: Graph, paths: readonly string[]): Set<Box> {
+  const found = new Set<Box>()
+  for (const box of boxes.filter(one => paths.includes(one.state.path)))
+    for (let one: Box | undefined = box; one !== undefined; one = one.parent) found.add(one)
+  return found
+}
+
+export interface Trail {
+  readonly visited: ReadonlySet<Box>
+  readonly taken: ReadonlySet<Link>
+}
+
+/**
+ * A history holds the states after each step, and not the transitions. A link counts as taken if it is on the only shortest way from
+ * a state before a step to a state that the step entered.
+ */
+export function trailOf(graph: Graph, steps: readonly (readonly string[])[]): Trail {
+  const visited = new Set<Box>()
+  const taken = new Set<Link>()
+  const outgoing = groupBy(graph.links, link => link.source)
+  const seen = new Set<string>()
+  for (const [index, paths] of steps.entries()) {
+    const pair = JSON.stringify([steps[index - 1], paths])
+    if (seen.has(pair)) continue
+    seen.add(pair)
+    const [before, after] = [boxesAt(graph, steps[index - 1] ?? []), boxesAt(graph, paths)]
+    for (const box of after) visited.add(box)
+    for (const link of waysBetween(before, after, outgoing).flat()) {
+      taken.add(link)
+      visited.add(link.target)
+    }
+  }
+  return { visited, taken }
+}
+
+const TRANSIENT_STATES_MAX = 4
+
+/** After its first transition a step passes through states only by eventless ones. */
+function waysBetween(before: Set<Box>, after: Set<Box>, outgoing: Map<Box, Link[]>): Link[][] {
+  const found: Link[][] = []
+  const reached = new Set(before)
+  const leaves = ({ source, target }: Link) => !after.has(source) || contains(source, target)
+  let ways = [...before].flatMap(box => (outgoing.get(box) ?? []).filter(leaves).map(link => [link]))
+  for (let hops = 0; hops <= TRANSIENT_STATES_MAX; hops++) {
+    const next: Link[][] = []
+    for (const [target, own] of groupBy(ways, way => way.at(-1)!.target)) {
+      if (reached.has(target)) continue
+      reached.add(target)
+      if (own.length > 1) continue
+      if (after.has(target)) found.push(own[0]!)
+      else
+        for (const link of outgoing.get(target) ?? [])
+          if (link.transitions.some(one => one.event === '')) next.push([...own[0]!, link])
+    }
+    ways = next
+  }
+  return found
+}

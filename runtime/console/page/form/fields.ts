@@ -1,0 +1,190 @@
+/** Derives the fields of a form from a JSON Schema, and reads a value from their texts. What no plain field can hold is entered as JSON. */
+import { type OutputUnit, type Schema, Validator } from '@cfworker/json-schema'
+import type { JsonSchema } from '../../../../actors/contract/definition.js'
+
+export interface Field {
+  /** Where the validator reports it: `#/address/city`. */
+  readonly id: string
+  readonly name: string
+  readonly kind: 'object' | 'text' | 'number' | 'choice' | 'json'
+  readonly schema: Schema
+  readonly isRequired: boolean
+  readonly isNullable: boolean
+  readonly choices: readonly unknown[]
+  readonly fields: readonly Field[]
+}
+
+/** By the ids of fields. */
+export type Texts = Readonly<Record<string, string>>
+
+const DEPTH_MAX = 3
+const FIELDS_MAX = 50
+
+/** @param isJson whether the whole value is one field. */
+export function formOf(schema: JsonSchema | undefined, isJson: boolean): Field {
+  const root = (schema ?? {}) as Schema
+  const fieldOf = (id: string, name: string, given: unknown, isRequired: boolean, depth: number): Field => {
+    const { schema, isNullable } = plainSchema(given, root)
+    const choices =
+      'const' in schema ? [schema.const] : (schema.enum ?? (schema.type === 'boolean' ? [true, false] : []))
+    const kind = isJson ? 'json' : choices.length > 0 ? 'choice' : kindOf(schema, depth)
+    const fields = Object.entries(kind === 'object' ? schema.properties! : {}).map(([key, one]) =>
+      fieldOf(`${id}/${pointerTo(key)}`, key, one, schema.required?.includes(key) === true, depth + 1),
+    )
+    return { id, name, kind, schema, isRequired, isNullable, choices, fields }
+  }
+  return fieldOf('#', 'Value', root, schema !== undefined, 0)
+}
+
+function kindOf(schema: Schema, depth: number): Field['kind'] {
+  const { type, properties, additionalProperties: others, allOf, anyOf, oneOf } = schema
+  if (type === 'string') return 'text'
+  if (type === 'number' || type === 'integer') return 'number'
+  if (type !== 'object' || properties === undefined || (allOf ?? anyOf ?? oneOf) !== undefined) return 'json'
+  const count = Object.keys(properties).length
+  return depth >= DEPTH_MAX || count > FIELDS_MAX || (count === 0 && others) ? 'json' : 'object'
+}
+
+/** Follows a reference within the schema, and separates `null` from the other type. */
+function plainSchema(given: unknown, root: Schema): { schema: Schema; isNullable: boolean } {
+  const resolved = (one: unknown): Schema => {
+    const { $ref, ...own } = Object(one) as Schema
+    const name = /^#\/\$defs\/([^/]+)$/.exec($ref ?? '')?.[1]
+    return { ...(name === undefined ? {} : root.$defs?.[name]), ...own }
+  }
+  const { anyOf, ...schema } = resolved(given)
+  const types = Array.isArray(schema.type) ? schema.type.map(type => ({ type })) : undefined
+  const alternatives = (anyOf ?? types ?? []).map(resolved)
+  const others = alternatives.filter(one => one.type !== 'null')
+  const isNullable = others.length < alternatives.length
+  if (others.length === 1) return { schema: { ...schema, ...others[0] }, isNullable }
+  const isChoice = others.length > 1 && others.every(one => 'const' in one)
+  return {
+    schema: isChoice ? { ...schema, enum: others.map(one => one.const) } : { ...schema, anyOf },
+    isNullable,
+  }
+}
+
+function pointerTo(key: string): string {
+  return encodeURI(key.toWellFormed().replaceAll('~', '~0').replaceAll('/', '~1'))
+}
+
+export function textsOf(field: Field, value: unknown): Texts {
+  const { id, kind, fields, choices, isRequired } = field
+  if (kind === 'object') {
+    const own = (name: string) => (Object.hasOwn(Object(value), name) ? Object(value)[name] : undefined)
+    return Object.assign({}, ...fields.map(one => textsOf(one, own(one.name))))
+  }
+  if (value === undefined)
+    return kind === 'choice' && isRequired && choices.length === 1 ? textsOf(field, choices[0]) : {}
+  if (kind === 'json') return { [id]: JSON.stringify(value, null, 2) }
+  if (value === null && kind !== 'choice') return {}
+  return { [id]: kind === 'text' ? String(value) : JSON.stringify(value) }
+}
+
+export interface Reading {
+  readonly value: unknown
+  /** By the ids of fields. */
+  readonly problems: ReadonlyMap<string, string>
+  /** Whether a text could not be parsed, so that the value lacks it. */
+  readonly isMalformed: boolean
+}
+
+export function read(form: Field, texts: Texts, schema: JsonSchema | undefined): Reading {
+  const problems = new Map<string, string>()
+  let isMalformed = false
+  const isEmpty = (field: Field): boolean =>
+    field.kind === 'object' ? field.fields.every(isEmpty) : (texts[field.id] ?? '').trim() === ''
+  const readField = (field: Field): unknown => {
+    const { id, kind, isRequired, isNullable } = field
+    if (isEmpty(field) && (!isRequired || isNullable)) return isRequired ? null : undefined
+    if (kind === 'object')
+      return Object.fromEntries(
+        field.fields.map(one => [one.name, readField(one)]).filter(([, value]) => value !== undefined),
+      )
+    if (isEmpty(field)) return void problems.set(id, 'This is required.')
+    try {
+      return parse(kind, texts[id]!)
+    } catch (error) {
+      isMalformed = true
+      return void problems.set(id, (error as Error).message)
+    }
+  }
+  const value = readField(form)
+  for (const error of schemaErrors(schema, value)) {
+    const field = innermost(form, error.instanceLocation)
+    // A missing field has its own message.
+    if (problems.has(field.id) || (error.keyword === 'required' && field.kind === 'object')) continue
+    problems.set(field.id, messageOf(error, field))
+  }
+  return { value, problems, isMalformed }
+}
+
+/** @throws Error with a message for the user */
+function parse(kind: Field['kind'], text: string): unknown {
+  if (kind === 'text') return text
+  if (kind === 'number') {
+    if (Number.isFinite(Number(text))) return Number(text)
+    throw new Error('Enter a number, such as 12.5.')
+  }
+  try {
+    return JSON.parse(text)
+  } catch (error) {
+    throw new Error(`This is not JSON: ${(error as Error).message}`)
+  }
+}
+
+/** These only say that a part has an error. */
+const SUMMARIES = new Set(['properties', 'items', 'prefixItems', 'allOf', 'anyOf', 'oneOf', '$ref', 'false'])
+
+/** The most useful first. None if the validator cannot run the schema: the runtime checks the value anyway. */
+function schemaErrors(schema: JsonSchema | undefined, value: unknown): OutputUnit[] {
+  try {
+    const { errors } = new Validator(structuredClone(schema) as Schema, '2020-12', false).validate(value)
+    const details = errors.filter(one => !SUMMARIES.has(one.keyword))
+    // The validator also reports a field with a wrong value as an additional one.
+    const own = details.filter(one => one.keyword !== 'additionalProperties')
+    const found = [own, details, errors].find(list => list.length > 0) ?? []
+    return found.toSorted((a, b) => Number(b.keyword === 'format') - Number(a.keyword === 'format'))
+  } catch {
+    return []
+  }
+}
+
+function innermost(field: Field, location: string): Field {
+  const inner = field.fields.find(({ id }) => location === id || location.startsWith(`${id}/`))
+  return inner === undefined ? field : innermost(inner, location)
+}
+
+function messageOf({ keyword, error, instanceLocation }: OutputUnit, { id, kind, schema }: Field): string {
+  const limit = schema[keyword]
+  const messages: Record<string, string> = {
+    minimum: `Enter at least ${limit}.`,
+    maximum: `Enter at most ${limit}.`,
+    exclusiveMinimum: `Enter more than ${limit}.`,
+    exclusiveMaximum: `Enter less than ${limit}.`,
+    minLength: `Enter at least ${limit} characters.`,
+    maxLength: `Enter at most ${limit} characters.`,
+    format: `Enter a valid ${limit}.`,
+    pattern: `This must match ${limit}`,
+    ...(limit === 'integer' && { type: 'Enter an integer.' }),
+  }
+  if (kind !== 'json' && limit !== undefined && keyword in messages) return messages[keyword]!
+  const within = decodeURI(instanceLocation.slice(id.length + 1)).replaceAll('/', '.')
+  return `${within === '' ? '' : `${within}: `}${error.replace(/^Instance/, 'The value')}`
+}
+
+/** A value of the right shape, to show in an empty JSON field. */
+export function exampleOf(given: unknown, root: JsonSchema | undefined, depth = 0): unknown {
+  const { schema } = plainSchema(given, (root ?? {}) as Schema)
+  const inner = (one: unknown) => exampleOf(one, root, depth + 1)
+  if (depth > DEPTH_MAX) return null
+  if ('const' in schema || schema.enum !== undefined) return schema.const ?? schema.enum?.[0]
+  if (schema.type === 'array') return [inner(schema.items)]
+  if (schema.type === 'string') return '…'
+  if (schema.type === 'boolean') return true
+  if (schema.type === 'number' || schema.type === 'integer') return 0
+  const first = (schema.anyOf ?? schema.oneOf)?.[0]
+  if (first !== undefined) return inner(first)
+  return Object.fromEntries(Object.entries(schema.properties ?? {}).map(([key, one]) => [key, inner(one)]))
+}
