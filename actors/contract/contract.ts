@@ -39,6 +39,7 @@ import {
   type Verb,
 } from './schema.js'
 import { Finding, SystemView } from './system.js'
+import { Timeline } from './timeline.js'
 import {
   ActorView,
   AskReply,
@@ -80,6 +81,7 @@ const filter = {
 }
 const limit: Schema<number> = { type: 'integer', minimum: 1, description: 'Maximum number of rows.' }
 const afterSeq = ms('The seq of the entry after which the page or the stream begins.')
+const beforeSeq = ms('Only entries before this one.')
 const afterName = (what: string) => described(string, `The last item of the previous page: ${what}.`)
 
 const address = string
@@ -371,13 +373,34 @@ export const contract = {
     servedBy: 'owner',
     isRead: true,
   },
-  /** An empty page is the end. Pages with large entries are shorter. */
+  /** An empty page is the end. Pages with large entries are shorter; with `last` they lack the oldest. */
   history: {
-    summary: 'A page of entries after a seq, oldest first.',
+    summary: 'A page of entries, oldest first: those after a seq, or the last ones.',
     role: 'view',
-    input: object({ address }, { after: afterSeq, limit }),
+    input: object(
+      { address },
+      {
+        after: afterSeq,
+        limit,
+        before: beforeSeq,
+        last: described(limit, 'Instead of `limit`: the newest entries, at most this many.'),
+      },
+    ),
     response: array(Entry),
     http: get(`${ACTOR}/history`, { reply: 'entries', ...withChild }),
+    servedBy: 'owner',
+    isRead: true,
+  },
+  /** Without `after`, the window is the newest entries. Inputs and the start of first attempts need the actor's code. */
+  timeline: {
+    summary: 'The states, steps, attempts, timers and children in a window of the history.',
+    role: 'view',
+    input: object(
+      { address },
+      { after: afterSeq, before: beforeSeq, limit: described(limit, 'Number of entries; 100 when absent.') },
+    ),
+    response: Timeline,
+    http: get(`${ACTOR}/timeline`, withChild),
     servedBy: 'owner',
     isRead: true,
   },

@@ -103,6 +103,7 @@ export const pollOptions = {
   activities: described(array(string), 'Names of the activities that the worker runs; all when absent.'),
   leaseMs: described(integer, 'An attempt fails after that many milliseconds without a heartbeat.'),
   perSecond: described(number, 'Maximum number of attempts per second, over all workers of the queue.'),
+  worker: described(string, 'A name of the worker, for the histories of the actors.'),
 }
 
 /** An attempt that a worker holds. */

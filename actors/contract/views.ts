@@ -104,8 +104,11 @@ export const PendingView = object(
     attempts: integer,
     /** Milliseconds since 1970: when the next attempt is due; for `elsewhere`, when the attempt times out. */
     dueAt: number,
-    /** The error of the last attempt. */
+    /** The error of the last attempt, and where it was thrown. */
     error: errorValue,
+    stack: string,
+    /** The actor that it has started and waits for. */
+    actor: string,
   },
 )
 export type PendingView = Described<typeof PendingView>
@@ -157,6 +160,10 @@ export const ActorView = named(
     timers: array(TimerView),
     /** Ids of its children. */
     children: array(string),
+    /** Only from `get`: why it was terminated or cancelled, and the actor that has started it. */
+    terminated: string,
+    cancelled: string,
+    startedBy: string,
     /** The error of a timer's failed step, which left the actor in this state. */
     failure: errorValue,
     /** The encoded state, for a client with the definition. */

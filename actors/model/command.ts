@@ -138,8 +138,13 @@ export type Operation =
   /** The session has ended of the member on which attempts had continued. They count as lost and are repeated; after an orderly stop, as the same attempts. */
   | { readonly type: 'gone'; readonly at: MemberSession; readonly isInOrder?: true }
   | RecoverOperation
-  /** An offered attempt begins: on the shard's owner, or with `leaseMs` on a worker. */
-  | { readonly type: 'claim'; readonly token: InvocationToken; readonly leaseMs?: number }
+  /** An offered attempt begins: on the shard's owner, or with `leaseMs` on a worker, whose name is for display. */
+  | {
+      readonly type: 'claim'
+      readonly token: InvocationToken
+      readonly leaseMs?: number
+      readonly worker?: string
+    }
   /** An attempt returns to its queue and is not counted: from the worker with that lease, or without one from the shard's owner. */
   | { readonly type: 'unclaim'; readonly token: InvocationToken; readonly lease?: number }
   /** An attempt will be completed from outside by its token, whatever happens to the process that began it. */
@@ -247,6 +252,8 @@ export interface Failure {
   readonly retryAfterMs?: number
   /** Where the activity threw, for display. */
   readonly stack?: string
+  /** The member of a cluster that ran the attempt, for display. */
+  readonly worker?: string
   /**
    * Set when the actor's own code threw on the result: the invocation ends with this error, or the actor does if its code threw on an error.
    * Absent: the result of one task, which may be repeated or collected by its `each`.

@@ -39,6 +39,8 @@ export interface ActorRecord {
   readonly recent: readonly RecentCommand[]
   /** Reason of its termination, if it was terminated. */
   readonly terminated?: string
+  /** Reason of its first cancellation, also while it cleans up. */
+  readonly cancelled?: string
   /** Set while it is quarantined. */
   readonly quarantine?: Quarantine
   /** Of a root that another actor started: the invocation that gets its end as a result. */

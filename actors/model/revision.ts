@@ -17,7 +17,16 @@ export interface StartInput {
 export interface RestorePoint
   extends Pick<
     ActorRecord,
-    'address' | 'incarnation' | 'version' | 'seq' | 'at' | 'status' | 'state' | 'invocations' | 'terminated'
+    | 'address'
+    | 'incarnation'
+    | 'version'
+    | 'seq'
+    | 'at'
+    | 'status'
+    | 'state'
+    | 'invocations'
+    | 'terminated'
+    | 'cancelled'
   > {
   /** `leftMs`: the time that the timer had left then; only for one that has fired or was cancelled since. */
   readonly timers: readonly (Timer & { readonly leftMs?: number })[]

@@ -194,6 +194,7 @@ export const recordFields = fields<ActorRecord>()(
   'watchers',
   'successor',
   'generation',
+  'cancelled',
 )
 
 export const TARGET_AT = head.indexOf('target')

@@ -224,9 +224,10 @@ export function isTargetImplied({ address, command }: JournalEntry): boolean {
 }
 
 export function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean {
-  const { terminated, quarantine, link, attributes, watchers, successor, generation } = record
+  const { terminated, quarantine, link, attributes, watchers, successor, generation, cancelled } = record
   const isUsual =
-    (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor ?? generation) === undefined
+    (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor ?? generation ?? cancelled) ===
+    undefined
   const length = isUsual ? RECENT_AT + 1 : lengthOf(recordFields, record)
   to.list(length)
   return (

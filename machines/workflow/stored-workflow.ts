@@ -126,6 +126,13 @@ export function endingIn(state: Uint8Array): readonly string[] {
   return (isWorkflowState(state) ? readWorkflowState(state).data.ending : undefined) ?? []
 }
 
+/** The types of the events that a workflow waits for. Undefined for other states, also for those of agents, which have the same form. */
+export function awaitedEventsIn(state: Uint8Array): readonly string[] | undefined {
+  if (!isWorkflowState(state)) return undefined
+  const { recorded, data } = readWorkflowState(state)
+  return recorded.length === 0 && 'isConversation' in Object(data.context) ? undefined : data.receives
+}
+
 /** For states with long lists that were encoded in this process, so that they need not be decoded. */
 const writtenCalls = new WeakMap<Uint8Array, readonly StoredCall[]>()
 const callsByState = new WeakMap<Uint8Array, ReadonlyMap<string, StoredCall>>()

@@ -7,6 +7,7 @@ import type { Api, Input } from '../../actors/contract/contract.js'
 import type { DefinitionView } from '../../actors/contract/definition.js'
 import type { LeasedTask, ReportResult } from '../../actors/contract/queues.js'
 import type { Finding, SystemView } from '../../actors/contract/system.js'
+import type { Timeline } from '../../actors/contract/timeline.js'
 import type {
   ActorView,
   AskReply,
@@ -61,6 +62,8 @@ import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
 import { storedSystem } from '../system/shard-system.js'
+import { historyPage, lastSeqOf, withStacks } from './common/history-window.js'
+import { timelineOf } from './common/timeline.js'
 import { actorView, letterView, typeView } from './common/views.js'
 import { definitionView } from './definition.js'
 import { counted, type ListingDeps, listed } from './listing.js'
@@ -306,11 +309,28 @@ export class LiveApi implements Api {
   async get({ address, atSeq }: { address: Address; atSeq?: number }): Promise<ActorView | undefined> {
     this.#assertKnown(address)
     const committed = await this.#deps.service.getState(address, atSeq)
-    return committed && actorView(address, committed)
+    return committed && withStacks(actorView(address, committed), this.#deps.service.journal)
   }
 
-  async history({ address, after = 0, limit }: Input<'history'>): Promise<readonly JournalEntry[]> {
+  async history(request: Input<'history'>): Promise<readonly JournalEntry[]> {
+    const { address } = request
     this.#assertKnown(address)
+    const { service } = this.#deps
+    return historyPage(request, {
+      limits: service.limits,
+      lastSeq: () => lastSeqOf(address, service.journal),
+      page: (after, limit) => this.#entries(address, after, limit),
+    })
+  }
+
+  async timeline(request: Input<'timeline'>): Promise<Timeline> {
+    this.#assertKnown(request.address)
+    const { service, bindings } = this.#deps
+    const { clock, limits } = service
+    return timelineOf(request, { journal: () => service.journal, bindings, clock, limits })
+  }
+
+  async #entries(address: Address, after: number, limit: number | undefined): Promise<JournalEntry[]> {
     const { service } = this.#deps
     const entries: JournalEntry[] = []
     const rows = this.#rows(limit)

@@ -17,8 +17,10 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
 import { storedSystem } from '../system/shard-system.js'
 import { forwardingApi } from './common/forwarding-api.js'
+import { historyPage, lastSeqOf, withStacks } from './common/history-window.js'
 import { offlineView } from './common/offline-view.js'
 import { publishedPage } from './common/published-page.js'
+import { timelineOf } from './common/timeline.js'
 import { assertHistoryAfter, letterView, typeView } from './common/views.js'
 import { definitionView } from './definition.js'
 import { counted, type ListingDeps, listed } from './listing.js'
@@ -66,11 +68,20 @@ export function offlineApi(deps: OfflineDeps): Api {
       actors: journal.counts(),
       deadLetters: journal.countDeadLetters(),
     }),
-    get: async ({ address, atSeq }) => offlineView(address, atSeq, deps),
-    history: async ({ address, after = 0, limit }) => {
-      assertHistoryAfter(address, after, journal)
-      return journal.entries(address, after, rows(limit))
+    get: async ({ address, atSeq }) => {
+      const view = offlineView(address, atSeq, deps)
+      return view && withStacks(view, journal)
     },
+    history: request =>
+      historyPage(request, {
+        limits,
+        lastSeq: () => lastSeqOf(request.address, journal),
+        page: (after, limit) => {
+          assertHistoryAfter(request.address, after, journal)
+          return journal.entries(request.address, after, rows(limit))
+        },
+      }),
+    timeline: request => timelineOf(request, { ...deps, journal: () => journal }),
     published: async request => {
       if (bindings === undefined) throw withoutDefinition(request.address)
       return publishedPage(request, { ...deps, bindings, journal: () => journal })

@@ -30,6 +30,7 @@ import { createCommand, startCommand } from './commands/start.js'
 import { statsCommand } from './commands/stats.js'
 import { systemCommand } from './commands/system.js'
 import { cancelCommand, terminateCommand } from './commands/terminate.js'
+import { timelineCommand } from './commands/timeline.js'
 import { verifyCommand } from './commands/verify.js'
 import { watchCommand } from './commands/watch.js'
 import { exitCodesHelp } from './output/exit-codes.js'
@@ -56,6 +57,7 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     getCommand(),
     listCommand(),
     historyCommand(),
+    timelineCommand(),
     watchCommand(),
     statsCommand(),
     systemCommand(),

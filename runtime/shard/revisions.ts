@@ -167,7 +167,7 @@ export class OwnerRevisions implements Revisions {
     if (seq > now.seq) throw new LaterEntryError(address, seq, now.seq)
     const then = seq === now.seq ? now : (await this.#deps.instanceAt(address, seq))?.record
     if (then?.seq !== seq) throw this.#notKept(now, seq)
-    const { incarnation, version, at, status, state, invocations, terminated } = then
+    const { incarnation, version, at, status, state, invocations, terminated, cancelled } = then
     const pending = new Set(now.incarnation === incarnation ? now.timers.map(({ number }) => number) : [])
     const timers = then.timers.map(timer =>
       pending.has(timer.number) ? timer : { ...timer, leftMs: Math.max(0, timer.dueAt - at) },
@@ -177,7 +177,7 @@ export class OwnerRevisions implements Revisions {
     const start = startOf(then, this.#deps.service.journal)
     return {
       ...{ address, incarnation, version, seq, at, status, state, invocations, timers, children },
-      ...defined({ terminated, start }),
+      ...defined({ terminated, cancelled, start }),
     }
   }
 

@@ -97,3 +97,8 @@ export interface HostLogger {
   /** Makes the loggers of activities and workflows. Without it, their lines go to the methods of this logger. */
   child?(fields: Record<string, unknown>): unknown
 }
+
+/** Identifies this process for people, by the fields that its log lines have. */
+export function processName(): string {
+  return `${hostname()}:${process.pid}`
+}

@@ -17,11 +17,13 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task, TaskState } from '../../../actors/model/record.js'
 import type { Journal, ListedActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
+import { defined } from '../../../actors/util/defined.js'
 import { stateHashOf, stateNames } from '../../../machines/index.js'
 import type { CommittedState } from '../../client/handle/service.js'
 import { queuesOf } from '../../engine/step/activity-names.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { lastEntryLost } from '../../engine/step/history.js'
+import { linkedAddress } from '../../engine/step/linked-actors.js'
 import { taskSource } from '../../engine/step/policies.js'
 
 /** Copies nothing, since callers encode the view at once. */
@@ -112,8 +114,18 @@ function namesIn(versions: readonly Behavior[]): Pick<TypeView, 'states' | 'even
   }
 }
 
-/** Pending work, timers and children. Empty fields are absent. */
-export type WaitingView = Pick<ActorView, 'pending' | 'timers' | 'children'>
+/** A state value as the paths of its leaves. */
+export function stateLeaves(value: unknown): string[] {
+  if (typeof value === 'string') return [value]
+  if (typeof value !== 'object' || value === null) return []
+  return Object.entries(value).flatMap(([key, below]) => {
+    const deeper = stateLeaves(below)
+    return deeper.length === 0 ? [key] : deeper.map(path => `${key}.${path}`)
+  })
+}
+
+/** Empty fields are absent. */
+export type WaitingView = ReturnType<NonNullable<CommittedState['waiting']>>
 
 const pendingStates: Readonly<Record<TaskState, PendingView['state'] | undefined>> = {
   offered: 'queued',
@@ -131,6 +143,7 @@ const pendingStates: Readonly<Record<TaskState, PendingView['state'] | undefined
 
 /** @param logic the actor's logic, if available, for the maximum number of attempts. */
 export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingView {
+  const { terminated, cancelled, link } = record
   const pending = record.invocations.flatMap(one => pendingIn(one, logic))
   const timers = record.timers.map(timerView)
   const children = record.children.map(({ id }) => childAddress(record.address, id))
@@ -138,6 +151,8 @@ export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingVie
     ...(pending.length > 0 && { pending }),
     ...(timers.length > 0 && { timers }),
     ...(children.length > 0 && { children }),
+    ...(terminated !== undefined && terminated !== cancelled && { terminated }),
+    ...defined({ cancelled, startedBy: link?.actor }),
   }
 }
 
@@ -155,6 +170,7 @@ function pendingIn({ id, src, startedAt, tasks }: Invocation, logic: ActorLogic 
       ...(tasks.length > 1 && { task: index }),
       ...(Number.isFinite(attempts) && { attempts }),
       ...attemptOf(task),
+      ...defined({ actor: linkedAddress(task) }),
     }
   })
 }

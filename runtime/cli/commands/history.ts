@@ -16,6 +16,7 @@ import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../source
 interface Flags extends SourceFlags {
   readonly after: number
   readonly limit?: number
+  readonly last?: number
   readonly follow?: boolean
   readonly json?: boolean
 }
@@ -27,11 +28,12 @@ export function historyCommand(): Command {
     .argument('<actor>', 'TYPE/KEY, or TYPE/KEY/CHILD for a child', address)
     .option('--after <seq>', 'only entries after this one', parseInteger, 0)
     .option('--limit <n>', 'maximum number to show', parseInteger)
+    .addOption(new Option('--last <n>', 'only the newest entries').argParser(parseInteger).conflicts('limit'))
     .addOption(new Option('-f, --follow', 'also show new entries, until interrupted').conflicts('limit'))
     .action(history)
   return withHelp(withSourceOptions(command), [
     'history order/o-1',
-    'history order/o-1 --follow',
+    'history order/o-1 --last 20 --follow',
     'history order/o-1 --json | jq .outcome',
   ])
 }
@@ -41,7 +43,10 @@ async function history(actor: Address, flags: Flags): Promise<void> {
     flags.json ? printJson(entry) : printLine(entryLine(entry, terminalColumns()))
   await interruptible(signal =>
     withApi(flags, async api => {
-      let last = flags.after
+      let last =
+        flags.last === undefined
+          ? flags.after
+          : Math.max(flags.after, (await lastSeq(api, actor)) - flags.last)
       const first = await api.history({ address: actor, after: last, limit: 1 })
       if (first.length === 0 && !flags.follow) await assertExists(api, actor)
       if (!flags.json && (first[0]?.seq ?? 0) > last + 1)
@@ -63,6 +68,10 @@ async function history(actor: Address, flags: Flags): Promise<void> {
       }
     }),
   )
+}
+
+async function lastSeq(api: Api, address: Address): Promise<number> {
+  return (await api.history({ address, last: 1 })).at(-1)?.seq ?? 0
 }
 
 async function assertExists(api: Api, actor: Address): Promise<void> {

@@ -11,6 +11,7 @@ import type {
   TimerView,
 } from '../../../actors/contract/views.js'
 import { explained } from '../../../actors/errors/wire-error.js'
+import { stateLeaves } from '../../api/common/views.js'
 import { formatFields } from './output.js'
 
 /** Maximum number of lines for each kind of pending work. */
@@ -36,6 +37,9 @@ export function viewText({
   version,
   at,
   quarantine,
+  terminated,
+  cancelled,
+  startedBy,
   heartbeats = [],
   pending = [],
   timers = [],
@@ -45,6 +49,9 @@ export function viewText({
     ['actor', id],
     ['state', formatState(value)],
     ['status', status],
+    ['cancelled', cancelled],
+    ['terminated', terminated],
+    ['started by', startedBy],
     ['quarantine', quarantine && quarantineText(quarantine)],
     ...heartbeats.map((one): [string, string] => ['heartbeat', heartbeatText(one)]),
     ...firstLines('activity', pending, pendingText),
@@ -99,7 +106,7 @@ function pretty(value: unknown): readonly string[] | undefined {
 
 /** A state value as the paths of its leaves: `charging`, `approval.waiting`, `payment.done shipping.open`. */
 export function formatState(value: unknown): string {
-  return leaves(value).join(' ') || '-'
+  return stateLeaves(value).join(' ') || '-'
 }
 
 /** `2026-11-21 11:29:04Z`, or `-` without a time. */
@@ -111,15 +118,6 @@ export function formatTime(at: number | undefined): string {
 /** A value as JSON in one line. */
 export function formatValue(value: unknown): string {
   return value === undefined ? '' : toJson(value)
-}
-
-function leaves(value: unknown): string[] {
-  if (typeof value === 'string') return [value]
-  if (typeof value !== 'object' || value === null) return []
-  return Object.entries(value).flatMap(([key, below]) => {
-    const deeper = leaves(below)
-    return deeper.length === 0 ? [key] : deeper.map(path => `${key}.${path}`)
-  })
 }
 
 /** @param unhandled the reason why the event changed nothing, if so. */

@@ -31,6 +31,7 @@ import { Wakeup } from '../../../actors/util/wakeup.js'
 import type { ClusterClient, CommandOptions, OwnerFeed, OwnerFeedListener } from '../../../cluster/index.js'
 import { queuedEvents } from '../../api/common/event-queue.js'
 import { forwardingApi } from '../../api/common/forwarding-api.js'
+import { historyPage } from '../../api/common/history-window.js'
 import { actorView } from '../../api/common/views.js'
 import type { Deploy } from '../../engine/shared/shard-host-options.js'
 import type { Bindings } from '../../engine/step/bindings.js'
@@ -98,6 +99,13 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
       return requests.of(shard, 'fork', { ...request, point: await ofOwner.restorePoint(request) })
     },
     ...statusVerbs(wire, requests, () => api),
+    // An owner of an earlier release would ignore `before` and `last`.
+    history: request =>
+      historyPage(request, {
+        limits,
+        lastSeq: async () => (await ofOwner.get({ address: request.address }))?.seq ?? 0,
+        page: (after, limit) => ofOwner.history({ address: request.address, after, limit }),
+      }),
     ...workerVerbs(wire, requests, limits),
     changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
     events: request => events(wire, limits, request, ofOwner.published),

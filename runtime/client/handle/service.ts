@@ -44,8 +44,8 @@ export interface CommittedState {
   readonly quarantine?: QuarantineView
   /** Only from `getState`, if activities have sent heartbeats. */
   readonly heartbeats?: readonly HeartbeatView[]
-  /** Only from `getState`: the actor's pending work, timers and children. */
-  waiting?(): Pick<ActorView, 'pending' | 'timers' | 'children'>
+  /** Only from `getState`: the actor's pending work, timers and children, and who has started and ended it. */
+  waiting?(): Pick<ActorView, 'pending' | 'timers' | 'children' | 'terminated' | 'cancelled' | 'startedBy'>
 }
 
 /**

@@ -66,6 +66,8 @@ export interface RunnerDeps extends Pick<AttemptDeps, 'logger' | 'hooks'> {
   mayBegin(): boolean
   /** Called when an attempt begins, for metrics. */
   began?(request: AttemptRequest): void
+  /** The member's name, if failures may record it. */
+  member?(): string | undefined
   /** Decides which shard of the process may begin suspected attempts. */
   readonly suspectsLock: PoisonLock
   readonly queues: Pick<Queues, 'note' | 'activate' | 'isElsewhere'>
@@ -334,9 +336,16 @@ export class ActivityRunner {
   #ended(attempt: Attempt, outcome: Outcome | undefined): void {
     const { token } = attempt.request
     if (outcome === undefined) this.#interrupted.add(token.actor)
-    else this.#submit(token, attempt.idempotencyKey, outcome, attempt.observer?.trace)
+    else this.#submit(token, attempt.idempotencyKey, this.#withMember(outcome), attempt.observer?.trace)
     this.#release(attempt)
     this.#fill(this.#pools.of(token.actor))
+  }
+
+  /** Successes are stored without it: they are most of what is written. */
+  #withMember(outcome: Outcome): Outcome {
+    if (outcome.status !== 'error') return outcome
+    const worker = this.#deps.member?.()
+    return worker === undefined ? outcome : { ...outcome, worker }
   }
 
   #submit(token: InvocationToken, key: string, outcome: Outcome, trace: string | undefined): void {

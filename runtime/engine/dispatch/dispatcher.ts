@@ -236,6 +236,7 @@ export function createDispatch(
     logger,
     hooks,
     began: onAttempt,
+    member: () => ((options.format?.() ?? 0) >= 5 ? options.member : undefined),
     observer,
   })
   const dispatcher = new Dispatcher({

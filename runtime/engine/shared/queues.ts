@@ -60,6 +60,7 @@ export interface Grant {
   readonly key?: string
   /** Set for a worker, 0 if it promises no heartbeats. Absent: the shard's owner runs the attempts. */
   readonly leaseMs?: number
+  readonly worker?: string | undefined
 }
 
 export interface SyncRequest {
@@ -100,6 +101,7 @@ export interface PollRequest {
   readonly leaseMs: number
   readonly activities?: readonly string[] | undefined
   readonly perSecond?: number | undefined
+  readonly worker?: string | undefined
   readonly signal?: AbortSignal | undefined
 }
 

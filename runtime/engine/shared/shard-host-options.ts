@@ -69,6 +69,8 @@ export interface ShardHostOptions {
   readonly isStillOwned?: () => boolean
   /** Whether the previous owner handed over cleanly, with its running attempts recorded as `away`. */
   readonly wasStoppedCleanly?: boolean
+  /** The name of the member, which is recorded with the attempts that fail on it. */
+  readonly member?: string | undefined
   /** Whether the member session that runs detached attempts is lost. Default: true. */
   readonly isGone?: (at: MemberSession) => boolean
   /**

@@ -215,12 +215,9 @@ function terminate(draft: Draft, reason: string, cleansUp: boolean): void {
 }
 
 function cancel(draft: Draft, order: Extract<Operation, { type: 'cancel' }>): void {
-  if (cleanUp(draft)) return
-  terminate(
-    draft,
-    'reason' in order ? order.reason : `cancelled by ${order.token.actor}, which started it`,
-    true,
-  )
+  const reason = 'reason' in order ? order.reason : `cancelled by ${order.token.actor}, which started it`
+  if (draft.mayUse(5)) draft.cancelled ??= reason
+  if (!cleanUp(draft)) terminate(draft, reason, true)
 }
 
 function stopChild(draft: Draft, { epoch, cleansUp }: Extract<Operation, { type: 'stop' }>): void {

@@ -192,6 +192,7 @@ function restore(
     step,
   )
   draft.terminated = point.terminated
+  draft.cancelled = point.cancelled
   for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
   // An upgrade since the point may have renamed them.
   draft.invocations = draft.invocations.map(one => {

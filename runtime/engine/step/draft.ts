@@ -86,6 +86,7 @@ export class Draft implements FormatGate {
   recent: readonly RecentCommand[] = NONE
   watchers: readonly InvocationToken[] = NONE
   terminated: string | undefined
+  cancelled: string | undefined
   quarantine: Quarantine | undefined
   successor: readonly Command[] | undefined
   /** Commands to step next: those held in quarantine once the actor is released, and those of its successor once it ends. */
@@ -155,6 +156,7 @@ export class Draft implements FormatGate {
       this.recent = record.recent
       this.watchers = record.watchers ?? NONE
       this.terminated = record.terminated
+      this.cancelled = record.cancelled
       this.quarantine = record.quarantine
       this.successor = record.successor
       this.#attributes = record.attributes
@@ -400,6 +402,7 @@ export class Draft implements FormatGate {
     if (this.binding.generation !== undefined) record.generation = this.binding.generation
     if (this.child !== undefined) record.child = this.child
     if (this.terminated !== undefined) record.terminated = this.terminated
+    if (this.cancelled !== undefined) record.cancelled = this.cancelled
     if (this.quarantine !== undefined) record.quarantine = this.quarantine
     if (this.link !== undefined) record.link = this.link
     if (this.#attributes !== undefined) record.attributes = this.#attributes

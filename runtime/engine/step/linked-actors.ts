@@ -135,9 +135,12 @@ export function isCancelled({ state, input }: Task): boolean {
   return state === 'linked' && !(input as LinkedActor).isAbandoned
 }
 
+/** The actor that a task has started and waits for. */
+export function linkedAddress({ state, input }: Task): Address | undefined {
+  return state === 'linked' ? (input as LinkedActor).address : undefined
+}
+
 /** Addresses of the actors that the invocations wait for. */
 export function linkedOf(invocations: readonly Invocation[]): readonly Address[] {
-  return invocations.flatMap(({ tasks }) =>
-    tasks.flatMap(({ state, input }) => (state === 'linked' ? [(input as LinkedActor).address] : [])),
-  )
+  return invocations.flatMap(({ tasks }) => tasks.flatMap(task => linkedAddress(task) ?? []))
 }

@@ -345,7 +345,7 @@ export class Coordinator {
         activity: activity.id,
         count,
         ...(key !== undefined && { key }),
-        ...(poll && { leaseMs: poll.request.leaseMs }),
+        ...(poll && { leaseMs: poll.request.leaseMs, worker: poll.request.worker }),
       }),
     )
     // After a failure, the missing ticket makes the shard report all its keys again.

@@ -15,6 +15,7 @@ import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
+import { defined } from '../../../actors/util/defined.js'
 import type { PollRequest, QueueHost, Queues } from '../../engine/shared/queues.js'
 import {
   type Backlog,
@@ -232,7 +233,7 @@ export class ShardQueues implements Queues {
   }
 
   async #claimAll(
-    { activity, count, key, leaseMs }: Grant,
+    { activity, count, key, leaseMs, worker }: Grant,
     budget: { bytes: number },
   ): Promise<LeasedTask[]> {
     const claims: Promise<LeasedTask | undefined>[] = []
@@ -242,15 +243,16 @@ export class ShardQueues implements Queues {
       const actor = leaseMs === undefined ? undefined : this.#host.read(attempt.token.actor)
       if (actor !== undefined)
         budget.bytes -= encodedLength(currentTask(actor.record.invocations, attempt.token))
-      claims.push(this.#claim(attempt, leaseMs))
+      claims.push(this.#claim(attempt, leaseMs, worker))
     }
     return (await Promise.all(claims)).filter(task => task !== undefined)
   }
 
-  async #claim(attempt: IndexedAttempt, leaseMs: number | undefined): Promise<LeasedTask | undefined> {
+  async #claim(attempt: IndexedAttempt, leaseMs?: number, name?: string): Promise<LeasedTask | undefined> {
     const { clock, limits, observer } = this.#options
     const { token, trace, since, group } = attempt
-    const command = reportCommand({ type: 'claim', token, ...(leaseMs !== undefined && { leaseMs }) }, trace)
+    const worker = (this.#options.format?.() ?? CURRENT_FORMAT) >= 5 ? name : undefined
+    const command = reportCommand({ type: 'claim', token, ...defined({ leaseMs, worker }) }, trace)
     const outcome = await new Promise<CommandOutcome>(resolve => {
       const settle = (given: CommandOutcome) => {
         if (!isProvisional(given)) resolve(given)

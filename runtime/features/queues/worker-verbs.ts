@@ -35,9 +35,12 @@ export function admitPoll(input: Input<'poll'>, limits: Limits): PollRequest {
     leaseMs = 0,
     activities,
     perSecond,
+    worker,
     signal,
   } = input
   if (!isName(queue)) throw invalid('queue', `a name of 1 to ${NAME_CHARS_MAX} characters`, queue)
+  if (worker !== undefined && !isName(worker))
+    throw invalid('worker', `a name of 1 to ${NAME_CHARS_MAX} characters`, worker)
   for (const [name, value] of Object.entries({ max, timeoutMs, leaseMs }))
     if (!Number.isSafeInteger(value) || value < 0) throw invalid(name, 'a non-negative integer', value)
   if (perSecond !== undefined && !(Number.isFinite(perSecond) && perSecond > 0))
@@ -54,6 +57,7 @@ export function admitPoll(input: Input<'poll'>, limits: Limits): PollRequest {
     leaseMs,
     activities,
     perSecond,
+    worker,
     signal,
   }
 }

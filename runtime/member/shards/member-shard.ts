@@ -371,6 +371,7 @@ export class MemberShard {
       suspectsLock,
       commitScheduler,
       wasStoppedCleanly: isInOrder,
+      member: at?.member,
       isGone: where => this.#deps.isGone(where),
       ...(at === undefined ? {} : { onLate: send(at), onGone: send(at) }),
       isHere,

@@ -290,11 +290,12 @@ suite('the API of a running runtime', () => {
       return view?.pending?.[0]?.error === undefined ? undefined : view
     })
     assert.equal(seen.pending?.length, 1)
-    const { since, dueAt = 0, ...pay } = seen.pending[0]!
+    const { since, dueAt = 0, stack, ...pay } = seen.pending[0]!
     const error = { name: 'TypeError', message: 'no answer' }
     const waiting = { id: 'pay', src: 'pay', state: 'waiting', attempt: 2, error }
     assert.deepEqual(pay, { ...waiting, attempts: 5 })
     assert.ok(dueAt > since)
+    assert.match(stack!, /at failing/)
     const [timer] = seen.timers ?? []
     assert.equal(timer?.event, 'xstate.after.7200000.job')
     assert.equal(timer.dueAt, since + 7_200_000)

@@ -31,6 +31,7 @@ const commands = [
     'get',
     'list',
     'history',
+    'timeline',
     'watch',
     'stats',
     'system',

@@ -24,7 +24,7 @@ import { checkServedNames } from '../../../engine/step/activity-names.js'
 import { taskSource } from '../../../engine/step/policies.js'
 import { EngineObserver, tracingFor } from '../../../observe/engine-observer.js'
 import { mintCommandId } from '../../../util/command-id.js'
-import { type HostLogger, quietLogger } from '../../../util/default-logger.js'
+import { type HostLogger, processName, quietLogger } from '../../../util/default-logger.js'
 import { SystemClock } from '../../../util/system-clock.js'
 import { QueueWorker, type WorkerApi } from './queue-worker.js'
 import type { WorkerUrl } from './url-api.js'
@@ -33,6 +33,8 @@ export type WorkerOptions = ({ readonly path: string } | ClusterOptions | Worker
 
 interface WorkerSettings extends ActivityHooks {
   readonly queue: string
+  /** Shown with the attempts that it runs. Default: the host's name and the process id. */
+  readonly workerName?: string
   /** The activities to run, under the names that they have in the actors' definitions. */
   readonly activities: Readonly<Record<string, AnyActorLogic>>
   /** Maximum number of concurrent attempts in this worker. Default: 100. */
@@ -54,6 +56,7 @@ const WORKER_OPTIONS = new OptionNames<WorkerOptions>(
   'createWorker',
   {
     queue: true,
+    workerName: true,
     activities: true,
     path: true,
     url: true,
@@ -87,6 +90,8 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
   const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options
   WORKER_OPTIONS.assertForSetup(options, logger)
   if (typeof queue !== 'string' || queue === '') refuseOption('queue', 'a name', queue)
+  const { workerName: name = processName() } = options
+  if (typeof name !== 'string' || name === '') refuseOption('workerName', 'a non-empty string', name)
   assertThrottle(options)
   const activities = sourcesOf(options)
   const hooks = hooksOf(options)
@@ -105,6 +110,7 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
     hooks,
     observer: tracing && new EngineObserver({ clock, metrics: undefined, tracing }),
     queue,
+    name,
     activities,
     concurrency,
     perSecond,

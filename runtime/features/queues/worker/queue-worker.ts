@@ -18,6 +18,7 @@ export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'closed
   readonly api: WorkerApi
   readonly blobs: LeaseDeps['blobs']
   readonly queue: string
+  readonly name?: string
   readonly activities: ReadonlyMap<string, ActivitySource>
   readonly concurrency: number
   readonly perSecond: number | undefined
@@ -65,13 +66,14 @@ export class QueueWorker {
   }
 
   #poll(max: number): Promise<readonly LeasedTask[]> {
-    const { api, limits, queue, activities, perSecond, leaseMs } = this.#options
+    const { api, limits, queue, activities, perSecond, leaseMs, name } = this.#options
     return api.poll({
       queue,
       max,
       activities: [...activities.keys()],
       perSecond,
       leaseMs,
+      worker: name,
       timeoutMs: limits.queueRefreshMs,
     })
   }

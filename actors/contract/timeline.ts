@@ -1,0 +1,92 @@
+/** The response of the verb `timeline`: a window of an actor's history as rows of states, steps, timers, children and events. */
+
+import type { TracedErrorValue } from '../errors/errors.js'
+import {
+  anything,
+  array,
+  type Described,
+  described,
+  integer,
+  number,
+  object,
+  oneOf,
+  string,
+  typed,
+} from './schema.js'
+
+/** Entries in a window for which no `limit` is given. */
+export const TIMELINE_ENTRIES = 100
+
+/** A beginning or end is absent if it is outside of the window, and a beginning also if it is known only from a replay. */
+const span = {
+  seq: described(integer, 'The entry with which it began.'),
+  startedAt: number,
+  endSeq: described(integer, 'The entry with which it ended.'),
+  endedAt: number,
+  error: typed<TracedErrorValue>({ type: 'object' }),
+}
+
+const TimelineAttempt = object(
+  {
+    attempt: integer,
+    status: described(
+      oneOf('running', 'done', 'failed', 'lost', 'stopped'),
+      '`lost`: its process ended. `stopped`: the actor stopped waiting for it, or its worker returned it to the queue.',
+    ),
+  },
+  {
+    ...span,
+    worker: described(string, 'The worker that ran it; for a failed attempt in a cluster, also the member.'),
+  },
+)
+export type TimelineAttempt = Described<typeof TimelineAttempt>
+
+const TimelineRow = object(
+  {
+    key: described(
+      string,
+      'A row without `seq` continues the unfinished row of this key in the window before.',
+    ),
+    kind: described(
+      oneOf('state', 'wait', 'activity', 'ask', 'actor', 'child', 'timer', 'event', 'operation', 'end'),
+      '`wait`: a workflow waits for an event. `actor`: it has started another root actor.',
+    ),
+    name: string,
+    status: described(
+      oneOf('running', 'waiting', 'queued', 'done', 'failed', 'stopped', 'unhandled', 'held', 'unknown'),
+      'At the end of the window. `waiting`: for its next attempt.',
+    ),
+  },
+  {
+    ...span,
+    id: described(string, 'The id of the invocation, child or timer.'),
+    task: described(integer, 'Index of the item, within an `each`.'),
+    actor: described(string, 'The child, the actor that was started or asked, or the sender of an event.'),
+    dueAt: described(number, 'When the timer or the next attempt is due.'),
+    input: anything,
+    output: anything,
+    isShortened: described(
+      typed<true>({ const: true }),
+      'The page was too large for its input or result. A window of that one entry has it.',
+    ),
+    attempts: array(TimelineAttempt),
+  },
+)
+export type TimelineRow = Described<typeof TimelineRow>
+
+export const Timeline = object(
+  {
+    after: described(integer, 'The window holds the entries after this one.'),
+    to: described(integer, 'The last entry of the window.'),
+    firstSeq: described(integer, 'The oldest entry that is kept.'),
+    lastSeq: described(integer, "The actor's newest entry."),
+    rows: array(TimelineRow),
+  },
+  {
+    incomplete: described(
+      string,
+      'Why entries could not be replayed. Their steps lack inputs and the start of their first attempts.',
+    ),
+  },
+)
+export type Timeline = Described<typeof Timeline>
