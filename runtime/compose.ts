@@ -112,7 +112,7 @@ export interface RuntimeOptions extends Hooks {
   readonly queues?: QueueSettings
   /** Run as a member of a cluster, which shards actors over NATS JetStream. Default: embedded. */
   readonly cluster?: ClusterSettings
-  /** Show selected actors in Stately's inspector and on a built-in page. Default: off. */
+  /** Show selected actors in Stately's inspector. Default: off. */
   readonly inspect?: InspectOptions
   /**
    * `'event'`: each event carries its own timestamp, for input read from a file or queue (`EventTimeRuntime`). Embedded
@@ -268,6 +268,7 @@ async function createMemberRuntime(
   const clock = new SystemClock()
   const logger = options.logger ?? quietLogger()
   const limits = limitsWith(options.limits, logger)
+  const about = { perdure: packageVersion(), path: resolve(path), pid: process.pid }
   const member = await createMember({
     actors,
     path,
@@ -275,7 +276,7 @@ async function createMemberRuntime(
     clock,
     limits,
     logger,
-    about: { perdure: packageVersion(), path: resolve(path), pid: process.pid },
+    about,
     holder: thisProcess(),
     queues: options.queues,
     hooks: hooksOf(options),
@@ -288,7 +289,7 @@ async function createMemberRuntime(
   })
   member.backupCluster = clusterBackup(cluster, { clock, limits })
   if (inspect !== undefined) {
-    const inspecting = await beginInspection(inspect, member, member.actors, { clock, limits, logger })
+    const inspecting = await beginInspection(inspect, member, member.actors, { clock, limits, logger, about })
     member.addEndpoint({ retire: () => {}, close: async () => inspecting.close() })
   }
   if (options.control !== false)
@@ -322,13 +323,14 @@ async function beginInspection(
   inspect: InspectOptions,
   runtime: Pick<EmbeddedRuntime, 'bindings' | 'inspectUrl' | 'stop'>,
   source: InspectSource,
-  { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
+  { clock, limits, logger, about }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger' | 'about'>,
 ): Promise<RunningInspector> {
   const { startInspector } = await import('./inspector/start-inspector.js')
   const deps = { source, bindings: runtime.bindings, clock, limits, logger }
   try {
     const inspecting = await startInspector(inspect, deps)
     runtime.inspectUrl = inspecting.url
+    if (about !== undefined && inspect.url === undefined) about.inspectUrl = inspecting.url
     return inspecting
   } catch (error) {
     await runtime.stop()

@@ -292,6 +292,8 @@ export const Description = object(
     pid: integer,
     /** When it started, in ms since 1970; absent offline. */
     startedAt: number,
+    /** Where the runtime serves Stately's inspector, if it does. */
+    inspectUrl: string,
   },
 )
 export type Description = Described<typeof Description>

@@ -91,6 +91,8 @@ export interface About {
   /** Absolute path of the data directory. */
   readonly path: string
   readonly pid: number
+  /** Set once the inspector's server listens. */
+  inspectUrl?: string
 }
 
 export class LiveApi implements Api {

@@ -8,6 +8,7 @@ import { beatCommand, doneCommand } from './commands/attempts.js'
 import { backupCommand, restoreCommand } from './commands/backup.js'
 import { batchCommand } from './commands/batch.js'
 import { addCompletion } from './commands/completion.js'
+import { consoleCommand } from './commands/console.js'
 import { deadCommand } from './commands/dead.js'
 import { demoCommand } from './commands/demo.js'
 import { devCommand } from './commands/dev.js'
@@ -54,6 +55,7 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     scheduleCommand(),
   ],
   'Inspect:': () => [
+    consoleCommand(),
     getCommand(),
     listCommand(),
     historyCommand(),

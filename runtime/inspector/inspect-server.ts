@@ -1,6 +1,7 @@
 /**
- * The inspector's server: its page at `/`, Stately's inspector in a frame at `/stately`, and the WebSocket for both and
- * for `createWebSocketReceiver`. It listens on this machine only, unless configured otherwise.
+ * The inspector's server: a list of actors at `/`, Stately's inspector in a frame at `/stately`, and the WebSocket for both and
+ * for `createWebSocketReceiver`. With `?actor=order/o-1` they show that actor alone. It listens on
+ * this machine only, unless configured otherwise.
  *
  * Any web page may try to open a WebSocket to this machine, so the origin is checked. Programs other than browsers send
  * none.
@@ -10,6 +11,7 @@ import { type AddressInfo, isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import { SetupError } from '../../actors/errors/errors.js'
+import { rootOf } from '../../actors/model/address.js'
 import { http } from '../util/node-http.js'
 import type { Inspector } from './inspector.js'
 import type { InspectOptions } from './options.js'
@@ -43,7 +45,9 @@ export async function serveInspector(
     sockets.handleUpgrade(request, socket, head, viewer => {
       // The socket is closed after any error.
       viewer.on('error', () => viewer.terminate())
-      inspector.join(viewer)
+      const actor = new URLSearchParams(request.url?.split('?')[1]).get('actor')
+      if (actor === null) inspector.join(viewer)
+      else inspector.joinOne(viewer, rootOf(actor), sockets.clients.size)
     })
   })
   await listening(server, port, host)

@@ -20,7 +20,7 @@ import { currentStateMessages, type InspectedStep, leavingMessages, messagesOf }
 import type { Inspection, InspectSource } from './options.js'
 import { isMessage, type Message } from './protocol.js'
 import { Redactor } from './redactor.js'
-import { VisibleActors } from './visible-actors.js'
+import { isSelected, VisibleActors } from './visible-actors.js'
 
 export const INSPECTOR_MESSAGE_BYTES_MAX = 256 * 1024
 /** Messages of other programs that are kept for new viewers. */
@@ -54,6 +54,27 @@ export class Inspector {
     this.#redactor = new Redactor(inspection, INSPECTOR_MESSAGE_BYTES_MAX, (fields, message) =>
       deps.logger.warn(fields, message),
     )
+  }
+
+  /** Adds a viewer of one root actor, which needs no free slot. It must be among those that the options select. */
+  joinOne(socket: WebSocket, address: Address, viewers: number): void {
+    const refusal = this.#refusalOf(address, viewers)
+    if (refusal !== undefined) socket.close(TRY_AGAIN, refusal)
+    else new Inspector({ ...this.#inspection, ids: [address], queries: [] }, this.#deps).join(socket)
+  }
+
+  /** The page shows it. A WebSocket's close reason has at most 123 bytes. */
+  #refusalOf(address: Address, viewers: number): string | undefined {
+    const { source, limits, logger } = this.#deps
+    if (viewers > limits.inspectViewersMax)
+      return `too many viewers: the limit is ${limits.inspectViewersMax}`
+    try {
+      const instance = source.read(address)
+      if (instance !== undefined && isSelected(instance, this.#inspection)) return undefined
+    } catch (error) {
+      logger.warn({ actor: address, error: toErrorValue(error) }, 'the inspector cannot read an actor')
+    }
+    return 'This actor is not inspected here. Select it with --inspect or inspect.actors in the process that runs it.'
   }
 
   /** Adds a viewer: it gets the current states, then all changes, until its socket closes. */

@@ -60,7 +60,8 @@ export class VisibleActors {
       else family.delete(address)
       return { before }
     }
-    if (address !== root || !this.#isWanted(instance) || !this.#freeSlot(address)) return undefined
+    if (address !== root || !isSelected(instance, this.#inspection) || !this.#freeSlot(address))
+      return undefined
     this.#admit(address, instance)
     return entry.seq === 1 ? { before: undefined } : { arrived: [...this.#families.get(root)!.values()] }
   }
@@ -70,11 +71,6 @@ export class VisibleActors {
     const left = [...this.#families].filter(([root]) => hasLeft(root))
     for (const [root] of left) this.#families.delete(root)
     return left.flatMap(([, family]) => [...family.values()])
-  }
-
-  #isWanted(instance: ActorInstance): boolean {
-    const { ids, queries } = this.#inspection
-    return ids.includes(instance.record.address) || queries.some(query => matchesQuery(instance, query))
   }
 
   #admit(address: Address, instance: ActorInstance | undefined): void {
@@ -106,6 +102,10 @@ export class VisibleActors {
     }
     return false
   }
+}
+
+export function isSelected(instance: ActorInstance, { ids, queries }: Inspection): boolean {
+  return ids.includes(instance.record.address) || queries.some(query => matchesQuery(instance, query))
 }
 
 function matchesQuery(instance: ActorInstance, { type, state, tag, status }: InspectQuery): boolean {

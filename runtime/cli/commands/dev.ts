@@ -24,7 +24,7 @@ export function devCommand(): Command {
       new Command('dev')
         .summary('like run, with a restart after each change or crash')
         .description(
-          "Run a module's definitions during development, with a restart after each change of its files and after a crash. " +
+          "Run a module's definitions during development, with the console, and with a restart after each change of its files and after a crash. " +
             'Actors continue where they were. A machine whose structure has changed gets a new version for new actors; ' +
             'earlier actors wait until their structure is restored.',
         ),

@@ -3,10 +3,8 @@
  * `perdure dev`, a machine whose structure has changed gets a new version.
  */
 
-import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import type { IncomingMessage } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { RequestListener } from 'node:http'
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
 import { toErrorValue } from '../../../actors/codec/codec.js'
@@ -14,16 +12,15 @@ import type { QueueSettings } from '../../../actors/contract/queues.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
 import type { AnyDefinition } from '../../../machines/index.js'
-import { HttpRefusal, replyError } from '../../api/http/replies.js'
 import type { Runtime } from '../../client/types.js'
 import type { InspectOptions } from '../../inspector/options.js'
-import { http } from '../../util/node-http.js'
 import { packageVersion } from '../../util/package-version.js'
 import { duration, each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
 import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
 import { definitionsOf, exportedHooks } from '../input/definitions.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
+import { CONSOLE_PORT, type HttpServer, serveConsole, serveLocally } from '../output/local-server.js'
 import { printError, printLine } from '../output/output.js'
 import { dataDirectory, pathOption } from '../sources/source.js'
 
@@ -35,6 +32,8 @@ interface Flags extends ClusterFlags {
   readonly acceptLogLoss?: boolean
   readonly acceptShardLoss?: boolean
   readonly http?: number
+  /** A port, or true for the default port. */
+  readonly console?: number | boolean
   readonly metrics?: boolean
   readonly grace?: number
   readonly queues?: QueueSettings
@@ -98,6 +97,12 @@ export function withRuntimeOptions(command: Command): Command {
     .argument('<module>', 'a JavaScript or TypeScript module that exports actor definitions')
     .addOption(pathOption())
     .option('--http <port>', 'serve the HTTP API on 127.0.0.1; 0 for a free port', port)
+    .option(
+      '--console [port]',
+      `serve the console on 127.0.0.1, as dev does by default (port: ${CONSOLE_PORT}, or the next free one)`,
+      port,
+    )
+    .option('--no-console', 'serve no console')
     .option('--metrics', 'collect metrics, and serve them in Prometheus format at /metrics of the HTTP API')
     .option(
       '--queues <how>',
@@ -106,7 +111,7 @@ export function withRuntimeOptions(command: Command): Command {
     )
     .option(
       '--stately [port]',
-      "show running actors in Stately's inspector and on a web page, on 127.0.0.1 (default port: 8080)",
+      "show running actors in Stately's inspector, on 127.0.0.1 (default port: 8080)",
       port,
     )
     .addOption(
@@ -148,11 +153,20 @@ async function run(module: string, flags: Flags): Promise<void> {
   const begun = flags.dev ? withNewVersions(definitions, begin, printNewVersion) : begin(definitions)
   const { runtime, actors } = await begun
   let server: HttpServer | undefined
+  let page: HttpServer | undefined
   // Keeps the process running when neither a control socket nor a port does; only a signal ends it.
   const held = setInterval(() => {}, 60_000)
   try {
     if (flags.http !== undefined) server = await startHttpServer(runtime, flags.http, flags.metrics === true)
-    const addresses = { cluster: formatServers(flags), HTTP: server?.url, inspector: runtime.inspectUrl }
+    const wanted = flags.console ?? flags.dev ?? false
+    if (wanted !== false)
+      page = await serveConsole(runtime.console, '--console', wanted === true ? undefined : wanted)
+    const addresses = {
+      cluster: formatServers(flags),
+      HTTP: server?.url,
+      inspector: runtime.inspectUrl,
+      console: page?.url,
+    }
     printLine(banner(actors, path, addresses))
     const error = await Promise.race([stopping, failure])
     if (error !== undefined) {
@@ -161,9 +175,9 @@ async function run(module: string, flags: Flags): Promise<void> {
     }
   } finally {
     clearInterval(held)
+    await page?.close()
     // The server stays open meanwhile: workers renew their leases during the grace period.
     await runtime.stop({ graceMs: flags.grace })
-    server?.stopAccepting()
     await server?.close()
   }
 }
@@ -287,35 +301,12 @@ function isChanged({ [behavior]: { type, version, fingerprint } }: Definition, e
   return details?.type === type && details.version === version && details.found === fingerprint
 }
 
-const HOST = '127.0.0.1'
-/** Names of this machine in a `Host` or `Origin` header. */
-const LOCAL_HOSTS: readonly string[] = ['localhost', HOST, '[::1]']
-
-export interface HttpServer {
-  readonly url: string
-  /** Accepts no new connections; requests on open ones are still answered. */
-  stopAccepting(): void
-  /** Closes the remaining connections, after the runtime has stopped. */
-  close(): Promise<void>
-}
-
 /**
- * Serves the HTTP API on a local port, without authentication. Web pages can also send requests to 127.0.0.1, directly or through a
- * host name that resolves to it, so requests with another host or origin are refused.
+ * Serves the HTTP API on a local port, without authentication.
  * @throws SetupError `PortTaken` when the port cannot be opened.
  */
-export async function startHttpServer(
-  runtime: Runtime,
-  port: number,
-  withMetrics: boolean,
-): Promise<HttpServer> {
-  const server = http.createServer((request, response) => {
-    if (!isLocalRequest(request)) {
-      const refusal = new HttpRefusal(403, `expected a Host and an Origin of ${LOCAL_HOSTS.join(', ')}`, {
-        hosts: LOCAL_HOSTS,
-      })
-      return replyError(request, response, refusal, () => {})
-    }
+export function startHttpServer(runtime: Runtime, port: number, withMetrics: boolean): Promise<HttpServer> {
+  const listener: RequestListener = (request, response) => {
     if (!withMetrics || request.url !== '/metrics') return runtime.handler(request, response)
     runtime.metrics().then(
       text =>
@@ -323,37 +314,6 @@ export async function startHttpServer(
       error =>
         response.writeHead(503, { 'content-type': 'text/plain' }).end(`${toErrorValue(error).message}\n`),
     )
-  })
-  server.listen(port, HOST)
-  try {
-    await once(server, 'listening')
-  } catch (error) {
-    throw new SetupError(
-      'PortTaken',
-      `--http: cannot listen on ${HOST}:${port} (${toErrorValue(error).code}); use another port, or 0 for a free one`,
-      { port },
-      error,
-    )
   }
-  const { port: given } = server.address() as AddressInfo
-  const closed = once(server, 'close')
-  return {
-    url: `http://${HOST}:${given}`,
-    stopAccepting: () => {
-      server.close()
-      server.closeIdleConnections()
-    },
-    close: async () => {
-      server.closeAllConnections()
-      await closed
-    },
-  }
-}
-
-function isLocalRequest({ headers: { host = '', origin } }: IncomingMessage): boolean {
-  return isLocalOrigin(`http://${host}`) && (origin === undefined || isLocalOrigin(origin))
-}
-
-function isLocalOrigin(origin: string): boolean {
-  return URL.canParse(origin) && LOCAL_HOSTS.includes(new URL(origin).hostname)
+  return serveLocally(listener, '--http', port)
 }

@@ -3,19 +3,19 @@
  * NATS client.
  */
 
-import type { Api } from '../../../actors/contract/contract.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { type ClusterTables, clusterOptionsOf, readTables } from '../../../cluster/index.js'
 import { apiOf } from '../../client/cluster/cluster-api.js'
 import { type ClusterAccess, openCluster } from '../../client/cluster/connect-cluster.js'
+import type { RemoteApi } from '../../client/remote/watching.js'
 import { clusterFindings } from '../../member/doctor/cluster-findings.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
 
 export interface ConnectedCluster extends ClusterAccess {
-  readonly api: Api
+  readonly api: RemoteApi
   readonly clock: Clock
   tables(): Promise<ClusterTables>
 }

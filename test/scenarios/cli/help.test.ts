@@ -28,6 +28,7 @@ const commands = [
     'schedule',
     'schedule set',
     'schedule list',
+    'console',
     'get',
     'list',
     'history',

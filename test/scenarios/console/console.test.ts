@@ -6,9 +6,11 @@ import { after, type TestContext, test } from 'node:test'
 import { launchBrowser } from '../../support/console/tab.js'
 import { startWorld, type World } from '../../support/console/world.js'
 import { problemTasks } from './problems.js'
+import { servingTasks } from './serving.js'
 
 /** Each runs on a cluster too, where it leaves out what `world.isCluster` makes no difference to. */
 const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
+  serving: servingTasks,
   problems: problemTasks,
 
   // actor

@@ -1,0 +1,124 @@
+/** `perdure console`: serves the console for a data directory or a cluster, until it is stopped. */
+import { spawn } from 'node:child_process'
+import { Command } from 'commander'
+import { type Api, type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { forwardingApi } from '../../api/common/forwarding-api.js'
+import { NotRunningError } from '../../api/control/connection.js'
+import { controlApi } from '../../api/control/control-api.js'
+import { SystemClock } from '../../util/system-clock.js'
+import { port } from '../input/arguments.js'
+import { formatServers } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { CONSOLE_PORT, serveConsole } from '../output/local-server.js'
+import { printError, printLine } from '../output/output.js'
+import { actorsOption, dataDirectory, type SourceFlags, withSource } from '../sources/source.js'
+
+interface Flags extends SourceFlags {
+  readonly port?: number
+  readonly open?: boolean
+}
+
+export function consoleCommand(): Command {
+  const command = new Command('console')
+    .summary('a web page with problems, actors and the system')
+    .description(
+      'Serve the console on 127.0.0.1 until SIGINT or SIGTERM, for a cluster or a data directory. ' +
+        'While no runtime is running on the directory, the console shows its journal and changes nothing.',
+    )
+    .option('--port <port>', `0 for any free port (${CONSOLE_PORT}, or the next free one)`, port)
+    .option('--open', 'open it in a browser')
+    .addOption(actorsOption())
+    .action(run)
+  return withHelp(withSource(command), [
+    'console --open',
+    'console --path ./data --actors ./orders.ts',
+    'console --nats nats://nats-1:4222',
+  ])
+}
+
+async function run(flags: Flags): Promise<void> {
+  const stopped = new Promise(resolve => {
+    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, resolve)
+  })
+  const servers = formatServers(flags)
+  if (servers !== undefined) {
+    const { withCluster } = await import('../sources/cluster.js')
+    return withCluster(flags, ({ api, clock }) =>
+      serve({ name: servers, api, blobs: api.blobs, clock }, flags, stopped),
+    )
+  }
+  const path = dataDirectory(flags.path)
+  const clock = new SystemClock()
+  const live = controlApi({ path, clock, limits })
+  try {
+    const api = liveOrAtRest(live, path, flags.actors, clock)
+    // A wrong directory or module is reported here, not in the page.
+    await api.describe()
+    await serve({ name: path, api, blobs: live.blobs, clock }, flags, stopped)
+  } finally {
+    live.close()
+  }
+}
+
+interface Served {
+  readonly name: string
+  readonly api: Api
+  readonly blobs: BlobStore
+  readonly clock: Clock
+}
+
+async function serve(
+  { name, api, blobs, clock }: Served,
+  flags: Flags,
+  stopped: Promise<unknown>,
+): Promise<void> {
+  const { consoleHandler } = await import('../../console/console-handler.js')
+  const { httpHandler } = await import('../../api/http/handler.js')
+  const { quietLogger } = await import('../../util/default-logger.js')
+  const handler = httpHandler(api, {
+    clock,
+    limits,
+    logger: quietLogger(),
+    onEnd: () => () => {},
+    blobs: () => blobs,
+  })
+  const server = await serveConsole(consoleHandler(handler), '--port', flags.port)
+  printLine(`the console of ${name} is at ${server.url}`)
+  if (flags.open) openInBrowser(server.url)
+  await stopped
+  await server.close()
+}
+
+/** Decides for each request, since runtimes start and stop while the console runs. The journal is never kept open. */
+function liveOrAtRest(live: Api, path: string, actors: string | undefined, clock: Clock): Api {
+  const callOn = (api: Api, name: VerbName, input: object) => (api[name] as (input: object) => unknown)(input)
+  const request = async (name: VerbName, input: object) => {
+    try {
+      return await callOn(live, name, input)
+    } catch (error) {
+      if (!(error instanceof NotRunningError)) throw error
+    }
+    if (!verbOf(name).isRead)
+      throw new UnavailableError(
+        `no runtime is running on ${path}, so the console changes nothing: start one with 'perdure run <module> --path ${path}'`,
+        undefined,
+        false,
+      )
+    const { withJournal } = await import('../sources/offline.js')
+    return withJournal(path, actors, clock, async api => callOn(api, name, input))
+  }
+  return forwardingApi((name, input) =>
+    verbOf(name).stream === undefined ? request(name, input) : callOn(live, name, input),
+  )
+}
+
+function openInBrowser(url: string): void {
+  const program = { darwin: 'open', win32: 'explorer' }[process.platform as string] ?? 'xdg-open'
+  spawn(program, [url], { stdio: 'ignore', detached: true })
+    .on('error', () => printError(`cannot start a browser with ${program}: open ${url} yourself`))
+    .unref()
+}

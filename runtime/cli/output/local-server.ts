@@ -1,0 +1,92 @@
+/** The HTTP servers of the command line: that of `--http`, and the console's. */
+
+import { once } from 'node:events'
+import type { IncomingMessage, RequestListener } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import { HttpRefusal, replyError } from '../../api/http/replies.js'
+import { http } from '../../util/node-http.js'
+
+const HOST = '127.0.0.1'
+/** Names of this machine in a `Host` or `Origin` header. */
+const LOCAL_HOSTS: readonly string[] = ['localhost', HOST, '[::1]']
+
+export const CONSOLE_PORT = 7373
+const CONSOLE_PORTS_TRIED = 20
+
+export interface HttpServer {
+  readonly url: string
+  /** Accepts no new connections; requests on open ones are still answered. */
+  stopAccepting(): void
+  /** Closes the remaining connections. */
+  close(): Promise<void>
+}
+
+/**
+ * Without a port, takes the first free one from `CONSOLE_PORT` on, so that a restart finds the same port again.
+ * @throws SetupError `PortTaken`
+ */
+export async function serveConsole(
+  listener: RequestListener,
+  flag: string,
+  port?: number,
+): Promise<HttpServer> {
+  if (port !== undefined) return serveLocally(listener, flag, port)
+  for (let tried = 0; tried < CONSOLE_PORTS_TRIED; tried++) {
+    const server = await serveLocally(listener, flag, CONSOLE_PORT + tried).catch(() => undefined)
+    if (server !== undefined) return server
+  }
+  return serveLocally(listener, flag, 0)
+}
+
+/**
+ * Serves on a local port. Web pages can also send requests to 127.0.0.1, directly or through a host name that resolves to it,
+ * so requests with another host or origin are refused.
+ * @param flag the option that names the port
+ * @throws SetupError `PortTaken` when the port cannot be opened.
+ */
+export async function serveLocally(
+  listener: RequestListener,
+  flag: string,
+  port: number,
+): Promise<HttpServer> {
+  const server = http.createServer((request, response) => {
+    if (isLocalRequest(request)) return listener(request, response)
+    const refusal = new HttpRefusal(403, `expected a Host and an Origin of ${LOCAL_HOSTS.join(', ')}`, {
+      hosts: LOCAL_HOSTS,
+    })
+    replyError(request, response, refusal, () => {})
+  })
+  server.listen(port, HOST)
+  try {
+    await once(server, 'listening')
+  } catch (error) {
+    throw new SetupError(
+      'PortTaken',
+      `${flag}: cannot listen on ${HOST}:${port} (${toErrorValue(error).code}); use another port, or 0 for a free one`,
+      { port },
+      error,
+    )
+  }
+  const { port: given } = server.address() as AddressInfo
+  const closed = once(server, 'close')
+  const stopAccepting = () => void server.close().closeIdleConnections()
+  return {
+    url: `http://${HOST}:${given}`,
+    stopAccepting,
+    close: async () => {
+      if (server.listening) stopAccepting()
+      server.closeAllConnections()
+      await closed
+    },
+  }
+}
+
+function isLocalRequest({ headers: { host = '', origin } }: IncomingMessage): boolean {
+  return isLocalOrigin(`http://${host}`) && (origin === undefined || isLocalOrigin(origin))
+}
+
+function isLocalOrigin(origin: string): boolean {
+  return URL.canParse(origin) && LOCAL_HOSTS.includes(new URL(origin).hostname)
+}
