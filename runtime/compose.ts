@@ -13,7 +13,9 @@ import type { ClusterOptions } from '../cluster/index.js'
 import { journalFiles, openJournal } from '../journal/index.js'
 import type { AnyDefinition } from '../machines/index.js'
 import { type ControlOptions, type ControlSocket, openControlSocket } from './api/control/control-socket.js'
+import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
 import { httpHandler } from './api/http/handler.js'
+import type { About } from './api/live-api.js'
 import { CONNECTION_NAMES } from './client/connection-options.js'
 import type { LocalClient } from './client/local-client.js'
 import type { EventTimeRuntime, Runtime } from './client/types.js'
@@ -37,6 +39,7 @@ import type { ClusterSettings } from './member/compose-cluster.js'
 import type { EngineMetrics } from './observe/engine-metrics.js'
 import { tracingFor } from './observe/engine-observer.js'
 import { openDataDirectory } from './shard/data-directory.js'
+import { storeRedactedFields } from './shard/redacted-fields.js'
 import { mintCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
 import { packageVersion } from './util/package-version.js'
@@ -72,7 +75,7 @@ const VERIFY_OPTIONS = new OptionNames<VerifyOptions>('verify', { quarantine: tr
 
 const DEFAULT_PATH = './data'
 
-export interface RuntimeOptions extends Hooks {
+export interface RuntimeOptions extends Hooks, AccessOptions {
   /** The actor definitions to run. */
   readonly actors: readonly AnyDefinition[]
   /** The data directory, created if missing and locked exclusively. Default: `./data`. */
@@ -130,6 +133,7 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   acceptLoss: true,
   onFailed: true,
   ...HOOK_NAMES,
+  ...ACCESS_NAMES,
   metrics: true,
   tracing: true,
   verify: VERIFY_OPTIONS,
@@ -150,9 +154,23 @@ export function createRuntime(options: RuntimeOptions): Promise<Runtime>
 export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   const logger = options.logger ?? quietLogger()
   RUNTIME_OPTIONS.assertForSetup(options, logger)
-  const { cluster, time, ifHeld = 'fail' } = options
   assertQueueSettings(options.queues)
+  const { authorize, redact = [] } = accessOf(options)
   warnOfIgnoredOptions(options.actors, options.queues, logger)
+  const inspect = options.inspect && {
+    ...options.inspect,
+    redact: [...(options.inspect.redact ?? []), ...redact],
+  }
+  const runtime = await startRuntime({ ...options, inspect })
+  // Programs without the hook read through their handler what they hide from the inspector.
+  const all = inspect?.redact ?? redact
+  return Object.assign(runtime, {
+    access: { authorize, redact: authorize ? all : redact, redactInConsole: all },
+  })
+}
+
+async function startRuntime(options: RuntimeOptions): Promise<Runtime> {
+  const { cluster, time, ifHeld = 'fail' } = options
   if (ifHeld !== 'fail') return createSharedRuntime(options, ifHeld)
   if (cluster === undefined) return createEmbeddedRuntime(options, { ownThread: true })
   if (time === undefined) return createMemberRuntime(options, cluster)
@@ -236,6 +254,7 @@ export async function createEmbeddedRuntime(
   const embedded = await embeddedOptions(options, disk)
   const runtime = options.time === 'event' ? new EventTimeEmbedded(embedded) : new EmbeddedRuntime(embedded)
   await continueRestore(options.path ?? DEFAULT_PATH, runtime)
+  storeRedactedFields(options.path ?? DEFAULT_PATH, embedded.about?.redact)
   if (inspect !== undefined) {
     const source = shardSource(() => runtime.shard)
     const inspecting = await beginInspection(inspect, runtime, source, embedded)
@@ -268,7 +287,7 @@ async function createMemberRuntime(
   const clock = new SystemClock()
   const logger = options.logger ?? quietLogger()
   const limits = limitsWith(options.limits, logger)
-  const about = { perdure: packageVersion(), path: resolve(path), pid: process.pid }
+  const about = aboutOf(options)
   const member = await createMember({
     actors,
     path,
@@ -354,7 +373,7 @@ async function embeddedOptions(
     limits,
     logger,
     mintId: mintCommandId,
-    about: { perdure: packageVersion(), path: resolve(path), pid: process.pid },
+    about: aboutOf(options),
     versionsRequired: process.env.NODE_ENV === 'production',
     isFrozen: process.env.NODE_ENV === 'development',
     ...verifyOf(options),
@@ -384,6 +403,16 @@ async function metricsFor({ metrics, actors }: RuntimeOptions): Promise<{ metric
   if (metrics !== true) return {}
   const { EngineMetrics } = await import('./observe/engine-metrics.js')
   return { metrics: new EngineMetrics(actors.map(one => one.type)) }
+}
+
+function aboutOf({ path = DEFAULT_PATH, redact = [], inspect }: RuntimeOptions): About {
+  const hidden = [...new Set([...redact, ...(inspect?.redact ?? [])])]
+  return {
+    perdure: packageVersion(),
+    path: resolve(path),
+    pid: process.pid,
+    ...(hidden.length > 0 && { redact: hidden }),
+  }
 }
 
 /** Identifies this process as the holder of a directory lock. */

@@ -5,6 +5,7 @@ import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
+import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
 import { CONNECTION_NAMES } from './client/connection-options.js'
 import type { Client } from './client/types.js'
 import { clusterBackup } from './compose.js'
@@ -28,7 +29,7 @@ interface ConnectServers extends ClusterOptions {
   readonly path?: undefined
 }
 
-interface ConnectCommon {
+interface ConnectCommon extends AccessOptions {
   /** The definitions this client uses, including all versions whose states it must read. */
   readonly actors: readonly AnyDefinition[]
   /** Overrides for the default limits. */
@@ -39,7 +40,7 @@ interface ConnectCommon {
 
 const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
   'connect',
-  { actors: true, path: true, ...CONNECTION_NAMES, limits: true, logger: true },
+  { actors: true, path: true, ...CONNECTION_NAMES, ...ACCESS_NAMES, limits: true, logger: true },
   { ignored: { cluster: "give 'servers' and the other options of the cluster directly" } },
 )
 
@@ -58,6 +59,7 @@ const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
 export async function connect(options: ConnectOptions): Promise<Client> {
   const logger = options.logger ?? quietLogger()
   CONNECT_OPTIONS.assertForSetup(options, logger)
+  const access = accessOf(options)
   const bindings = new Bindings(options.actors, { builtIn: builtInDefinitions() })
   const clock = new SystemClock()
   const limits = limitsWith(options.limits, logger)
@@ -68,7 +70,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     const { connectToCluster } = await import('./client/cluster/connect-cluster.js')
     const client = await connectToCluster({ ...deps, cluster: options })
     client.backupCluster = clusterBackup(options, deps)
-    return client
+    return Object.assign(client, { access })
   }
   // Imported lazily too, for programs that never connect.
   const [{ controlApi }, { assertCompatibleDefinitions, RemoteClient }, { RemoteService }] =
@@ -85,5 +87,5 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     throw error
   }
   const service = new RemoteService({ ...deps, api })
-  return new RemoteClient(service, () => api.close())
+  return Object.assign(new RemoteClient(service, () => api.close()), { access })
 }

@@ -2,6 +2,7 @@
 
 export { type ClassOptions, defineClass } from '../actors/codec/classes.js'
 export type { QueueOptions } from '../actors/contract/queues.js'
+export type { Role } from '../actors/contract/schema.js'
 export {
   PerdureError,
   type RequestErrorCode,
@@ -26,6 +27,7 @@ export type {
   WorkflowSteps,
 } from '../machines/index.js'
 export { activity, asks, defineActor, each, ref, starts, workflow } from '../machines/index.js'
+export type { Permission } from './api/common/permissions.js'
 export type {
   ActorHandle,
   Applied,

@@ -3,6 +3,7 @@
  */
 
 import { InvalidEventError } from '../errors/errors.js'
+import { CALLER_REASON_CHARS_MAX, type Caller } from '../model/caller.js'
 import type { Command, MessageCommand, Operation, OperatorCommand, StartCommand } from '../model/command.js'
 import type { Api, Input } from './contract.js'
 import type { AskReply, ReceiptReply } from './views.js'
@@ -10,12 +11,34 @@ import type { AskReply, ReceiptReply } from './views.js'
 /** The input of a verb, once its command has an id. */
 type Identified<Name extends 'start' | 'tell' | 'terminate'> = Input<Name> & { readonly id: string }
 
-export function toStartCommand({ address, id, input, trace }: Identified<'start'>): StartCommand {
-  return { kind: 'start', commandId: id, target: address, input, ...(trace !== undefined && { trace }) }
+/** The caller of an operation that has no reason of its own, with the reason of the request. */
+export function callerOf({
+  caller,
+  reason,
+}: {
+  readonly caller?: Caller
+  readonly reason?: string
+}): Caller | undefined {
+  if (reason === undefined || reason === '') return caller
+  return {
+    ...(caller ?? { via: 'program' }),
+    reason: String(reason).slice(0, CALLER_REASON_CHARS_MAX).toWellFormed(),
+  }
+}
+
+export function toStartCommand({ address, id, input, trace, caller }: Identified<'start'>): StartCommand {
+  return {
+    kind: 'start',
+    commandId: id,
+    target: address,
+    input,
+    ...(trace !== undefined && { trace }),
+    ...(caller && { caller }),
+  }
 }
 
 export function toMessageCommand(request: Identified<'tell'>): MessageCommand {
-  const { address, id, event, delayMs, trace, start, isCall } = request
+  const { address, id, event, delayMs, trace, start, isCall, caller } = request
   return {
     kind: 'message',
     commandId: id,
@@ -25,15 +48,23 @@ export function toMessageCommand(request: Identified<'tell'>): MessageCommand {
     ...(trace !== undefined && { trace }),
     ...(start && { start: { input: start.input } }),
     ...(isCall === true && { isCall }),
+    ...(caller && { caller }),
   }
 }
 
 export function toEndCommand(
   type: 'terminate' | 'cancel',
-  { address, id, reason, trace }: Identified<'terminate'>,
+  { address, id, reason, trace, caller }: Identified<'terminate'>,
 ): OperatorCommand {
   const order = { type, reason } as Operation
-  return { kind: 'operator', commandId: id, target: address, order, ...(trace !== undefined && { trace }) }
+  return {
+    kind: 'operator',
+    commandId: id,
+    target: address,
+    order,
+    ...(trace !== undefined && { trace }),
+    ...(caller && { caller }),
+  }
 }
 
 /** The operation of a command that `toEndCommand` has made. */
@@ -54,8 +85,8 @@ export function callVerb(
   command: Command,
   { until, timeoutMs }: Pick<Input<'ask'>, 'until' | 'timeoutMs'>,
 ): Promise<AskReply | ReceiptReply> {
-  const { target: address, commandId: id, trace } = command
-  const envelope = { address, id, trace }
+  const { target: address, commandId: id, trace, caller } = command
+  const envelope = { address, id, trace, caller }
   if (command.kind === 'start') return api.start({ ...envelope, timeoutMs, until, input: command.input })
   if (command.kind === 'message') {
     const { event, start, delayMs, isCall } = command

@@ -18,10 +18,12 @@
  */
 
 import type { Where } from '../model/attributes.js'
+import type { Caller } from '../model/caller.js'
 import type { BatchOperation } from '../model/command.js'
 import type { ListFilter } from '../model/list.js'
 import type { RestorePoint } from '../model/revision.js'
 import { EventPage } from '../ports/event-log.js'
+import { AuditView, auditFilter } from './audit.js'
 import { DefinitionView } from './definition.js'
 import { LeasedTask, pollOptions, ReportedError, ReportResult, WorkerReport } from './queues.js'
 import {
@@ -37,6 +39,7 @@ import {
   string,
   typed,
   type Verb,
+  withoutUserData,
 } from './schema.js'
 import { Finding, SystemView } from './system.js'
 import { Timeline } from './timeline.js'
@@ -107,6 +110,7 @@ const message = {
   ),
 }
 const reason = string
+const why = { reason: described(string, 'Why, for the audit log; its first 500 characters are kept.') }
 const newKeys = described(
   boolean,
   'Allows the reset although actors were started after that entry: their keys will not be started again.',
@@ -148,7 +152,7 @@ export const contract = {
         ofActor: described(string, 'Describe the code that the actor or child with this id runs.'),
       },
     ),
-    response: DefinitionView,
+    response: withoutUserData(DefinitionView),
     http: get('/types/:id', { id: 'type', reply: 'definition' }),
     servedBy: 'shards',
     isRead: true,
@@ -283,7 +287,7 @@ export const contract = {
   release: {
     summary: 'Ends the quarantine; commands held in the meantime are applied first.',
     role: 'operate',
-    input: object({ address }),
+    input: object({ address }, why),
     response: ReceiptReply,
     http: post(`${ACTOR}/release`),
     servedBy: 'owner',
@@ -291,7 +295,7 @@ export const contract = {
   retry: {
     summary: 'Retries the failed activities of the actor now.',
     role: 'operate',
-    input: object({ address }),
+    input: object({ address }, why),
     response: RetryReply,
     http: post(`${ACTOR}/retry`, withChild),
     servedBy: 'owner',
@@ -309,7 +313,7 @@ export const contract = {
   fork: {
     summary: 'Starts the actor `key` with the state of this one, now or after entry `atSeq`.',
     role: 'operate',
-    input: object({ address, key: string }, { ...command, atSeq: integer, rerun }),
+    input: object({ address, key: string }, { ...command, atSeq: integer, rerun, ...why }),
     response: AskReply,
     http: post(`${ACTOR}/fork`, { ...body('forkBody', ['key', 'atSeq', 'rerun']), gives201: true }),
     isCommand: true,
@@ -331,6 +335,7 @@ export const contract = {
       { address },
       {
         ...command,
+        ...why,
         version: described(string, 'Fail unless the runtime has this version.'),
         timeoutMs: ms(
           'Milliseconds to wait for work that the new version cannot take over; capped at 5,000.',
@@ -544,7 +549,7 @@ export const contract = {
   retryDeadLetter: {
     summary: 'Applies the command of a dead letter again.',
     role: 'operate',
-    input: object({ id: string }),
+    input: object({ id: string }, why),
     response: TellReply,
     http: post('/dead-letters/:id/retry', { id: 'id' }),
     servedBy: 'shards',
@@ -564,6 +569,7 @@ export const contract = {
     input: object(
       { address },
       {
+        ...why,
         wait: described(
           boolean,
           'In a cluster: also clean standbys, checkpoints and streams before responding.',
@@ -574,6 +580,16 @@ export const contract = {
     http: post(`${ACTOR}/erase`),
     servedBy: 'owner',
     isLong: true,
+  },
+  /** An empty page is the end. */
+  audit: {
+    summary: 'A page of the audit log, newest first: who asked for which operation, when and why.',
+    role: 'view',
+    input: object({}, { ...auditFilter, after: afterName('the id of a record'), limit }),
+    response: array(AuditView),
+    http: get('/audit', { reply: 'records' }),
+    servedBy: 'shards',
+    isRead: true,
   },
   compact: {
     summary: 'Returns the unused space of the journal to the file system.',
@@ -621,8 +637,14 @@ interface Following extends Waiting {
   readonly onId?: ((id: string) => void) | undefined
 }
 
+interface Attributed {
+  /** Set by the transport, never by a field of the request. */
+  readonly caller?: Caller | undefined
+}
+
 /** The input of a verb. */
 export type Input<Name extends VerbName> = Described<Contract[Name]['input']> &
+  (Contract[Name]['role'] extends 'act' | 'operate' ? Attributed : object) &
   (Contract[Name] extends { readonly stream: unknown }
     ? Following
     : Contract[Name] extends { readonly waits: true }

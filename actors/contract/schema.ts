@@ -5,10 +5,13 @@
 
 declare const value: unique symbol
 
+export const NO_USER_DATA = Symbol('no user data')
+
 /** A JSON Schema of values of one type. */
 export interface Schema<Value = unknown> {
   /** Only for the compiler. */
   readonly [value]?: Value
+  readonly [NO_USER_DATA]?: true
   readonly type?: string
   /** Name of its component in the OpenAPI document. */
   readonly title?: string
@@ -74,6 +77,11 @@ export function described<Of extends Schema>(schema: Of, description: string): O
   return { ...schema, description }
 }
 
+/** Exempts a value from `redact`: it comes from a definition, whose names of states and fields may be among the hidden ones. */
+export function withoutUserData<Of extends Schema>(schema: Of): Of {
+  return { ...schema, [NO_USER_DATA]: true }
+}
+
 export const string: Schema<string> = { type: 'string' }
 export const number: Schema<number> = { type: 'number' }
 export const integer: Schema<number> = { type: 'integer', minimum: 0 }
@@ -112,7 +120,8 @@ export interface HttpForm {
  * The right that a verb needs. `view`: read. `act`: start actors and send them events, as an application does. `operate`: intervene from outside
  * an actor's own logic. `work`: take and complete attempts of activities.
  */
-type Role = 'view' | 'act' | 'operate' | 'work'
+export type Role = (typeof ROLES)[number]
+export const ROLES = ['view', 'act', 'operate', 'work'] as const
 
 export interface Verb {
   /** What it does, in a sentence. */

@@ -22,6 +22,7 @@ import {
   type Schema,
   string,
   typed,
+  withoutUserData,
 } from './schema.js'
 
 export const status: Schema<ActorStatus> = oneOf('active', 'done', 'error', 'stopped')
@@ -48,7 +49,7 @@ const Failure = named(
     ok: typed<false>({ const: false }),
     error: object(
       {
-        code: oneOf(...new Set([...requestErrorCodes, ...setupErrorCodes])),
+        code: oneOf(...new Set([...requestErrorCodes, ...setupErrorCodes, 'Unauthorized', 'Forbidden'])),
         message: string,
         retryable: boolean,
       },
@@ -135,7 +136,7 @@ export type TimerView = Described<typeof TimerView>
 
 const actorFields = {
   id: string,
-  value: anything,
+  value: withoutUserData(anything),
   tags: array(string),
   status,
   version: string,
@@ -208,7 +209,7 @@ export const Entry = named(
         command: typed({ type: 'object' }),
         outcome: oneOf('applied', 'unhandled', 'failed', 'held'),
       },
-      { error: errorValue, value: anything, digest: string },
+      { error: errorValue, value: withoutUserData(anything), digest: string },
     ),
   ),
 )
@@ -285,9 +286,11 @@ export const Description = object(
     /** Absolute path of the data directory. */
     path: string,
     position: integer,
-    types: array(TypeView),
+    types: withoutUserData(array(TypeView)),
   },
   {
+    /** The names in the runtime's option `redact`. */
+    redact: array(string),
     /** Process id of the runtime that holds the directory; offline, of one that cannot be reached. */
     pid: integer,
     /** When it started, in ms since 1970; absent offline. */

@@ -15,8 +15,22 @@ import {
 /** Errors that callers may see. Others are logged and replaced by `internalError`. */
 export type PublicError = PerdureError | SetupError
 
+/** Codes that only HTTP responses have, with their statuses. */
+export const accessStatuses = { Unauthorized: 401, Forbidden: 403 } as const
+type AccessCode = keyof typeof accessStatuses
+
+/** The caller of an HTTP request is unknown, or lacks a permission. In a program, such as a worker, its code is `Unavailable`. */
+export class AccessError extends PerdureError {
+  readonly accessCode: AccessCode
+
+  constructor(accessCode: AccessCode, message: string, details?: Readonly<Record<string, unknown>>) {
+    super('Unavailable', message, { details })
+    this.accessCode = accessCode
+  }
+}
+
 export interface WireError {
-  readonly code: RequestErrorCode | SetupErrorCode
+  readonly code: RequestErrorCode | SetupErrorCode | AccessCode
   readonly message: string
   readonly retryable: boolean
   readonly actorId?: string
@@ -62,7 +76,7 @@ export function toWireError(error: PublicError): WireError {
   const { retryable, actorId } =
     error instanceof SetupError ? { retryable: false, actorId: undefined } : error
   return {
-    code,
+    code: error instanceof AccessError ? error.accessCode : code,
     message,
     retryable,
     ...defined({ actorId, details }),
@@ -92,6 +106,7 @@ export function internalError(what: string, retryable = false): UnavailableError
 /** Undefined for anything but a Perdure error. */
 export function fromWireError(value: unknown): PublicError | undefined {
   const { code, message, retryable, actorId, details, cause } = (value ?? {}) as Partial<WireError>
+  if (code === 'Unauthorized' || code === 'Forbidden') return new AccessError(code, String(message), details)
   // `JournalFull` exists as a request error, which is retryable, and as a setup error.
   const isRequest = code === 'JournalFull' && retryable === true
   if (!isRequest && isOneOf(SETUP_CODES, code)) return new SetupError(code, String(message), details)

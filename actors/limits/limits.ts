@@ -106,6 +106,8 @@ export const documentedLimits = {
   retentionPerSecond: 8_000,
   /** Interval of the compactions that remove the bytes of expired actors from the files. None runs if no actor has expired. */
   retentionEraseMs: 86_400_000,
+  /** How long the audit log keeps a record. */
+  auditRetainMs: 400 * 86_400_000,
   /** A journal compacts itself when at least this many bytes, and half of its file, are free. */
   compactFreeBytesMin: 64 * 1024 * 1024,
 

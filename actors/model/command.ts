@@ -5,6 +5,7 @@
 
 import type { ErrorValue } from '../errors/errors.js'
 import type { Address, InstanceId } from './address.js'
+import type { Caller } from './caller.js'
 import type { ListFilter } from './list.js'
 import type { TimerSortKey } from './sort-key.js'
 
@@ -38,6 +39,8 @@ interface Envelope {
   readonly callerVersion?: string
   /** Id of the letter in which it has waited for its actor's code. Not in entries. */
   readonly heldAs?: string
+  /** Who asked for it, for histories and the audit log. */
+  readonly caller?: Caller
 }
 
 interface ParsedEnvelope extends Envelope {

@@ -9,6 +9,7 @@
 import type { ErrorValue, TracedErrorValue } from '../errors/errors.js'
 import type { Address } from './address.js'
 import type { Attributes } from './attributes.js'
+import type { AuditRecord } from './audit.js'
 import type { ActorEvent, Command } from './command.js'
 import type { Policies } from './logic.js'
 import type { ActorRecord } from './record.js'
@@ -36,6 +37,8 @@ export interface Commit {
   readonly losses?: readonly Loss[]
   /** Applied after its entries. Absent: none. */
   readonly removals?: Removals
+  /** Who asked for its operations. Absent: none is recorded. */
+  readonly audit?: readonly AuditRecord[]
 }
 
 /** What a commit removes. It is invisible once the commit is durable; rows and bytes are deleted later. */

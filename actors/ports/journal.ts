@@ -7,6 +7,7 @@
 
 import type { Address } from '../model/address.js'
 import type { Attributes } from '../model/attributes.js'
+import type { AuditQuery, StoredAuditRecord } from '../model/audit.js'
 import type { Command } from '../model/command.js'
 import type {
   Commit,
@@ -108,6 +109,8 @@ export interface Journal extends CommitLog {
   /** Undefined when the dead letter does not exist. */
   deadLetter(id: string): StoredDeadLetter | undefined
   countDeadLetters(): number
+  /** A page of the audit log, newest first. */
+  audit(query: AuditQuery): readonly StoredAuditRecord[]
   /** All commits after a position, in order, as far as they are kept. For `verify`. */
   commits(after: number): IterableIterator<StoredCommit>
   /** The fingerprint stored for a version of a type. If there is none, `found` is stored. */
@@ -178,7 +181,7 @@ export interface StoredRecord {
 }
 
 /** A commit from the journal. Removed entries and their events may be missing; once it is materialized, so may its dead letters. */
-export interface StoredCommit extends Omit<Commit, 'records' | 'pending' | 'removals'> {
+export interface StoredCommit extends Omit<Commit, 'records' | 'pending' | 'removals' | 'audit'> {
   /** Records that are still kept in the form they were committed in, for comparison by `verify`. */
   readonly records: readonly ActorRecord[]
 }

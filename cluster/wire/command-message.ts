@@ -7,6 +7,7 @@ import { encode } from '../../actors/codec/codec.js'
 import { endRequestIn } from '../../actors/contract/command-verbs.js'
 import { InvalidEventError, InvalidKeyError } from '../../actors/errors/errors.js'
 import { type Address, encodeToken, rootOf } from '../../actors/model/address.js'
+import { callerHeader } from '../../actors/model/caller.js'
 import type { Command } from '../../actors/model/command.js'
 import { splitTrace } from '../../actors/model/trace-context.js'
 import { type Names, shardOf } from '../connection/names.js'
@@ -58,6 +59,7 @@ export function encodeCommand(
   if (replyTo !== undefined) headers.push([HEADER.reply, replyTo])
   if (until !== undefined) headers.push([HEADER.until, headerText(until)])
   if (command.callerVersion !== undefined) headers.push([HEADER.version, headerText(command.callerVersion)])
+  if (command.caller !== undefined) headers.push([HEADER.caller, callerHeader(command.caller)])
   if (isBare === true) headers.push([HEADER.bare, '1'])
   if (command.kind === 'message' && command.delayMs !== undefined)
     headers.push([HEADER.delay, command.delayMs.toString()])

@@ -30,6 +30,8 @@ export const HEADER = {
   start: 'Perdure-Start',
   /** The newest version of the type that the sender has. */
   version: 'Perdure-Version',
+  /** Who asked for the command (actors/model/caller.ts). */
+  caller: 'Perdure-Caller',
   traceparent: 'traceparent',
   tracestate: 'tracestate',
   baggage: 'baggage',

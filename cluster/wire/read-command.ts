@@ -18,6 +18,7 @@ import {
   decodeToken,
   encodeToken,
 } from '../../actors/model/address.js'
+import { callerIn } from '../../actors/model/caller.js'
 import type { ActorEvent, Command, Operation } from '../../actors/model/command.js'
 import { COMMAND_ID_CHARS_MAX } from '../../actors/model/command.js'
 import { joinTrace } from '../../actors/model/trace-context.js'
@@ -81,7 +82,8 @@ export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand
   const commandId = isRefusal(id) ? mintedId(message, deps) : id
   const refusal = firstRefusal(target, id, replyTo, until) ?? headersRefusal(address, message)
   const command = refusal ?? commandOf(message.body, fields, { commandId, target: address }, deps)
-  if (!isRefusal(command)) return { command: traced(versioned(command, fields), fields), ...replyOptions }
+  if (!isRefusal(command))
+    return { command: traced(versioned(attributed(command, fields), fields), fields), ...replyOptions }
   const placeholder: Command = {
     kind: 'message',
     commandId,
@@ -101,6 +103,11 @@ function firstRefusal(...parts: readonly unknown[]): PerdureError | undefined {
 
 function versioned(command: Command, { version }: HeaderFields): Command {
   return version === undefined ? command : { callerVersion: textOf(version) ?? version, ...command }
+}
+
+function attributed(command: Command, fields: HeaderFields): Command {
+  const caller = callerIn(fields.caller)
+  return caller === undefined ? command : { caller, ...command }
 }
 
 function traced(command: Command, fields: HeaderFields): Command {

@@ -37,6 +37,7 @@ const COPIED = [
   'actor_by_kind',
   'actor_by_attribute',
   'dead_letter',
+  'audit',
   'blob',
   'blob_chunk',
   'blob_hold',

@@ -7,6 +7,7 @@
  *
  * Invariant: the file is private and inconsistent until `finish` has returned.
  */
+
 import { blobHashesIn } from '../../actors/codec/blob.js'
 import { encode } from '../../actors/codec/codec.js'
 import type { Address } from '../../actors/model/address.js'
@@ -18,6 +19,7 @@ import { HighWaterFile, type HighWaterMark } from '../files/high-water.js'
 import type { EntryHead } from '../segment/rows.js'
 import { joinEntries, sealSegment } from '../segment/segment.js'
 import { endOf, materializedFact } from '../sqlite/memtable/load.js'
+import { AuditTable } from '../sqlite/tables/audit-table.js'
 import {
   DetachedEvents,
   FingerprintTable,
@@ -61,6 +63,7 @@ interface BufferedEntry {
 }
 
 export class JournalBuilder {
+  readonly audit: Pick<AuditTable, 'insert'>
   readonly #files: JournalFiles
   readonly #db: Connection
   readonly #prepare: (sql: string) => Statement
@@ -94,6 +97,7 @@ export class JournalBuilder {
     this.#kinds = new KindRows(db)
     this.#letters = new LetterRows(db)
     this.#detachedEvents = new DetachedEvents(db)
+    this.audit = new AuditTable(db)
     this.#at = at
     if (after > 0) this.#segments.empty(this.#writeSegment(after, NO_BYTES))
   }

@@ -3,9 +3,11 @@
  *
  * Every table must be listed as read or omitted; an unlisted one is an error, so a schema change cannot silently lose data.
  */
+
 import type { BlobSource } from '../../actors/codec/blob.js'
 import { BlobNotFoundError, SetupError } from '../../actors/errors/errors.js'
 import { type Address, encodeToken } from '../../actors/model/address.js'
+import type { StoredAuditRecord } from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
 import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
@@ -17,6 +19,7 @@ import { entryBytesAt, keptIndexes, tailOf } from '../segment/segment.js'
 import { openJournal } from '../sqlite/open.js'
 import { LetterTable } from '../sqlite/query/dead-letters.js'
 import { ActorTable } from '../sqlite/tables/actor-table.js'
+import { AuditTable } from '../sqlite/tables/audit-table.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import type { KindOf } from '../sqlite/writer/kind-rows.js'
 
@@ -27,6 +30,7 @@ const READ = [
   'segment',
   'segment_entries',
   'dead_letter',
+  'audit',
   'blob',
   'blob_chunk',
   'blob_hold',
@@ -192,6 +196,10 @@ export class JournalSource {
       yield letter
       after = letter.id
     }
+  }
+
+  audit(): Iterable<StoredAuditRecord> {
+    return new AuditTable(this.#db).all()
   }
 
   /** Without those of dead letters, which depend on their ids. */

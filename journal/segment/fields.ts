@@ -26,7 +26,7 @@ function fields<T>() {
 /** Required command fields precede the body. Rare ones follow it, where they can be omitted. */
 const head = ['kind', 'commandId', 'target'] as const
 const rest = ['sender', 'at', 'trace', 'attempts'] as const
-const deploy = ['callerVersion', 'heldAs'] as const
+const last = ['callerVersion', 'heldAs', 'caller'] as const
 export const commandFields = {
   start: fields<Extract<Command, { kind: 'start' }>>()(
     ...head,
@@ -39,7 +39,7 @@ export const commandFields = {
     'onlyIf',
     'sentHash',
     'isDetached',
-    ...deploy,
+    ...last,
   ),
   message: fields<Extract<Command, { kind: 'message' }>>()(
     ...head,
@@ -55,7 +55,7 @@ export const commandFields = {
     'onlyIf',
     'sentHash',
     'isCall',
-    ...deploy,
+    ...last,
   ),
   result: fields<Extract<Command, { kind: 'result' }>>()(
     ...head,
@@ -65,7 +65,7 @@ export const commandFields = {
     'redriven',
     'unheard',
     'onlyIf',
-    ...deploy,
+    ...last,
   ),
   timer: fields<Extract<Command, { kind: 'timer' }>>()(
     ...head,
@@ -74,7 +74,7 @@ export const commandFields = {
     'redriven',
     'unheard',
     'onlyIf',
-    ...deploy,
+    ...last,
   ),
   operator: fields<Extract<Command, { kind: 'operator' }>>()(
     ...head,
@@ -83,7 +83,7 @@ export const commandFields = {
     'redriven',
     'unheard',
     'onlyIf',
-    ...deploy,
+    ...last,
   ),
 } satisfies Record<Command['kind'], readonly string[]>
 

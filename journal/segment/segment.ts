@@ -4,10 +4,12 @@
  * Entries are kept as history, records only until they are materialized. They are therefore stored and hashed
  * separately, so the chain can still be verified when either is deleted.
  */
+
 import { hash } from 'node:crypto'
 import { decode, plainWriter, writeKnown } from '../../actors/codec/codec.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
+import type { AuditRecord } from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
 import type {
   Commit,
@@ -140,6 +142,7 @@ export interface SegmentContents {
   readonly deadLetters: readonly DeadLetter[]
   readonly settledLetters: readonly ResolvedLetter[]
   readonly removals?: Removals
+  readonly audit?: readonly AuditRecord[]
 }
 
 export interface RecordContents {
@@ -150,8 +153,8 @@ export interface RecordContents {
 }
 
 /**
- * Frames of the `records` buffer: pending commands, all indexes, one per record, then any removals and their base
- * records.
+ * Frames of the `records` buffer: pending commands, all indexes, one per record, then any removals and audit records,
+ * and the base records of the removals. Audit records are here so that an erasure finds them only in their table.
  */
 const PENDING_AT = 0
 const INDEXES_AT = 1
@@ -222,11 +225,13 @@ function writeEntries(
 
 function writeRecords(
   frames: FrameWriter,
-  { pending, records, removals }: Commit,
+  { pending, records, removals, audit }: Commit,
   statesBefore: StatesBefore = noneBefore,
 ): void {
   const { to } = frames
-  frames.begin(FIRST_RECORD_AT + records.length + (removals === undefined ? 0 : 1 + removals.bases.length))
+  const { roots = null, isErasure = false, bases = [] } = removals ?? {}
+  const hasMore = removals !== undefined || audit !== undefined
+  frames.begin(FIRST_RECORD_AT + records.length + (hasMore ? 1 + bases.length : 0))
   writeKnown(to, pending.map(commandRow.pack))
   frames.endPart()
   writeKnown(
@@ -240,22 +245,26 @@ function writeRecords(
     writeRecord(to, record, isLarge ? statesBefore(record.address) : undefined)
     frames.endPart()
   }
-  if (removals === undefined) return
-  writeKnown(to, [removals.roots, removals.isErasure])
+  if (!hasMore) return
+  writeKnown(to, audit === undefined ? [roots, isErasure] : [roots, isErasure, audit])
   frames.endPart()
-  for (const base of removals.bases) {
+  for (const base of bases) {
     writeRecord(to, base)
     frames.endPart()
   }
 }
 
-/** @param count number of records in the segment. */
-export function removalsIn(records: Buffer, count: number): Pick<Commit, 'removals'> {
+/** The removals and audit records of a segment. @param count number of records in it. */
+export function removalsIn(records: Buffer, count: number): Pick<Commit, 'removals' | 'audit'> {
   const length = frameCount(records) - FIRST_RECORD_AT - count - 1
   if (length < 0) return {}
-  const [roots, isErasure] = decode(recordAt(records, count)) as [string[], boolean]
+  const [roots, isErasure, audit] = decode(recordAt(records, count)) as [
+    string[] | null,
+    boolean,
+    AuditRecord[]?,
+  ]
   const bases = Array.from({ length }, (_, index) => unpackRecord(baseAt(records, count, index)))
-  return { removals: { roots, bases, isErasure } }
+  return { ...(roots && { removals: { roots, bases, isErasure } }), ...(audit && { audit }) }
 }
 
 /** The bytes of a base record. @param count number of records in the segment. */

@@ -12,6 +12,7 @@
 import { isJournalFull, JournalFullError, SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
+import type { AuditQuery, StoredAuditRecord } from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
 import type { Commit, InboxPosition, Loss } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
@@ -309,6 +310,10 @@ export class SqliteJournal implements Journal {
 
   deadLetter(id: string): StoredDeadLetter | undefined {
     return this.#read(() => this.#readers.letters.find(id))
+  }
+
+  audit(query: AuditQuery): readonly StoredAuditRecord[] {
+    return this.#read(() => this.#readers.audit.page(query, this.#readers.memTables.audit()))
   }
 
   countDeadLetters(): number {

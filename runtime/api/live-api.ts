@@ -3,6 +3,8 @@
  */
 
 import { encode, normalize, toErrorValue } from '../../actors/codec/codec.js'
+import type { AuditView } from '../../actors/contract/audit.js'
+import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import type { DefinitionView } from '../../actors/contract/definition.js'
 import type { LeasedTask, ReportResult } from '../../actors/contract/queues.js'
@@ -30,6 +32,7 @@ import type {
 import { InvalidEventError, NotStartedError } from '../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
+import type { Caller } from '../../actors/model/caller.js'
 import type { ActorEvent, MessageCommand, StartCommand } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { Behavior } from '../../actors/model/definition.js'
@@ -62,6 +65,7 @@ import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
 import { storedSystem } from '../system/shard-system.js'
+import { auditPage } from './common/audit-page.js'
 import { historyPage, lastSeqOf, withStacks } from './common/history-window.js'
 import { timelineOf } from './common/timeline.js'
 import { actorView, letterView, typeView } from './common/views.js'
@@ -93,6 +97,7 @@ export interface About {
   readonly pid: number
   /** Set once the inspector's server listens. */
   inspectUrl?: string
+  readonly redact?: readonly string[]
 }
 
 export class LiveApi implements Api {
@@ -231,22 +236,26 @@ export class LiveApi implements Api {
     return this.#receipt(await this.#deps.service.submit(endCommand('terminate', to, reason, names)))
   }
 
-  async quarantine({ address, reason }: { address: Address; reason: string }): Promise<ReceiptReply> {
+  async quarantine({ address, reason, caller }: Input<'quarantine'>): Promise<ReceiptReply> {
     const to = this.#root(address, QUARANTINE_IS_FOR_ROOTS)
-    return this.#receipt(await this.#deps.service.submit(quarantineCommand(to, reason)))
+    return this.#receipt(
+      await this.#deps.service.submit({ ...quarantineCommand(to, reason), ...defined({ caller }) }),
+    )
   }
 
-  async release({ address }: { address: Address }): Promise<ReceiptReply> {
+  async release({ address, ...request }: Input<'release'>): Promise<ReceiptReply> {
     const to = this.#root(address, QUARANTINE_IS_FOR_ROOTS)
-    return this.#receipt(await this.#deps.service.submit(releaseCommand(to)))
+    const command = { ...releaseCommand(to), ...defined({ caller: callerOf(request) }) }
+    return this.#receipt(await this.#deps.service.submit(command))
   }
 
-  async retry({ address }: { address: Address }): Promise<RetryReply> {
+  async retry({ address, ...request }: Input<'retry'>): Promise<RetryReply> {
     this.#assertKnown(address)
     const instance = this.#deps.shard().host.read(address)
     if (instance === undefined) throw new NotStartedError(address)
     const attempts = earlyRetries(instance)
-    await Promise.all(attempts.map(attempt => this.#deps.service.submit(attempt)))
+    const caller = callerOf(request) ?? PROGRAM
+    await Promise.all(attempts.map(attempt => this.#deps.service.submit({ ...attempt, caller })))
     return { begun: attempts.length }
   }
 
@@ -382,6 +391,10 @@ export class LiveApi implements Api {
     return { journal, clock, limits, bindings, scan: slices => service.scan(slices) }
   }
 
+  async audit(request: Input<'audit'> = {}): Promise<readonly AuditView[]> {
+    return auditPage(request, this.#deps.service)
+  }
+
   async deadLetters({ after, limit }: Input<'deadLetters'> = {}): Promise<DeadLetterView[]> {
     return (await this.#deps.service.deadLetters(after, this.#rows(limit))).map(letterView)
   }
@@ -391,25 +404,31 @@ export class LiveApi implements Api {
     return letter && letterView(letter)
   }
 
-  async retryDeadLetter({ id }: { id: string }): Promise<TellReply> {
-    const { commandId, position, handled } = await this.#deps.service.resolveDeadLetter({
-      type: 'redrive',
-      letter: id,
-    })
+  async retryDeadLetter({ id, ...request }: Input<'retryDeadLetter'>): Promise<TellReply> {
+    const { commandId, position, handled } = await this.#deps.service.resolveDeadLetter(
+      {
+        type: 'redrive',
+        letter: id,
+      },
+      callerOf(request) ?? PROGRAM,
+    )
     return { ...this.#receiptAt(commandId, position), handled }
   }
 
-  async dropDeadLetter({ id, reason }: { id: string; reason?: string }): Promise<ReceiptReply> {
+  async dropDeadLetter({ id, reason, caller = PROGRAM }: Input<'dropDeadLetter'>): Promise<ReceiptReply> {
     const { service } = this.#deps
     const why = reason === undefined ? {} : { reason: admitReason(`letter ${id}`, reason, service.limits) }
-    const { commandId, position } = await service.resolveDeadLetter({ type: 'drop', letter: id, ...why })
+    const { commandId, position } = await service.resolveDeadLetter(
+      { type: 'drop', letter: id, ...why },
+      caller,
+    )
     return this.#receiptAt(commandId, position)
   }
 
   /** The type need not be known: its definition may be retired. */
-  async erase({ address, wait }: Input<'erase'>): Promise<EraseReply> {
+  async erase({ address, wait, ...request }: Input<'erase'>): Promise<EraseReply> {
     const { service, eraseCopies } = this.#deps
-    const reply = await service.erase({ address })
+    const reply = await service.erase({ address, ...request })
     // An actor that has got the address since then keeps its events.
     const successor = service.journal.read(address)?.record.incarnation ?? service.journal.position + 1
     if (wait === true) await eraseCopies?.(address, successor - 1)
@@ -474,6 +493,9 @@ export class LiveApi implements Api {
 async function* views(address: Address, states: AsyncIterable<CommittedState>): AsyncGenerator<ActorView> {
   for await (const committed of states) yield actorView(address, committed)
 }
+
+/** Without a caller, a retry or a drop could not be told from those of the engine. */
+const PROGRAM: Caller = { via: 'program' }
 
 const QUARANTINE_IS_FOR_ROOTS = 'an actor is quarantined with all its children'
 

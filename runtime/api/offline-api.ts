@@ -12,10 +12,13 @@ import type { Limits } from '../../actors/limits/limits.js'
 import { idOf } from '../../actors/model/address.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
+import { defined } from '../../actors/util/defined.js'
 import { runToCompletion } from '../../journal/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { storedRedactedFields } from '../shard/redacted-fields.js'
 import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
 import { storedSystem } from '../system/shard-system.js'
+import { auditPage } from './common/audit-page.js'
 import { forwardingApi } from './common/forwarding-api.js'
 import { historyPage, lastSeqOf, withStacks } from './common/history-window.js'
 import { offlineView } from './common/offline-view.js'
@@ -58,6 +61,7 @@ export function offlineApi(deps: OfflineDeps): Api {
       mode: 'offline',
       path,
       pid: deps.holderPid,
+      ...defined({ redact: storedRedactedFields(path) }),
       position: journal.position,
       types: typesIn(deps),
     }),
@@ -88,6 +92,7 @@ export function offlineApi(deps: OfflineDeps): Api {
     },
     list: async (request = {}) => listed(request, listing),
     count: async (request = {}) => counted(request, listing),
+    audit: async (request = {}) => auditPage(request, deps),
     deadLetters: async ({ after, limit } = {}) => journal.deadLetters(after, rows(limit)).map(letterView),
     deadLetter: async ({ id }) => {
       const letter = journal.deadLetter(id)

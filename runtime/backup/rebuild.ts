@@ -130,6 +130,7 @@ export class Rebuild {
       await this.#copyHistories()
       await this.#copyBlobs()
       await this.#copyDeadLetters()
+      await this.#copyAudit()
       await this.#copyCommands()
       await this.#finish()
     } finally {
@@ -268,6 +269,17 @@ export class Rebuild {
       this.#counts[head.letter.heldFor === undefined ? 'deadLetters' : 'commands']++
       await this.#pace('restoring dead letters', this.#counts.deadLetters)
     }
+  }
+
+  /** Records of erased actors have no address, and go to the first shard. */
+  async #copyAudit(): Promise<void> {
+    let count = 0
+    for (const journal of this.#contents.journals)
+      for (const record of journal.audit()) {
+        const builder = record.address === undefined ? this.#builders[0]! : this.#builderOf(record.address)
+        builder.audit.insert(record)
+        await this.#pace('restoring the audit log', ++count)
+      }
   }
 
   async #copyCommands(): Promise<void> {

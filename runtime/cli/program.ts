@@ -5,6 +5,7 @@
 import { Command } from 'commander'
 import { packageVersion } from '../util/package-version.js'
 import { beatCommand, doneCommand } from './commands/attempts.js'
+import { auditCommand } from './commands/audit.js'
 import { backupCommand, restoreCommand } from './commands/backup.js'
 import { batchCommand } from './commands/batch.js'
 import { addCompletion } from './commands/completion.js'
@@ -60,6 +61,7 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     listCommand(),
     historyCommand(),
     timelineCommand(),
+    auditCommand(),
     watchCommand(),
     statsCommand(),
     systemCommand(),

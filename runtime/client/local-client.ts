@@ -14,6 +14,7 @@ import { filterFields, hasFields, isString } from '../../actors/options/field-ch
 import type { ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
+import type { AccessOptions } from '../api/http/access.js'
 import type { HttpHandler } from '../api/http/exchange.js'
 import { type FetchHandler, fetchHandler } from '../api/http/fetch.js'
 import { type HandlerDeps, httpHandler } from '../api/http/handler.js'
@@ -47,7 +48,10 @@ export class LocalClient {
   readonly #service: ActorService
   readonly #logger: HostLogger | undefined
   #handler: HttpHandler | undefined
+  #consoleApi: HttpHandler | undefined
   readonly groups: ConsumerGroups
+  /** Set before the client is handed to the program. */
+  access: AccessOptions & { readonly redactInConsole?: readonly string[] | undefined } = {}
   /** Set for the members and clients of a cluster. */
   backupCluster: ((to: string, signal: AbortSignal) => Promise<Backup>) | undefined
   readonly handler: HttpHandler = (request, response) => {
@@ -55,7 +59,12 @@ export class LocalClient {
     this.#handler(request, response)
   }
   readonly fetch: FetchHandler = fetchHandler(this.handler)
-  readonly console: ConsoleHandler = consoleHandler(this.handler)
+  readonly console: ConsoleHandler = consoleHandler((request, response) => {
+    const { authorize, redact, redactInConsole = redact } = this.access
+    const access = { authorize, redact: redactInConsole }
+    this.#consoleApi ??= httpHandler(this.api, { ...this.handlerDeps, access, via: 'console' })
+    this.#consoleApi(request, response)
+  })
 
   constructor(service: ActorService, logger?: HostLogger) {
     this.groups = new ConsumerGroups(service, logger)
@@ -72,6 +81,7 @@ export class LocalClient {
   get handlerDeps(): HandlerDeps {
     const { clock, limits } = this.#service
     return {
+      access: this.access,
       clock,
       limits,
       logger: this.#logger ?? quietLogger(),

@@ -69,8 +69,8 @@ export interface Client extends AsyncDisposable {
   /** A handle on the attempt that an activity has handed off with that token. @throws PerdureError `InvalidEvent` for a malformed token */
   attempt(token: string): AttemptHandle
   /**
-   * The HTTP API for any Node server: `createServer(runtime.handler)`, or mounted in a router that removes its prefix from `req.url`. It has no
-   * authentication: put your own before it.
+   * The HTTP API for any Node server: `createServer(runtime.handler)`, or mounted in a router that removes its prefix from `req.url`. Without the
+   * option `authorize` it allows every request.
    */
   readonly handler: (request: IncomingMessage, response: ServerResponse) => void
   /**

@@ -8,10 +8,9 @@ import { toErrorValue, toJson } from '../../actors/codec/codec.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { Reference } from '../../actors/model/reference.js'
+import { redacted } from '../api/common/redaction.js'
 import type { Inspection } from './options.js'
 import type { Message } from './protocol.js'
-
-const REDACTED = '[redacted]'
 
 export class Redactor {
   readonly #inspection: Inspection
@@ -59,7 +58,7 @@ export class Redactor {
 
   #written(message: Message): string | undefined {
     try {
-      return toJson(this.#withoutUndefined(this.#redacted(message)))
+      return toJson(withoutUndefined(this.#redacted(message)))
     } catch {
       return undefined
     }
@@ -85,26 +84,20 @@ export class Redactor {
 
   #hidden(value: unknown): unknown {
     const { redact } = this.#inspection
-    return redact.size === 0 ? value : rewritten(value, key => typeof key === 'string' && redact.has(key))
-  }
-
-  #withoutUndefined(value: unknown): unknown {
-    return rewritten(value, () => false)
+    return redact.size === 0 ? value : redacted(value, redact)
   }
 }
 
-/** A copy without undefined fields, in which `isHidden` fields are replaced. */
-function rewritten(value: unknown, isHidden: (key: unknown) => boolean): unknown {
+function withoutUndefined(value: unknown): unknown {
   if (typeof value !== 'object' || value === null || value instanceof Reference) return value
-  const field = (key: unknown, item: unknown) => (isHidden(key) ? REDACTED : rewritten(item, isHidden))
-  if (Array.isArray(value)) return value.map(item => rewritten(item, isHidden))
-  if (value instanceof Map) return new Map([...value].map(([key, item]) => [key, field(key, item)]))
-  if (value instanceof Set) return new Set([...value].map(item => rewritten(item, isHidden)))
-  if (value instanceof Error) return rewritten({ ...toErrorValue(value) }, isHidden)
+  if (Array.isArray(value)) return value.map(withoutUndefined)
+  if (value instanceof Map) return new Map([...value].map(([key, item]) => [key, withoutUndefined(item)]))
+  if (value instanceof Set) return new Set([...value].map(withoutUndefined))
+  if (value instanceof Error) return withoutUndefined({ ...toErrorValue(value) })
   const prototype: unknown = Object.getPrototypeOf(value)
   if (prototype !== Object.prototype && prototype !== null) return value
   const entries = Object.entries(value).filter(([, item]) => item !== undefined)
-  return Object.fromEntries(entries.map(([key, item]) => [key, field(key, item)]))
+  return Object.fromEntries(entries.map(([key, item]) => [key, withoutUndefined(item)]))
 }
 
 /** The message without its payload, with a note that says why. */

@@ -3,8 +3,10 @@
 import type { EraseReply } from '../../actors/contract/views.js'
 import { InvalidEventError } from '../../actors/errors/errors.js'
 import { type Address, parentOf, rootOf, typeOf } from '../../actors/model/address.js'
+import { ERASED } from '../../actors/model/audit.js'
+import type { Caller } from '../../actors/model/caller.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import { type ActorService, ERASED } from '../client/handle/service.js'
+import type { ActorService } from '../client/handle/service.js'
 import type { ShardHost } from '../engine/shard-host.js'
 
 const CHILDREN_PAGE = 100
@@ -24,6 +26,7 @@ export async function eraseActor(
   address: Address,
   { host, journal }: { readonly host: ShardHost; readonly journal: Journal },
   service: Pick<ActorService, 'submit' | 'mintId' | 'list'>,
+  caller: Caller | undefined,
 ): Promise<EraseReply> {
   assertErasable(address)
   host.retention.assertCanErase(address)
@@ -47,7 +50,7 @@ export async function eraseActor(
   }
   if (host.refusal !== undefined) throw host.refusal
   const existed = journal.stateOf(address) !== undefined
-  await host.retention.erase(address)
+  await host.retention.erase(address, caller)
   if (journal.hasErasure) await journal.compact()
   return { existed }
 }

@@ -7,12 +7,14 @@ import type { EraseReply, ReceiptReply } from '../../actors/contract/views.js'
 import { NotStartedError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { type Address, rootOf } from '../../actors/model/address.js'
+import { ERASED } from '../../actors/model/audit.js'
+import type { Caller } from '../../actors/model/caller.js'
 import type { Command, OperatorCommand } from '../../actors/model/command.js'
 import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
 import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import { ERASED } from '../client/handle/service.js'
+import { auditRecordOf, erasureRecord } from '../engine/commit/audit-records.js'
 import { indexOf } from '../engine/commit/record-index.js'
 import { lossesAfter } from '../engine/recovery/lost-attempts.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
@@ -56,12 +58,14 @@ export async function commitOperation(operation: OperatorCommand, deps: OfflineD
     // An operation for a child must not overtake an earlier one, such as its spawn.
     for (const sent of sends) (awaitingOperations.has(sent.target) ? pending : operations).push(sent)
   }
-  if (entries.length > 0) await commitOffline({ entries, records, pending: [...released, ...pending] }, deps)
+  const audit = entries.flatMap(({ command, seq }) => auditRecordOf(command, deps.clock.now(), seq) ?? [])
+  if (entries.length > 0)
+    await commitOffline({ entries, records, audit, pending: [...released, ...pending] }, deps)
   return { id: operation.commandId, position: journal.position, durability: 'disk', duplicate: false }
 }
 
 /** Erases a root with its children. The commands that notify linked actors become pending, for the next runtime. */
-export async function eraseOffline(root: Address, deps: OfflineDeps): Promise<EraseReply> {
+export async function eraseOffline(root: Address, deps: OfflineDeps, caller?: Caller): Promise<EraseReply> {
   assertErasable(root)
   const { journal } = deps
   const pending = journal.pending().filter(({ target }) => rootOf(target) !== root)
@@ -80,7 +84,8 @@ export async function eraseOffline(root: Address, deps: OfflineDeps): Promise<Er
     if (application.kind !== 'applied') continue
     for (const sent of application.sends) (rootOf(sent.target) === root ? operations : pending).push(sent)
   }
-  await commitOffline({ pending, removals: { roots: [root], bases: [], isErasure: true } }, deps)
+  const audit = [erasureRecord(root, caller, deps.clock.now())]
+  await commitOffline({ pending, audit, removals: { roots: [root], bases: [], isErasure: true } }, deps)
   if (journal.hasErasure) await journal.compact()
   return { existed }
 }

@@ -4,6 +4,7 @@
  */
 
 import { encode } from '../../actors/codec/codec.js'
+import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Input } from '../../actors/contract/contract.js'
 import {
   InvalidEventError,
@@ -210,7 +211,7 @@ export class OwnerRevisions implements Revisions {
   #submit(
     target: Address,
     order: RevisionOperation,
-    { id, trace }: Pick<Input<'upgrade'>, 'id' | 'trace'>,
+    { id, trace, ...request }: Pick<Input<'upgrade'>, 'id' | 'trace' | 'caller' | 'reason'>,
     onlyIf?: ListFilter,
   ): Promise<AppliedCommand> {
     const { service } = this.#deps
@@ -220,7 +221,7 @@ export class OwnerRevisions implements Revisions {
       commandId,
       target,
       order,
-      ...defined({ trace, onlyIf }),
+      ...defined({ trace, onlyIf, caller: order.type === 'reset' ? request.caller : callerOf(request) }),
     })
   }
 }

@@ -1,11 +1,13 @@
 /** `ActorService` on a shard host in this process. */
 
 import { encodedLength } from '../../actors/codec/codec.js'
+import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import type { CompactReply, EraseReply, PublishedPage } from '../../actors/contract/views.js'
 import { DeadLetterNotFoundError, LaterEntryError, PerdureError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
+import type { Caller } from '../../actors/model/caller.js'
 import type { ActorEvent, Command, DeadLetterOperation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { BlobStore } from '../../actors/ports/blobs.js'
@@ -162,13 +164,19 @@ export class ShardService implements ActorService {
    * @throws DeadLetterNotFoundError when there is no such letter any more; StepFailedError when the command failed again, which made a new
    * letter; any other PerdureError when the operation was refused and the letter is still there.
    */
-  async resolveDeadLetter(order: DeadLetterOperation): Promise<LetterReceipt> {
+  async resolveDeadLetter(order: DeadLetterOperation, caller?: Caller): Promise<LetterReceipt> {
     const letter = this.journal.deadLetter(order.letter)
     if (letter === undefined || this.#open().host.heldForCode.isHeld(letter.id))
       throw new DeadLetterNotFoundError(order.letter)
     if (order.type === 'redrive') await awaitSchemas(letter.command, this.#deps.bindings, true)
     const { target } = letter.command
-    const command: Command = { kind: 'operator', commandId: this.mintId(), target, order }
+    const command: Command = {
+      kind: 'operator',
+      commandId: this.mintId(),
+      target,
+      order,
+      ...(caller && { caller }),
+    }
     return this.#offer(command, outcome => 'letter' in outcome && outcome.letter)
   }
 
@@ -211,9 +219,9 @@ export class ShardService implements ActorService {
     }
   }
 
-  async erase({ address }: { readonly address: Address }): Promise<EraseReply> {
+  async erase(request: Input<'erase'>): Promise<EraseReply> {
     const { blobs } = this
-    const reply = await eraseActor(address, this.#open(), this)
+    const reply = await eraseActor(request.address, this.#open(), this, callerOf(request))
     // Other shards may not respond. The collector logs that and retries.
     await blobs.collected?.().catch(() => {})
     return reply

@@ -9,6 +9,12 @@ import { encodedLength, normalize } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import { type Address, idOf, parentOf, rootOf } from '../../actors/model/address.js'
+import {
+  type AuditQuery,
+  afterErasure,
+  type StoredAuditRecord,
+  withAuditIds,
+} from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
 import type {
   Commit,
@@ -59,6 +65,7 @@ export class MemoryJournal implements Journal {
   #actors = new Map<Address, StoredActor>()
   #bases = new Map<Address, ActorRecord>()
   #letters: StoredDeadLetter[] = []
+  #audit: StoredAuditRecord[] = []
   #fingerprints = new Map<string, string>()
   #attributes = new Map<string, AttributeIndexProgress>()
   #position = 0
@@ -77,8 +84,15 @@ export class MemoryJournal implements Journal {
   async append(commit: Commit, at?: LogPosition): Promise<void> {
     checkCommit(commit, this.#position, id => this.deadLetter(id) !== undefined)
     const kept = normalize(commit)
-    const { records, pending, removals, ...rest } = kept
+    const { records, pending, removals, audit = [], ...rest } = kept
     this.#count++
+    for (const record of withAuditIds(audit, this.#count)) {
+      if (record.operation === 'erase')
+        this.#audit = this.#audit.flatMap(one =>
+          one.actor === record.actor ? (afterErasure(one) ?? []) : one,
+        )
+      this.#audit.push(record)
+    }
     this.#pending = pending
     this.#position += kept.entries.length
     this.#commits.push({ ...rest, records: records.map(change => change.record), last: this.#position })
@@ -235,6 +249,15 @@ export class MemoryJournal implements Journal {
 
   deadLetter(id: string): StoredDeadLetter | undefined {
     return normalize(this.#letters.find(letter => letter.id === id))
+  }
+
+  audit({ before = '~', since, limit, ...filter }: AuditQuery): readonly StoredAuditRecord[] {
+    const matches = (one: StoredAuditRecord) =>
+      Object.entries(filter).every(([name, value]) => value === undefined || Reflect.get(one, name) === value)
+    return this.#audit
+      .filter(one => one.id < before && one.at >= since && matches(one))
+      .sort((a, b) => (a.id < b.id ? 1 : -1))
+      .slice(0, limit)
   }
 
   countDeadLetters(): number {

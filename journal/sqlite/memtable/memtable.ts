@@ -9,6 +9,7 @@
 
 import TinyQueue from 'tinyqueue'
 import { type Address, rootOf } from '../../../actors/model/address.js'
+import { type StoredAuditRecord, withAuditIds } from '../../../actors/model/audit.js'
 import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commit.js'
 import type { DueActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { letterId } from '../../common/query.js'
@@ -48,6 +49,8 @@ export class MemTable {
   readonly deadLetters = new Map<string, StoredDeadLetter>()
   /** Ids of redriven or dropped letters, from this memtable or earlier. */
   readonly settledLetters = new Set<string>()
+  /** In the order of their commits. */
+  readonly audit: StoredAuditRecord[] = []
   /** Roots that were removed with their children, each with the last position at that time. */
   readonly removed = new Map<Address, number>()
   /** For each actor with a pruned history, the record after the last pruned entry. */
@@ -71,7 +74,7 @@ export class MemTable {
 
   add(
     segment: PackedSegment,
-    { entries, records, deadLetters, settledLetters, removals }: SegmentContents,
+    { entries, records, deadLetters, settledLetters, removals, audit }: SegmentContents,
   ): void {
     const ordinal = this.segments.push(segment) - 1
     this.bytes += segment.entries.length + segment.records.length
@@ -80,6 +83,7 @@ export class MemTable {
       this.deadLetters.set(id, { ...letter, id })
     })
     for (const { id } of settledLetters) this.settledLetters.add(id)
+    if (audit !== undefined) this.audit.push(...withAuditIds(audit, segment.number))
     for (let at = 0; at < records.length; at++) this.#addRecord(records[at]!, segment, at)
     for (let at = 0; at < entries.length; at++) {
       const { address, seq } = entries[at]!

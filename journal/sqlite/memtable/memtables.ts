@@ -7,6 +7,7 @@
  */
 
 import type { Address } from '../../../actors/model/address.js'
+import type { StoredAuditRecord } from '../../../actors/model/audit.js'
 import type { DueActor, JournalBacklog, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { keptSnapshots } from '../../common/snapshots.js'
 import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
@@ -156,6 +157,11 @@ export class MemTables {
     return keptSnapshots(
       this.#sinceRemoval(address).flatMap(memTable => memTable.get(address)?.snapshots ?? []),
     )
+  }
+
+  /** In the order of their commits. */
+  audit(): readonly StoredAuditRecord[] {
+    return this.#memTables.flatMap(memTable => memTable.audit)
   }
 
   /** Oldest first, including letters that were since redriven or dropped. */

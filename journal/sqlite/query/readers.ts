@@ -2,6 +2,7 @@
  * The readers of one connection to a journal, and the decoding of stored commits. The readers are created again when a
  * compaction has replaced the file.
  */
+
 import type { Address } from '../../../actors/model/address.js'
 import type { StateAt } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
@@ -19,6 +20,7 @@ import { contentsOf, entryAt, keptIndexes, recordsIn, tailOf } from '../../segme
 import { unmaterializedSegments } from '../memtable/load.js'
 import { MemTables } from '../memtable/memtables.js'
 import { ActorTable, type Damage, MaterializedStates } from '../tables/actor-table.js'
+import { AuditTable } from '../tables/audit-table.js'
 import { AttributeProgress, FingerprintTable, MetadataRow } from '../tables/facts.js'
 import { type KeptSegment, SegmentTable } from '../tables/segment-table.js'
 import { ActorIndex } from './actor-index.js'
@@ -37,6 +39,7 @@ export class Readers {
   readonly due: Due
   readonly lists: Lists
   readonly letters: Letters
+  readonly audit: AuditTable
   readonly fingerprints: FingerprintTable
   readonly metadataRow: MetadataRow
   readonly attributeProgress: AttributeProgress
@@ -56,6 +59,7 @@ export class Readers {
     this.due = new Due(db, memTables)
     this.lists = new Lists(this.actors, new ActorIndex(db), memTables)
     this.letters = new Letters(new LetterTable(db), memTables)
+    this.audit = new AuditTable(db)
     this.fingerprints = new FingerprintTable(db)
     this.metadataRow = new MetadataRow(db)
     this.attributeProgress = new AttributeProgress(db)

@@ -357,7 +357,22 @@ const newSegments = `
   ) STRICT;
 `
 
+/** The audit log (audit-table.ts). */
+const audit = `
+  CREATE TABLE audit (
+    id TEXT PRIMARY KEY, -- begins with the time
+    actor TEXT NOT NULL, -- a hash of the root's address
+    caller TEXT,
+    type TEXT NOT NULL,
+    record BLOB NOT NULL
+  ) STRICT, WITHOUT ROWID;
+  CREATE INDEX audit_by_actor ON audit (actor);
+  CREATE INDEX audit_by_caller ON audit (caller) WHERE caller IS NOT NULL;
+  CREATE INDEX audit_by_type ON audit (type);
+`
+
 const dropBlobs = `
+  DROP TABLE audit;
   DROP TABLE new_segment;
   DROP TRIGGER dead_letter_blobs_released;
   DROP TABLE blob_hold;
@@ -367,6 +382,7 @@ const dropBlobs = `
 
 /** Lets a read-only connection use the schemas before `blobs`. */
 const withoutBlobs = `
+  CREATE TEMP TABLE audit (id, actor, caller, type, record);
   CREATE TEMP TABLE blob (no, hash, size, expires_at);
   CREATE TEMP TABLE blob_hold (address, letter, hash, seq);
 `
@@ -403,7 +419,7 @@ const migrations: readonly string[] = [
   losses,
   lists,
   removals,
-  blobs + newSegments,
+  blobs + newSegments + audit,
 ]
 
 /** The schema this code reads and writes. */

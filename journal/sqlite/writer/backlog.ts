@@ -29,6 +29,7 @@ export type JournalLimits = Pick<
   | 'compactFreeBytesMin'
   | 'compactInPlaceBytesMax'
   | 'blobUnusedMs'
+  | 'auditRetainMs'
 >
 
 export type BacklogLimits = Pick<

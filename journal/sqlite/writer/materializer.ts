@@ -17,6 +17,7 @@ import { entryBytesAt, pendingBytes } from '../../segment/segment.js'
 import { materializedFact } from '../memtable/load.js'
 import type { MemTable, MemTableActor } from '../memtable/memtable.js'
 import { writeAttributes } from '../tables/attribute-text.js'
+import { AuditTable } from '../tables/audit-table.js'
 import { AttributeProgress } from '../tables/facts.js'
 import { hasCurrentSchema } from '../tables/schema.js'
 import type { SegmentTable } from '../tables/segment-table.js'
@@ -49,12 +50,22 @@ export class Materializer {
   readonly #kinds: KindRows
   readonly #segments: SegmentTable
   readonly #mayCompress: boolean
+  readonly #audit: AuditTable
+  readonly #auditRetainMs: number
   readonly #writeFact: Statement
   readonly #removalMark: () => number
   readonly #json = new HistoryJson()
   #columnsByValue = new Map<string, ValueColumns>()
 
-  constructor(db: Connection, segments: SegmentTable, letters: LetterRows, kinds: KindRows) {
+  constructor(
+    db: Connection,
+    segments: SegmentTable,
+    letters: LetterRows,
+    kinds: KindRows,
+    auditRetainMs: number,
+  ) {
+    this.#audit = new AuditTable(db)
+    this.#auditRetainMs = auditRetainMs
     this.removal = new RowRemoval(db, letters)
     this.blobs = new BlobRows(db)
     this.#letters = letters
@@ -176,6 +187,7 @@ export class Materializer {
     this.blobs.materialize(memTable)
     for (const letter of memTable.deadLetters.values()) this.#letters.insert(letter)
     for (const id of memTable.settledLetters) this.#letters.delete(id)
+    this.#audit.materialize(memTable.audit, last.at - this.#auditRetainMs)
     const pending = pendingBytes(last.records)
     this.#segments.keepUpTo(last.number)
     if (!this.keepsRecords) this.#segments.dropRecordsUpTo(last.number)

@@ -98,7 +98,7 @@ export class Writer {
     const kinds = new KindRows(db)
     this.#kinds = kinds
     this.#kindBackfill = new KindBackfill(db, kinds)
-    this.#materializer = new Materializer(db, this.#segments, letters, kinds)
+    this.#materializer = new Materializer(db, this.#segments, letters, kinds, limits.auditRetainMs)
     const states = new MaterializedStates(db)
     this.#backlog = new Backlog(limits, address => states.find(address), deps.journals ?? (() => 1))
     this.#wal = new WriteAheadLog(db, journal, limits)

@@ -12,6 +12,8 @@ export interface HttpRequest extends Readable {
   readonly headers: IncomingHttpHeaders
   /** Whether the client has sent all of the request. */
   readonly complete: boolean
+  /** The web request that it was made from. */
+  readonly original?: Request
 }
 
 export interface HttpResponse extends Writable {

@@ -3,13 +3,20 @@ import type { OutgoingHttpHeaders } from 'node:http'
 import { Readable, Writable } from 'node:stream'
 import { onAbort } from '../../../actors/util/on-abort.js'
 import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
-import { ROUTE_ROOTS } from './handler.js'
+import { isRoute } from './handler.js'
 
 /** `context` is `{ basePath }`, or whatever a framework passes to its handlers. */
 export type FetchHandler = (
   request: Request,
   context?: { readonly basePath: string } | object,
 ) => Promise<Response>
+
+/** A mount path may have any other segment, such as `system`, so those begin a route only if the rest of the path fits it. */
+const RESERVED_ROOTS: ReadonlySet<string> = new Set(
+  'stats actors events activities queues dead-letters compact backup blobs openapi.json metrics healthz readyz'.split(
+    ' ',
+  ),
+)
 
 /** nginx's status for a request whose client has disconnected. */
 const CLIENT_CLOSED = 499
@@ -51,7 +58,9 @@ async function routePath(path: string, context: { basePath?: unknown; params?: u
     const end = segments.at(-1) === '' ? segments.length - 1 : segments.length
     return `/${segments.slice(end - catchAll.length, end).join('/')}`
   }
-  const start = segments.findIndex(segment => ROUTE_ROOTS.has(segment))
+  const start = segments.findIndex(
+    (segment, index) => RESERVED_ROOTS.has(segment) || isRoute(segments.slice(index)),
+  )
   if (start !== -1) return `/${segments.slice(start).join('/')}`
   return 'params' in context || path.endsWith('/') ? '/' : path
 }
@@ -66,6 +75,7 @@ function requestOf(request: Request, { host, search }: URL, path: string): HttpR
     url: `${path}${search}`,
     headers: { host, ...Object.fromEntries(request.headers) },
     complete: true,
+    original: request,
   })
 }
 

@@ -1,11 +1,11 @@
 /**
- * The HTTP handler: routes requests to the verbs of the contract, for Node servers and, through fetch.ts, for web requests. It has no
- * authentication; that is the task of the server it is mounted in.
+ * The HTTP handler: routes requests to the verbs of the contract, for Node servers and, through fetch.ts, for web requests. With the hook
+ * `authorize`, only the health checks are served without asking it.
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
-import type { Verb } from '../../../actors/contract/schema.js'
+import { type Api, publicName, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
+import { ROLES, type Role, type Verb } from '../../../actors/contract/schema.js'
 import type { AskReply } from '../../../actors/contract/views.js'
 import {
   DeadLetterNotFoundError,
@@ -15,22 +15,39 @@ import {
   RemovedError,
   UnavailableError,
 } from '../../../actors/errors/errors.js'
+import { AccessError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { rootOf } from '../../../actors/model/address.js'
+import { type Caller, callerIn } from '../../../actors/model/caller.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { defined } from '../../../actors/util/defined.js'
 import { parseEventId } from '../../client/handle/resumed-events.js'
 import { isErased } from '../../client/handle/service.js'
+import { GROUP_TYPE } from '../../features/consumer-groups/group-actor.js'
+import { redactingApi } from '../common/redaction.js'
+import { type AccessOptions, Guard } from './access.js'
 import { serveBlob } from './blobs.js'
 import { assertNotForged } from './cross-origin.js'
 import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
 import { openApiDocument } from './openapi.js'
-import { BLOB_PATH, decoded, HEALTH_PATH, METRICS_PATH, OPENAPI_PATH, READY_PATH } from './paths.js'
-import { bodyOf, one, oneOf, readInput, unexpectedBodyOf } from './read-input.js'
+import {
+  BLOB_PATH,
+  CALLER_HEADER,
+  CALLER_PATH,
+  decoded,
+  HEALTH_PATH,
+  METRICS_PATH,
+  OPENAPI_PATH,
+  READY_PATH,
+} from './paths.js'
+import { bodyOf, one, oneOf, type RequestParts, readInput, unexpectedBodyOf } from './read-input.js'
 import { HttpRefusal, reply, replyDocument, replyError, replyMetrics, SAFE_HEADERS } from './replies.js'
 import { type StreamDeps, stream } from './stream.js'
 
 export interface HandlerDeps {
+  /** Does not apply to the control socket. */
+  readonly access?: AccessOptions
   readonly clock: Clock
   readonly limits: Limits
   /** Calls the listener once when the runtime has ended. Returns a function that stops it. */
@@ -67,12 +84,17 @@ export function metricsOff(): UnavailableError {
 export interface HandlerOptions extends HandlerDeps {
   /** Whether requests may contain paths on this machine: only for the control socket. */
   readonly isLocal?: boolean
+  /** How the audit log says that requests came. Default: `http`. */
+  readonly via?: Caller['via']
 }
 
-export function httpHandler(api: Api, options: HandlerOptions): HttpHandler {
+export function httpHandler(whole: Api, options: HandlerOptions): HttpHandler {
+  const { authorize, redact } = (options.isLocal !== true && options.access) || {}
+  const api = redactingApi(whole, new Set(redact))
+  const guard = authorize && new Guard(authorize, whole, options)
   const unexpected = (error: unknown) =>
     options.logger.error({ error: toErrorValue(error) }, 'an HTTP request failed unexpectedly')
-  const deps = { ...options, unexpected }
+  const deps = { ...options, unexpected, guard }
   return (request, response) => {
     response.on('error', () => response.destroy())
     serve(api, request, response, deps).catch(error => {
@@ -85,7 +107,14 @@ export function httpHandler(api: Api, options: HandlerOptions): HttpHandler {
   }
 }
 
-type HandlerContext = HandlerOptions & StreamDeps
+type HandlerContext = HandlerOptions & StreamDeps & { readonly guard: Guard | undefined }
+
+/** Workers read and store blobs too, and whoever stores one asks for its size first. */
+const BLOB_ROLES: Readonly<Record<string, readonly [Role, ...Role[]]>> = {
+  GET: ['view', 'work'],
+  HEAD: ['view', 'act', 'work'],
+  PUT: ['act', 'work'],
+}
 
 async function serve(
   api: Api,
@@ -101,24 +130,34 @@ async function serve(
     return
   }
   const { what, params } = route.take(method)
+  const query = new URLSearchParams(search)
+  if (what === 'caller') {
+    const scope = defined({ type: one(query, 'type'), key: one(query, 'key') })
+    return reply(request, response, 200, {
+      ok: true,
+      roles: ROLES,
+      ...(await deps.guard?.caller(request, scope)),
+    })
+  }
+  if (what === 'openapi' || what === 'metrics') await deps.guard?.any(request, { verb: what, role: 'view' })
   if (what === 'openapi') return replyDocument(response, openApiDocument(await api.describe()))
   if (what === 'metrics') return replyMetrics(response, await metricsOf(deps))
   if (what === 'healthz' || what === 'readyz')
     return reply(request, response, 200, { ok: true, status: await healthStatus(what, deps) })
   if (what === 'blob') {
+    const [role, ...others] = BLOB_ROLES[method]!
+    await deps.guard?.any(request, { verb: what, role }, others)
     if (deps.blobs === undefined) throw new UnavailableError('no blobs are stored here', undefined, false)
     return serveBlob(params.hash!, request, response, { store: deps.blobs(), limits: deps.limits })
   }
   const verb = verbOf(what)
   if (verb.http.method !== 'GET') assertNotForged(request, response)
-  const query = new URLSearchParams(search)
   const signal = verb.waits || verb.stream !== undefined ? disconnectSignal(response, verb) : undefined
-  const body = await (verb.http.body === undefined ? unexpectedBodyOf : bodyOf)(request, deps.limits)
-  const input = readInput(what, { params, search: query, headers: request.headers, body })
+  const { input, hasBody } = await authorizedInput(what, request, { params, search: query }, deps)
   if (signal !== undefined) input.signal = signal
   if (verb.stream !== undefined && input.address !== undefined && input.after !== undefined)
     await assertReached(api, String(input.address), String(input.after))
-  if (body !== undefined) await deps.admit?.(input)
+  if (hasBody) await deps.admit?.(input)
   const ids: string[] = []
   if (verb.stream !== undefined) input.onId = (id: string) => ids.push(id)
   const call = api[what] as (input: object) => unknown
@@ -131,6 +170,35 @@ async function serve(
   }
   if (input.until === 'done') await assertNotErased(api, (await result) as AskReply)
   return replyResult(request, response, verb, input, await result)
+}
+
+/** Reads the input of a verb, and adds its caller. */
+async function authorizedInput(
+  name: VerbName,
+  request: HttpRequest,
+  parts: Pick<RequestParts, 'params' | 'search'>,
+  { guard, limits, isLocal, via = 'http' }: HandlerContext,
+): Promise<{ readonly input: Record<string, unknown>; readonly hasBody: boolean }> {
+  const { http, role } = verbOf(name)
+  const { headers } = request
+  try {
+    const body = await (http.body === undefined ? unexpectedBodyOf : bodyOf)(request, limits)
+    const input = readInput(name, { ...parts, headers, body })
+    const known = guard && (await guard.verb(request, name, input))
+    const isOperation = role === 'operate' || (role === 'act' && parts.params.type?.startsWith('perdure:'))
+    const remote = known === undefined ? isOperation && { via } : { name: known, via }
+    const caller = isLocal === true ? callerIn(headers[CALLER_HEADER]) : remote
+    // Consumers acknowledge events all the time.
+    const isRoutine = parts.params.type === GROUP_TYPE && Object(input.event).type === 'SYNC'
+    if (caller && (role === 'act' || role === 'operate') && !isRoutine) input.caller = caller
+    return { input, hasBody: body !== undefined }
+  } catch (error) {
+    // Only a caller with the role learns what is wrong with its request.
+    const { type, key } = parts.params
+    if (!(error instanceof AccessError))
+      await guard?.any(request, { verb: publicName(name), role, ...defined({ type, key }) })
+    throw error
+  }
 }
 
 /** Aborts when the response closes, except after a complete reply: then nothing waits anymore, and an error is costly to make. */
@@ -205,7 +273,7 @@ export function targetIn(url: string): { path: string; search: string } {
 }
 
 /** What the handler serves besides the verbs of the contract. */
-export type Document = 'openapi' | 'metrics' | 'healthz' | 'readyz'
+export type Document = 'caller' | 'openapi' | 'metrics' | 'healthz' | 'readyz'
 
 export interface Matched {
   readonly what: VerbName | Document | 'blob'
@@ -216,6 +284,7 @@ export interface Matched {
 const DOCUMENTS: ReadonlyMap<string, Document> = new Map([
   [OPENAPI_PATH, 'openapi'],
   [METRICS_PATH, 'metrics'],
+  [CALLER_PATH, 'caller'],
   [HEALTH_PATH, 'healthz'],
   [READY_PATH, 'readyz'],
 ])
@@ -228,12 +297,12 @@ const routes: readonly (Pick<Verb['http'], 'path' | 'alias' | 'open'> & {
   ...['GET', 'PUT'].map(method => ({ name: 'blob' as const, method, path: BLOB_PATH })),
 ]
 
-/** The first segments of all routes. */
-export const ROUTE_ROOTS: ReadonlySet<string> = new Set(
-  [...routes.map(route => route.path), ...DOCUMENTS.keys()]
-    .map(path => path.split('/')[1]!)
-    .filter(root => root !== ''),
-)
+/** Whether these segments are the path of a route other than `/`. */
+export function isRoute(given: readonly string[]): boolean {
+  const segments = given.at(-1) === '' ? given.slice(0, -1) : given
+  const paths = [...routes.map(route => route.path), ...DOCUMENTS.keys()]
+  return segments.length > 0 && paths.some(path => matches(path, segments))
+}
 
 /** The methods of a path. */
 export interface Route {

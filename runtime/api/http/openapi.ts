@@ -37,12 +37,17 @@ export function openApiDocument({ perdure, types }: Description): object {
       version: perdure,
       description:
         'Persistent actors: start them, send them events, read their states and histories. ' +
-        'Authentication is that of the server this is mounted in.',
+        '`x-role` is the role that an operation needs if the server authorizes requests.',
     },
     // Relative to this document, whatever prefix the handler is mounted under.
     servers: [{ url: '.' }],
     paths,
-    components: { schemas, responses: { failure: failure() } },
+    components: {
+      schemas,
+      responses: { failure: failure() },
+      securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
+    },
+    security: [{}, { token: [] }],
   }
 }
 
@@ -53,6 +58,7 @@ function operation(name: keyof typeof contract, verb: Verb, types: Types): Json 
   return {
     operationId: name,
     summary: verb.summary,
+    'x-role': verb.role,
     parameters: [
       ...inPath,
       ...(http.takesChild ? [CHILD] : []),

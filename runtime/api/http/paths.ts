@@ -10,6 +10,9 @@ export const METRICS_PATH = '/metrics'
 export const HEALTH_PATH = '/healthz'
 export const READY_PATH = '/readyz'
 
+/** The name and the roles of the caller. */
+export const CALLER_PATH = '/caller'
+
 /** The bytes of a blob. */
 export const BLOB_PATH = '/blobs/:hash'
 
@@ -17,6 +20,8 @@ export const OCTET_STREAM = 'application/octet-stream'
 /** Only on the control socket: asks the owner for its data directory. The header identifies the process that asks. */
 export const HANDOVER_PATH = '/handover'
 export const PROCESS_HEADER = 'perdure-process'
+/** Only on the control socket: who asks, for the audit log. */
+export const CALLER_HEADER = 'perdure-caller'
 
 /** Names a query parameter whose value is a JSON string, because it has half a surrogate pair, which a URL cannot hold. */
 export const ESCAPED_PARAMETER = 'jsonEscaped'

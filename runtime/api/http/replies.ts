@@ -8,6 +8,8 @@ import {
   type SetupErrorCode,
 } from '../../../actors/errors/errors.js'
 import {
+  AccessError,
+  accessStatuses,
   asPublicError,
   errorBody,
   internalError,
@@ -20,6 +22,8 @@ export const SAFE_HEADERS = {
   'cache-control': 'no-store, no-transform',
   'x-content-type-options': 'nosniff',
 } as const
+
+const CHALLENGE = { 'www-authenticate': 'Bearer' }
 
 /** Seconds after which an overloaded or full runtime may be asked again. */
 const RETRY_AFTER_S = '1'
@@ -77,13 +81,14 @@ export function replyError(
   const body = errorBody(exposed)
   const later: Record<string, string> =
     (status === 503 || status === 507) && body.error.retryable ? { 'retry-after': RETRY_AFTER_S } : {}
-  const own = error instanceof HttpRefusal ? error.headers : {}
+  const own = error instanceof HttpRefusal ? error.headers : status === 401 ? CHALLENGE : {}
   if (response.headersSent) response.destroy()
   else reply(request, response, status, body, { ...later, ...own })
 }
 
 function statusOf(error: PublicError): number {
   if (error instanceof HttpRefusal) return error.status
+  if (error instanceof AccessError) return accessStatuses[error.accessCode]
   return error instanceof SetupError ? setupStatuses[error.code] : requestStatuses[error.code]
 }
 

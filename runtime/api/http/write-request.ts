@@ -3,9 +3,10 @@
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Verb } from '../../../actors/contract/schema.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
+import { type Caller, callerHeader } from '../../../actors/model/caller.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import { assertTakesAddress, queryFields } from '../common/parameters.js'
-import { ESCAPED_PARAMETER } from './paths.js'
+import { CALLER_HEADER, ESCAPED_PARAMETER } from './paths.js'
 
 export interface WrittenRequest {
   readonly method: string
@@ -43,7 +44,10 @@ export function writeRequest(verbName: VerbName, input: Input): WrittenRequest {
   return {
     method: http.method,
     target: search.size === 0 ? path : `${path}?${search}`,
-    headers: typeof input.trace === 'string' ? (splitTrace(input.trace) as Record<string, string>) : {},
+    headers: {
+      ...(typeof input.trace === 'string' && (splitTrace(input.trace) as Record<string, string>)),
+      ...(input.caller !== undefined && { [CALLER_HEADER]: callerHeader(input.caller as Caller) }),
+    },
     body: bodyOf(verb, input),
   }
 }

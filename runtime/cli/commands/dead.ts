@@ -12,7 +12,7 @@ import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
 import { formatTime, formatValue, receiptText } from '../output/text.js'
-import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { pagesOf, reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly json?: boolean
@@ -44,10 +44,10 @@ export function deadCommand(): Command {
         'retry',
         'Send letters to their actors again. One that fails again becomes a new letter.',
         {
-          apply: (api, id) => api.retryDeadLetter({ id }),
+          apply: (api, id, reason) => api.retryDeadLetter({ id, reason }),
           done: 'was sent again',
         },
-      ),
+      ).addOption(reasonOption()),
     )
     .addCommand(
       actionSubcommand('drop', "Delete letters. The failed entries stay in their actors' histories.", {

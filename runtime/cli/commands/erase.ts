@@ -5,10 +5,11 @@ import { address } from '../input/arguments.js'
 import { serversOf } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine } from '../output/output.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly wait?: boolean
+  readonly reason?: string
   readonly json?: boolean
 }
 
@@ -24,6 +25,7 @@ export function eraseCommand(): Command {
       '--wait',
       'in a cluster: also erase it from standbys, checkpoints and streams, and wait until that is done',
     )
+    .addOption(reasonOption())
     .action(erase)
   return withHelp(withSourceOptions(command), [
     'erase customer/ann',
@@ -43,7 +45,9 @@ export function compactCommand(): Command {
 }
 
 async function erase(actor: Address, flags: Flags): Promise<void> {
-  const reply = await withApi(flags, api => api.erase({ address: actor, ...(flags.wait && { wait: true }) }))
+  const reply = await withApi(flags, api =>
+    api.erase({ address: actor, reason: flags.reason, ...(flags.wait && { wait: true }) }),
+  )
   if (flags.json) return printJson(reply)
   printLine(reply.existed ? `${actor} is erased` : `${actor} does not exist; anything left of it is erased`)
   if (serversOf(flags) !== undefined && !flags.wait)

@@ -1,6 +1,7 @@
 /**
  * `perdure export`: exports a machine for diagram tools, or the histories of actors for analysis tools.
  */
+
 import { Command, Option } from 'commander'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { ListedView, PublishedPage } from '../../../actors/contract/views.js'
@@ -8,7 +9,8 @@ import { PerdureError, SetupError } from '../../../actors/errors/errors.js'
 import { type Address, idOf } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Definition } from '../../../actors/model/definition.js'
-import { address } from '../input/arguments.js'
+import { redactingApi } from '../../api/common/redaction.js'
+import { address, each } from '../input/arguments.js'
 import { definitionsOf, isModulePath } from '../input/definitions.js'
 import { withHelp } from '../input/with-help.js'
 import { historyLine } from '../output/history.js'
@@ -22,6 +24,7 @@ type Lines = 'ndjson' | 'audit'
 interface Flags extends SourceFlags {
   readonly format?: Machines | Lines
   readonly type?: string
+  readonly redact?: readonly string[]
 }
 
 export function exportCommand(): Command {
@@ -42,6 +45,11 @@ export function exportCommand(): Command {
       ]),
     )
     .option('--type <type>', "which of the module's machines to export")
+    .option(
+      '--redact <field>',
+      'a field whose values are hidden, besides those that the runtime hides; repeatable',
+      each(String),
+    )
   withSource(command)
     .option('--actors <module>', 'the module with the definition of an actor or a type')
     .action(runExport)
@@ -63,7 +71,11 @@ async function runExport(what: string, flags: Flags): Promise<void> {
       'InvalidEvent',
       `the format ${format} needs an actor (order/o-1) or a type, but ${what} is a module`,
     )
-  await interruptible(signal => withApi(flags, api => exportLines(what, linesOf[format], api), signal))
+  const write = async (api: Api) => {
+    const hidden = new Set([...(flags.redact ?? []), ...((await api.describe()).redact ?? [])])
+    await exportLines(what, linesOf[format], redactingApi(api, hidden))
+  }
+  await interruptible(signal => withApi(flags, write, signal))
 }
 
 /** The lines to write for one actor, from the entry after `from`. */

@@ -7,9 +7,10 @@ import { address, nonEmpty } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine } from '../output/output.js'
 import { receiptText } from '../output/text.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
+  readonly reason?: string
   readonly json?: boolean
 }
 
@@ -36,6 +37,7 @@ export function releaseCommand(): Command {
       'Resume a quarantined actor from its current state. The held commands are applied first. Works on a stopped runtime too.',
     )
     .argument('<actor>', 'TYPE/KEY', address)
+    .addOption(reasonOption())
     .action(release)
   return withHelp(withSourceOptions(command), ['release order/o-1'])
 }
@@ -47,7 +49,7 @@ async function quarantine(actor: Address, reason: string, flags: Flags): Promise
 }
 
 async function release(actor: Address, flags: Flags): Promise<void> {
-  const receipt = await withApi(flags, api => api.release({ address: actor }))
+  const receipt = await withApi(flags, api => api.release({ address: actor, reason: flags.reason }))
   if (flags.json) printJson(receipt)
   else printLine(`${actor} is released: ${receiptText(receipt)}`)
 }

@@ -9,11 +9,18 @@ import { address, nonEmpty, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printLine, printReply, printText } from '../output/output.js'
 import { viewText } from '../output/text.js'
-import { type SourceFlags, withApi, withCommandId, withSourceOptions } from '../sources/source.js'
+import {
+  reasonOption,
+  type SourceFlags,
+  withApi,
+  withCommandId,
+  withSourceOptions,
+} from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly id?: string
   readonly at?: number
+  readonly reason?: string
   readonly rerun?: boolean
   readonly newKeys?: true
   readonly json?: boolean
@@ -59,11 +66,13 @@ export function forkCommand(): Command {
     .option('--at <seq>', 'with the state after that entry', parsePositiveInteger)
     .option(...RERUN)
     .option(...ID)
+    .addOption(reasonOption())
     .action((actor: Address, key: string, { at, ...flags }: Flags) =>
       run(flags, `is a fork of ${actor}`, (api, id) =>
         api.fork({
           address: actor,
           key,
+          reason: flags.reason,
           ...(at !== undefined && { atSeq: at }),
           rerun: flags.rerun === true,
           id,
@@ -81,8 +90,11 @@ export function upgradeCommand(): Command {
     )
     .argument('<actor>', 'TYPE/KEY', address)
     .option(...ID)
+    .addOption(reasonOption())
     .action((actor: Address, flags: Flags) =>
-      run(flags, 'has the newest version', (api, id) => api.upgrade({ address: actor, id })),
+      run(flags, 'has the newest version', (api, id) =>
+        api.upgrade({ address: actor, id, reason: flags.reason }),
+      ),
     )
   return withHelp(withSourceOptions(command), ['upgrade order/o-1'])
 }

@@ -6,10 +6,11 @@ import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
+import type { Caller } from '../../../actors/model/caller.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { cut } from './output.js'
-import { formatState, formatTime, formatValue } from './text.js'
+import { formatCaller, formatState, formatTime, formatValue } from './text.js'
 
 /** Minimum width for an event's fields next to a long error. */
 const DETAIL_COLUMNS_MIN = 16
@@ -24,7 +25,7 @@ export function entryLineHead(columns: number): string {
 export function entryLine(entry: JournalEntry, columns: number): string {
   const { seq, at, command, value } = entry
   const { type } = commandAsEvent(command)
-  const ending = outcome(entry)
+  const ending = `${attribution(command)}${outcome(entry)}`
   const state = value === undefined ? '' : formatState(value)
   const start = line([String(seq), formatTime(at), state, type], columns)
   const width = Math.max(DETAIL_COLUMNS_MIN, columns - start.length - ending.length)
@@ -36,6 +37,11 @@ function line([seq = '', time = '', state = '', event = '']: readonly string[], 
   const width = columns < WIDE_COLUMNS ? 14 : 24
   const shown = columns < WIDE_COLUMNS ? cut(state, width) : state
   return `${seq.padStart(5)}  ${time.padEnd(20)}  ${shown.padEnd(width)}  ${event}`.trimEnd()
+}
+
+function attribution({ caller }: Command): string {
+  if (caller === undefined) return ''
+  return `  ${formatCaller(caller)}${caller.reason === undefined ? '' : `: ${caller.reason}`}`
 }
 
 function outcome({ outcome, error }: JournalEntry): string {
@@ -80,6 +86,8 @@ export interface HistoryLine {
   readonly type: string
   /** `client`, `timer`, `operator`, `actor <id>`, or `invocation <id>` for the result of an activity or child. */
   readonly agent: string
+  /** Who asked for it, if that is recorded. */
+  readonly caller?: Caller
   readonly payload: unknown
   readonly timestamp: string
   readonly outcome: JournalEntry['outcome']
@@ -106,6 +114,7 @@ export function historyLine({
     seq,
     type,
     agent: agentOf(command),
+    ...(command.caller && { caller: command.caller }),
     payload,
     timestamp: new Date(at).toISOString(),
     outcome,

@@ -1,6 +1,7 @@
 /**
  * Formats actors' states, receipts, times and values as text.
  */
+
 import { toJson, toReplyJson } from '../../../actors/codec/codec.js'
 import type {
   ActorView,
@@ -11,6 +12,7 @@ import type {
   TimerView,
 } from '../../../actors/contract/views.js'
 import { explained } from '../../../actors/errors/wire-error.js'
+import type { Caller } from '../../../actors/model/caller.js'
 import { stateLeaves } from '../../api/common/views.js'
 import { formatFields } from './output.js'
 
@@ -131,4 +133,9 @@ export function receiptText(
   if (duplicate)
     return `${id} is a duplicate of the command at position ${position}: it was not applied again`
   return `${id} is applied and ${where}, at position ${position}`
+}
+
+/** Such as `by ann (console)`. */
+export function formatCaller({ name, via }: Caller): string {
+  return name === undefined ? `by request (${via})` : `by ${name} (${via})`
 }

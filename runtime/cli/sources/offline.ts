@@ -5,10 +5,12 @@
 
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { callerOf } from '../../../actors/contract/command-verbs.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import { InvalidEventError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
+import type { Caller } from '../../../actors/model/caller.js'
 import type { Operation } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
@@ -55,18 +57,25 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
     reader.close()
     return withHeldJournal(path, clock, use)
   }
-  const commit = async (target: Address, operation: Operation) => {
+  const commit = async (target: Address, operation: Operation, caller: Caller | undefined) => {
     if (parentOf(target) !== undefined)
       throw new InvalidEventError(target, 'a root actor: its children are included', 'the address of a child')
-    const command = { kind: 'operator', commandId: mintCommandId(), target, order: operation } as const
+    const command = {
+      kind: 'operator',
+      commandId: mintCommandId(),
+      target,
+      order: operation,
+      ...(caller && { caller }),
+    } as const
     return withHeldJournal(path, clock, journal => commitOperation(command, { journal, clock, limits }))
   }
   return {
-    quarantine: async ({ address, reason }) =>
-      commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }),
-    erase: ({ address }) => rewrite(journal => eraseOffline(address, { journal, clock, limits })),
+    quarantine: async ({ address, reason, caller }) =>
+      commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }, caller),
+    erase: request =>
+      rewrite(journal => eraseOffline(request.address, { journal, clock, limits }, callerOf(request))),
     compact: () => rewrite(journal => journal.compact()),
-    release: ({ address }) => commit(address, { type: 'release' }),
+    release: request => commit(request.address, { type: 'release' }, callerOf(request)),
   }
 }
 

@@ -2,13 +2,16 @@
  * Selects the source of a command's data: a cluster, the runtime that uses the data directory, or the journal in it when no
  * runtime is running. Also has the helpers for paged results and command ids.
  */
+
 import { existsSync } from 'node:fs'
+import { userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
-import type { Api } from '../../../actors/contract/contract.js'
+import { type Api, verbOf } from '../../../actors/contract/contract.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { forwardingApi } from '../../api/common/forwarding-api.js'
 import { ConnectionLostError, NotRunningError, SilentError } from '../../api/control/connection.js'
 import { type ControlApi, controlApi } from '../../api/control/control-api.js'
 import { findControl } from '../../api/control/socket-path.js'
@@ -34,6 +37,10 @@ export function actorsOption(): Option {
     '--actors <module>',
     'a module with the definitions, needed for earlier states when the runtime is stopped',
   )
+}
+
+export function reasonOption(): Option {
+  return new Option('--reason <text>', 'why, for the audit log')
 }
 
 /** Adds the options that select the source, and `--json`. */
@@ -71,9 +78,10 @@ export function dataDirectory(path: string): string {
  */
 export async function withApi<Result>(
   flags: SourceFlags,
-  use: (api: Api) => Promise<Result>,
+  work: (api: Api) => Promise<Result>,
   signal?: AbortSignal,
 ): Promise<Result> {
+  const use = (api: Api) => work(asThisUser(api))
   if (serversOf(flags) !== undefined) {
     const { withCluster } = await import('./cluster.js')
     return withCluster(flags, ({ api }) => use(api), signal)
@@ -91,6 +99,28 @@ export async function withApi<Result>(
     return await use(live)
   } finally {
     close()
+  }
+}
+
+/** Names the user of the operating system as the caller of each command that has none. */
+function asThisUser(api: Api): Api {
+  const attributed = forwardingApi((name, input) => {
+    const { role } = verbOf(name)
+    const isRecorded = role === 'act' || role === 'operate'
+    const request = isRecorded
+      ? { ...input, caller: input.caller ?? { name: userName(), via: 'cli' } }
+      : input
+    return (api[name] as (input: object) => unknown).call(api, request)
+  })
+  return { ...api, ...attributed }
+}
+
+function userName(): string {
+  try {
+    return userInfo().username
+  } catch {
+    // In a container the user may have no entry in the password file.
+    return `uid ${process.getuid?.()}`
   }
 }
 

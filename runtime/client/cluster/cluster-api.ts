@@ -8,6 +8,7 @@
  */
 
 import { encode } from '../../../actors/codec/codec.js'
+import type { AuditView } from '../../../actors/contract/audit.js'
 import { toEndCommand, toMessageCommand, toStartCommand } from '../../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type {
@@ -106,6 +107,7 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
         lastSeq: async () => (await ofOwner.get({ address: request.address }))?.seq ?? 0,
         page: (after, limit) => ofOwner.history({ address: request.address, after, limit }),
       }),
+    audit: (request = {}) => auditOfAll(request, requests, limits),
     ...workerVerbs(wire, requests, limits),
     changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
     events: request => events(wire, limits, request, ofOwner.published),
@@ -264,9 +266,9 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
       })
       return letter && { ...letter, id }
     },
-    retryDeadLetter: async ({ id }) => {
+    retryDeadLetter: async ({ id, ...request }) => {
       const location = parseLetterId(id)
-      return requests.of(location.shard, 'retryDeadLetter', { id: location.id })
+      return requests.of(location.shard, 'retryDeadLetter', { ...request, id: location.id })
     },
     dropDeadLetter: async ({ id, ...request }) => {
       const location = parseLetterId(id)
@@ -281,6 +283,20 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
       )
     },
   }
+}
+
+/** All shards are asked about one actor too, since a restore moves the records of an erased one. */
+async function auditOfAll(
+  request: Input<'audit'>,
+  requests: ShardRequests,
+  { pageRowsMax }: Limits,
+): Promise<AuditView[]> {
+  const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
+  const pages = await requests.ofAll<readonly AuditView[]>('audit', { ...request, limit })
+  return pages
+    .flat()
+    .sort((a, b) => (a.id < b.id ? 1 : -1))
+    .slice(0, limit)
 }
 
 async function compactAll(requests: ShardRequests): Promise<CompactReply> {

@@ -4,6 +4,7 @@ import { toEndCommand, toMessageCommand, toStartCommand } from '../../../actors/
 import { heldIn } from '../../../actors/errors/errors.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
+import type { Caller } from '../../../actors/model/caller.js'
 import type {
   Command,
   MessageCommand,
@@ -38,12 +39,12 @@ export interface WaitLimits {
 export function startCommand(
   to: Recipient,
   input: unknown,
-  options: { id?: string; trace?: string },
+  options: { id?: string; trace?: string; caller?: Caller },
 ): StartCommand | Promise<StartCommand> {
   const { address, behavior, service } = to
   const id = commandIdOf(to, options.id)
   return mapMaybePromise(admitInput(address, input, behavior, service.limits, service.logger), input =>
-    toStartCommand({ address, id, input, trace: options.trace }),
+    toStartCommand({ address, id, input, trace: options.trace, caller: options.caller }),
   )
 }
 
@@ -53,6 +54,7 @@ export interface MessageOptions {
   readonly delayMs?: Duration
   readonly isCall?: boolean
   readonly trace?: string
+  readonly caller?: Caller
 }
 
 /** Synchronous unless a schema is asynchronous. @throws InvalidEventError, InvalidKeyError, TooLargeError */
@@ -63,14 +65,14 @@ export function messageCommand(
 ): MessageCommand | Promise<MessageCommand> {
   const { address, behavior, service } = to
   const { limits } = service
-  const { start, trace, isCall } = options
+  const { start, trace, isCall, caller } = options
   const id = commandIdOf(to, options.id)
   const delayMs = options.delayMs === undefined ? undefined : admitDelay(address, options.delayMs)
   return mapMaybePromise(admitEvent(address, event, behavior, limits, service.logger), event =>
     start === undefined
-      ? toMessageCommand({ address, id, event, delayMs, trace, isCall })
+      ? toMessageCommand({ address, id, event, delayMs, trace, isCall, caller })
       : mapMaybePromise(admitInput(address, start.input, behavior, limits, service.logger), input =>
-          toMessageCommand({ address, id, event, delayMs, trace, isCall, start: { input } }),
+          toMessageCommand({ address, id, event, delayMs, trace, isCall, caller, start: { input } }),
         ),
   )
 }
@@ -80,7 +82,7 @@ export function endCommand(
   type: 'terminate' | 'cancel',
   to: Recipient,
   reason: string,
-  { id, trace }: { id?: string; trace?: string } = {},
+  { id, trace, caller }: { id?: string; trace?: string; caller?: Caller } = {},
 ): OperatorCommand {
   const { address, service } = to
   return toEndCommand(type, {
@@ -88,6 +90,7 @@ export function endCommand(
     id: commandIdOf(to, id),
     reason: admitReason(address, reason, service.limits),
     trace,
+    caller,
   })
 }
 

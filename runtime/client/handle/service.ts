@@ -14,6 +14,7 @@ import type {
 import type { ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
+import { ERASED } from '../../../actors/model/audit.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
@@ -110,8 +111,6 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   /** How many roots there are. */
   count(query: ListFilter): Promise<number>
 }
-
-export const ERASED = 'erased'
 
 /** For a root that existed: whether it is gone, or was terminated to be erased. False if that cannot be read. */
 export async function isErased(

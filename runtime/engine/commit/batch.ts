@@ -13,6 +13,7 @@ import {
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
+import type { AuditRecord } from '../../../actors/model/audit.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit, InboxPosition, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
@@ -30,6 +31,7 @@ import { droppingBaggage } from '../step/carried-trace.js'
 import { callerVersionFor, implicitStartFor } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
+import { AUDIT_FORMAT, auditRecordOf, isSameRetry, withoutCaller } from './audit-records.js'
 import { unmetCondition, withoutCondition } from './conditions.js'
 import {
   awaitingToken,
@@ -90,6 +92,7 @@ export class Batch {
   readonly stepped: ActorInstance[] = []
   readonly instances = new Map<Address, ActorInstance>()
   readonly #letters: DeadLetterChanges
+  readonly #audit: AuditRecord[] = []
   readonly #snapshots = new Set<Address>()
   readonly #stepAccess = { before: (of: Address) => this.#before(of), deps: () => this.#stepDeps() }
   #deps: BatchDeps
@@ -150,7 +153,8 @@ export class Batch {
     }
   }
 
-  apply(given: Command, delivery?: Delivery): void {
+  apply(sent: Command, delivery?: Delivery): void {
+    const given = this.#inFormat(sent)
     this.size++
     this.#bytes += delivery?.bytes ?? 0
     if (delivery !== undefined) this.consumeOffset(delivery)
@@ -252,7 +256,7 @@ export class Batch {
   /** Refuses a command that failed validation, without stepping it. */
   reject(delivery: Delivery, refusal: PerdureError): void {
     if (this.#takesHeld(delivery.command))
-      this.#refuse(withoutDeployFields(delivery.command), refusal, delivery, true)
+      this.#refuse(withoutDeployFields(this.#inFormat(delivery.command)), refusal, delivery, true)
   }
 
   /** Records the delivery's inbox offset as consumed by this commit. */
@@ -305,6 +309,7 @@ export class Batch {
     })
     if (request.order.type === 'drop') {
       this.#letters.settle(request)
+      this.#record(request)
       return reply(receipt(true))
     }
     const command = this.#announce(redrivenCommand(letter))
@@ -314,6 +319,7 @@ export class Batch {
       return reply({ ok: false, error: application.error })
     }
     this.#letters.settle(request)
+    this.#record(request)
     if (implicitStart !== undefined) this.#takeStart(implicitStart)
     this.#take(application, command, undefined)
     if (application.kind === 'applied' && application.entry.outcome === 'failed')
@@ -481,12 +487,24 @@ export class Batch {
     this.instances.set(entry.address, instance)
     this.#bytes += instance.weight + outgoingBytes
     this.entries.push(entry)
+    if (entry.outcome !== 'held') this.#record(entry.command, entry.seq)
     this.stepped.push(instance)
     for (const send of sends) this.#send(send)
     for (const event of published) this.published.push(event)
     for (const act of acts) this.acts.push(act)
     if (deadLetter !== undefined) this.#letters.dead.push(deadLetter)
     if (entry.seq % instance.binding.behavior.snapshotEvery === 0) this.#snapshots.add(entry.address)
+  }
+
+  #inFormat(command: Command): Command {
+    return this.#deps.format < AUDIT_FORMAT ? withoutCaller(command) : command
+  }
+
+  /** Adds the command to the audit log, if it belongs there. */
+  #record(command: Command, seq?: number): void {
+    const record = auditRecordOf(command, this.#deps.now, seq)
+    if (record === undefined || this.#deps.format < AUDIT_FORMAT) return
+    if (!isSameRetry(this.#audit.at(-1), record)) this.#audit.push(record)
   }
 
   /** Notifies the sender. If no client waits for the reply, the command becomes a dead letter. */
@@ -539,6 +557,7 @@ export class Batch {
       published: this.published,
       deadLetters: this.#letters.dead,
       settledLetters: this.#letters.settled,
+      ...(this.#audit.length === 0 ? {} : { audit: this.#audit }),
       ...(this.#sent.length === 0 ? {} : { sent: this.#sent }),
       ...(this.#taken.size === 0 ? {} : { taken: [...this.#taken.values()].map(plainPosition) }),
     }

@@ -8,9 +8,11 @@
 
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
+import type { Caller } from '../../../actors/model/caller.js'
 import type { Commit, Removals } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ActorCache } from '../commit/actor-cache.js'
+import { AUDIT_FORMAT, erasureRecord } from '../commit/audit-records.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { HistoryPruner } from './history-pruner.js'
 
@@ -24,6 +26,7 @@ const UNAPPLIED_MAX = 2_048
 
 interface Erasure {
   readonly root: Address
+  readonly caller: Caller | undefined
   readonly resolve: () => void
   readonly reject: (error: unknown) => void
 }
@@ -90,19 +93,19 @@ export class Retention {
   }
 
   /** Resolves once a commit has removed the root and its children. */
-  erase(root: Address): Promise<void> {
+  erase(root: Address, caller?: Caller): Promise<void> {
     return new Promise((resolve, reject) => {
       this.assertCanErase(root)
-      this.#waiting.push({ root, resolve, reject })
+      this.#waiting.push({ root, caller, resolve, reject })
       this.#wake()
     })
   }
 
   /** The removals for a commit that is about to be written. */
   offer(
-    { records, pending }: Commit,
+    { records, pending, audit = [], at }: Commit,
     hasHeldCommands: (root: Address) => boolean,
-  ): Pick<Commit, 'removals'> | undefined {
+  ): Pick<Commit, 'removals' | 'audit'> | undefined {
     if (this.#retainMs.size > 0)
       for (const { record } of records) if (record.status !== 'active') this.#ended++
     if (!this.wantsCommit) return undefined
@@ -116,7 +119,10 @@ export class Retention {
     const bases = this.pruner.take()
     const isErasure = this.#inFlight.length > 0 || this.#isErasureDue
     if (roots.length + bases.length === 0 && !isErasure) return undefined
-    return { removals: { roots, bases, isErasure } }
+    const removals = { roots, bases, isErasure }
+    if (this.#inFlight.length === 0 || this.#format < AUDIT_FORMAT) return { removals }
+    const erasures = this.#inFlight.map(({ root, caller }) => erasureRecord(root, caller, at))
+    return { removals, audit: [...audit, ...erasures] }
   }
 
   committed({ roots, isErasure }: Removals): void {
@@ -152,7 +158,11 @@ export class Retention {
   }
 
   get #mayRemove(): boolean {
-    return (this.#deps.format?.() ?? CURRENT_FORMAT) >= FORMAT
+    return this.#format >= FORMAT
+  }
+
+  get #format(): number {
+    return this.#deps.format?.() ?? CURRENT_FORMAT
   }
 
   /** @param stepped actors in the commit: removal must be able to outrun any rate of work. */

@@ -23,16 +23,16 @@ export async function appliedIf(
 async function isHandled(
   to: Recipient,
   revisions: OwnerRevisions,
-  { address, id, order, version, onlyIf }: Input<'applyIf'>,
+  { address, id, order, version, onlyIf, caller }: Input<'applyIf'>,
 ): Promise<boolean> {
   const { service } = to
   if ('send' in order) {
-    const message = await messageCommand(to, order.send, { id })
+    const message = await messageCommand(to, order.send, { id, caller })
     return (await service.submit({ ...message, onlyIf })).handled
   }
-  if ('upgrade' in order) await revisions.upgrade({ address, id, version }, onlyIf)
+  if ('upgrade' in order) await revisions.upgrade({ address, id, version, caller }, onlyIf)
   else if ('terminate' in order)
-    await service.submit({ ...endCommand('terminate', to, order.terminate, { id }), onlyIf })
+    await service.submit({ ...endCommand('terminate', to, order.terminate, { id, caller }), onlyIf })
   else
     await service.submit({
       kind: 'operator',
@@ -40,6 +40,7 @@ async function isHandled(
       target: address,
       order: { type: 'retry' },
       onlyIf,
+      ...(caller && { caller }),
     })
   return true
 }

@@ -8,6 +8,8 @@ import type { Api } from '../../../actors/contract/contract.js'
 import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
+import type { Caller } from '../../../actors/model/caller.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import { toMs, withMs } from '../../../actors/options/duration.js'
@@ -150,13 +152,14 @@ export function batchAccess({
       const condition =
         onlyIf ?? (format() >= CHECKING_FORMAT ? await startedWith(service, batch) : undefined)
       const filter = condition && filterOf(condition.query, condition.now)
+      const caller = filter && (await callerOfBatch(service, batch, order))
       const outcomes = await Promise.all(
         actors.map(async (address): Promise<Outcome> => {
           const behavior = bindings.current(idOf(address).type)
           try {
             const outcome = await (filter === undefined
               ? appliedUnchecked({ address, behavior, service }, api, order, id)
-              : api.applyIf({ address, id, order, onlyIf: filter, version: behavior.version }))
+              : api.applyIf({ address, id, order, onlyIf: filter, version: behavior.version, caller }))
             return countedAs(outcome, address, order, isRepeat)
           } catch (error) {
             if (signal.aborted || (!isLast && isTransient(error))) return { again: error }
@@ -173,14 +176,29 @@ function filterOf({ idleMs, status = 'active', ...query }: BatchQuery, now: numb
   return { ...query, status, roots: true, ...(idleMs !== undefined && { idleSince: now - toMs(idleMs) }) }
 }
 
-/** The query for a page that was recorded without it, before format 5. Undefined if the batch's first entry is not kept here. */
+/** Operations are recorded under the name of whoever has started the batch; events only if that is known. */
+async function callerOfBatch(
+  service: ActorService,
+  batch: string,
+  order: BatchOperation,
+): Promise<Caller | undefined> {
+  const name = (await firstEntry(service, batch))?.command.caller?.name
+  if (name === undefined && 'send' in order) return undefined
+  return { ...defined({ name }), via: 'batch', reason: `batch ${batch}` }
+}
+
+/** The query for a page that was recorded without it, before format 5. */
 async function startedWith(service: ActorService, batch: string): Promise<ApplyRequest['onlyIf']> {
+  const entry = await firstEntry(service, batch)
+  if (entry?.command.kind !== 'start') return undefined
+  const input = entry.command.input as BatchInput
+  return { query: queryOf(input), now: input.position?.now ?? entry.at }
+}
+
+/** Undefined if it is not kept here. */
+async function firstEntry(service: ActorService, batch: string): Promise<JournalEntry | undefined> {
   try {
-    for await (const { command, at } of service.entries(addressOf(BATCH_TYPE, batch), 0)) {
-      if (command.kind !== 'start') break
-      const input = command.input as BatchInput
-      return { query: queryOf(input), now: input.position?.now ?? at }
-    }
+    for await (const entry of service.entries(addressOf(BATCH_TYPE, batch), 0)) return entry
   } catch (error) {
     if (!(error instanceof PerdureError) || error.code !== 'NotFound') throw error
   }

@@ -33,6 +33,7 @@ const commands = [
     'list',
     'history',
     'timeline',
+    'audit',
     'watch',
     'stats',
     'system',

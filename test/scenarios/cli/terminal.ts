@@ -96,6 +96,8 @@ export class Running {
 
 /** Output that varies between runs, with its placeholders. Those that can appear in a table keep the width. */
 const differing: readonly (readonly [RegExp, (found: string) => string])[] = [
+  [/by \S+ \(cli\)/g, () => 'by <user> (cli)'],
+  [/"name":"[^"]+","via"/g, () => '"name":"<user>","via"'],
   [/\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ/g, () => 'YYYY-MM-DD hh:mm:ssZ'],
   [/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g, () => 'YYYY-MM-DDThh:mm:ss.mmmZ'],
   [/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g, () => '<uuid>'],

@@ -1,0 +1,32 @@
+/** The input and the response of the verb `audit`. */
+
+import { CALLER_CHANNELS } from '../model/caller.js'
+import { type Described, described, integer, number, object, oneOf, string } from './schema.js'
+
+export const auditFilter = {
+  type: described(string, 'Only operations on actors of this type.'),
+  key: described(
+    string,
+    'With `type`: only operations on this actor and its children, even if it is erased.',
+  ),
+  by: described(string, 'Only operations of this caller.'),
+}
+
+export const AuditView = object(
+  {
+    id: string,
+    /** Milliseconds since 1970. */
+    at: number,
+    operation: described(string, 'The name of the verb.'),
+    via: oneOf(...CALLER_CHANNELS),
+    type: string,
+  },
+  {
+    caller: described(string, 'Absent if the caller was not identified.'),
+    reason: string,
+    address: described(string, 'Absent once the actor is erased.'),
+    seq: described(integer, "The entry in the actor's history."),
+    detail: described(string, 'Such as the type of an event.'),
+  },
+)
+export type AuditView = Described<typeof AuditView>

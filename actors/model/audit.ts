@@ -1,0 +1,74 @@
+/**
+ * The audit log: who asked for which operation, when and why. A record is part of the commit that applies its operation, and is kept apart
+ * from the actor's history, so that it outlives pruning, retention and erasure.
+ */
+
+import { hash } from 'node:crypto'
+import { type Address, rootOf } from './address.js'
+import type { Caller } from './caller.js'
+
+/** The reason with which an erasure terminates its actor. */
+export const ERASED = 'erased'
+
+export interface AuditRecord {
+  /** Milliseconds since 1970. */
+  readonly at: number
+  /** The name of the verb. */
+  readonly operation: string
+  readonly via: Caller['via']
+  readonly caller?: string
+  readonly reason?: string
+  /** `auditKeyOf` the actor. */
+  readonly actor: string
+  readonly type: string
+  /** Absent once the actor is erased. */
+  readonly address?: Address
+  /** The entry that applied it. */
+  readonly seq?: number
+  /** Such as the type of an event. Never a payload. */
+  readonly detail?: string
+}
+
+export interface StoredAuditRecord extends AuditRecord {
+  /** Sorts by time, also across shards. */
+  readonly id: string
+}
+
+export interface AuditQuery {
+  /** `auditKeyOf` an actor. */
+  readonly actor?: string | undefined
+  readonly type?: string | undefined
+  readonly caller?: string | undefined
+  /** Only records with a lower id. */
+  readonly before?: string | undefined
+  /** Only records from this time on. */
+  readonly since: number
+  readonly limit: number
+}
+
+/** Finds the records of a root and its children without storing its key, which may be personal data. */
+export function auditKeyOf(address: Address): string {
+  return hash('sha256', rootOf(address), 'hex').slice(0, 32)
+}
+
+/** Sorts before the ids of all records from that time on. */
+export function auditIdAt(at: number): string {
+  return String(Math.max(0, Math.floor(at))).padStart(14, '0')
+}
+
+/** The records of a commit, with their ids. */
+export function withAuditIds(records: readonly AuditRecord[], commit: number): StoredAuditRecord[] {
+  const digits = (value: number, length: number) => String(value).padStart(length, '0')
+  return records.map((record, index) => ({
+    ...record,
+    id: [auditIdAt(record.at), digits(commit, 12), digits(index, 5), record.actor.slice(0, 8)].join('-'),
+  }))
+}
+
+/** What is left of an earlier record once its actor is erased: of an operation who and when, of an event nothing. */
+export function afterErasure<Kept extends AuditRecord>(record: Kept): Kept | undefined {
+  if (record.operation === 'erase') return record
+  if (record.operation === 'start' || record.operation === 'send') return undefined
+  const { address: _, reason: __, detail: ___, seq: ____, ...kept } = record
+  return kept as Kept
+}

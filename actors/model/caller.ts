@@ -1,0 +1,32 @@
+/** Who asked for a command, and how that is written in the headers of the control socket and of a cluster. */
+
+export const CALLER_CHANNELS = ['http', 'console', 'cli', 'batch', 'program'] as const
+export const CALLER_CHARS_MAX = 200
+export const CALLER_REASON_CHARS_MAX = 500
+
+/** Who asked for a command. */
+export interface Caller {
+  /** What `authorize` returned, the name of a token, or the user of the operating system. Absent: unknown. */
+  readonly name?: string
+  /** `batch`: a batch that this caller has started. `program`: a method of a runtime or client. */
+  readonly via: (typeof CALLER_CHANNELS)[number]
+  /** For operations that have no reason of their own. */
+  readonly reason?: string
+}
+
+/** The value of a header that names a caller. */
+export function callerHeader({ name, via }: Caller): string {
+  return name === undefined ? via : `${via}:${encodeURIComponent(name.toWellFormed())}`
+}
+
+/** Undefined for a header that `callerHeader` has not written. */
+export function callerIn(header: unknown): Caller | undefined {
+  if (typeof header !== 'string') return undefined
+  const [given, name = ''] = header.split(':', 2)
+  const via = CALLER_CHANNELS.find(one => one === given)
+  try {
+    return via && (name === '' ? { via } : { name: decodeURIComponent(name).slice(0, CALLER_CHARS_MAX), via })
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,97 @@
+/** The audit log in the journal: rows in the order of time, with an index for each filter, behind the records that are still in memtables. */
+
+import { decode, encode } from '../../../actors/codec/codec.js'
+import {
+  type AuditQuery,
+  afterErasure,
+  auditIdAt,
+  type StoredAuditRecord,
+} from '../../../actors/model/audit.js'
+import { type Connection, type Statement, statementCache } from '../../files/database.js'
+
+/** Expired rows that one materialization deletes, besides as many as it writes. */
+const EXPIRED_ROWS_MAX = 2_000
+const FILTERS = ['actor', 'caller', 'type'] as const
+
+export class AuditTable {
+  readonly #prepare: (sql: string) => Statement
+
+  constructor(db: Connection) {
+    this.#prepare = statementCache(db)
+  }
+
+  /** Writes records in the order of their commits, within the caller's transaction, and deletes rows from before `expiredAt`. */
+  materialize(records: readonly StoredAuditRecord[], expiredAt: number): void {
+    for (const record of records) {
+      if (record.operation === 'erase') this.#erase(record.actor)
+      this.insert(record)
+    }
+    this.#prepare(
+      'DELETE FROM audit WHERE id IN (SELECT id FROM audit WHERE id < ? ORDER BY id LIMIT ?)',
+    ).run(auditIdAt(expiredAt), records.length + EXPIRED_ROWS_MAX)
+  }
+
+  insert({ id, ...record }: StoredAuditRecord): void {
+    const { actor, caller = null, type } = record
+    this.#prepare(
+      'INSERT OR REPLACE INTO audit (id, actor, caller, type, record) VALUES (?, ?, ?, ?, ?)',
+    ).run(id, actor, caller, type, encode(record))
+  }
+
+  #erase(actor: string): void {
+    for (const record of this.#rows({ actor, since: 0 })) {
+      const kept = afterErasure(record)
+      if (kept === undefined) this.#prepare('DELETE FROM audit WHERE id = ?').run(record.id)
+      else this.insert(kept)
+    }
+  }
+
+  /** All rows, newest first. */
+  all(): Iterable<StoredAuditRecord> {
+    return this.#rows({ since: 0 })
+  }
+
+  /** @param recent the records of the memtables, in the order of their commits. The table may have some of them already. */
+  page(query: AuditQuery, recent: readonly StoredAuditRecord[]): StoredAuditRecord[] {
+    const erased = new Set<string>()
+    const page: StoredAuditRecord[] = []
+    const visible = (record: StoredAuditRecord) => (erased.has(record.actor) ? afterErasure(record) : record)
+    for (const record of recent.toReversed()) {
+      const kept = matches(query, record) ? visible(record) : undefined
+      if (kept !== undefined) page.push(kept)
+      if (record.operation === 'erase') erased.add(record.actor)
+    }
+    const ids = new Set(recent.map(({ id }) => id))
+    let left = query.limit
+    for (const record of this.#rows(query)) {
+      const kept = ids.has(record.id) ? undefined : visible(record)
+      if (kept === undefined) continue
+      page.push(kept)
+      if (--left === 0) break
+    }
+    return page.sort((a, b) => (a.id < b.id ? 1 : -1)).slice(0, query.limit)
+  }
+
+  /** Newest first. No statement is open between two rows, so the reader may write. */
+  *#rows(query: Omit<AuditQuery, 'limit'> & { readonly limit?: number }): Generator<StoredAuditRecord> {
+    const { limit = 256 } = query
+    const filters = FILTERS.filter(name => query[name] !== undefined)
+    // `+` keeps SQLite to the index of the most selective filter.
+    const conditions = filters.map((name, index) => `${index === 0 ? '' : '+'}${name} = ? AND `).join('')
+    const select = this.#prepare(
+      `SELECT id, record FROM audit WHERE ${conditions} id >= ? AND id < ? ORDER BY id DESC LIMIT ?`,
+    )
+    for (let before = query.before ?? '~'; ; ) {
+      const values = [...filters.map(name => query[name]), auditIdAt(query.since), before, limit]
+      const rows = select.all(...values) as { readonly id: string; readonly record: Buffer }[]
+      for (const { id, record } of rows) yield { ...(decode(record) as StoredAuditRecord), id }
+      if (rows.length < limit) return
+      before = rows.at(-1)!.id
+    }
+  }
+}
+
+function matches(query: AuditQuery, record: StoredAuditRecord): boolean {
+  const isInRange = record.at >= query.since && (query.before === undefined || record.id < query.before)
+  return isInRange && FILTERS.every(name => query[name] === undefined || query[name] === record[name])
+}

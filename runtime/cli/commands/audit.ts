@@ -1,0 +1,56 @@
+/** `perdure audit`: who asked for which operation, when and why. */
+import { Command } from 'commander'
+import type { AuditView } from '../../../actors/contract/audit.js'
+import { idOf, rootOf } from '../../../actors/model/address.js'
+import { address, nonEmpty, parseInteger } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printJson, printLine } from '../output/output.js'
+import { formatCaller, formatTime } from '../output/text.js'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+interface Flags extends SourceFlags {
+  readonly by?: string
+  readonly limit: number
+  readonly json?: boolean
+}
+
+export function auditCommand(): Command {
+  const command = new Command('audit')
+    .summary('who asked for which operation, when and why')
+    .description(
+      'Print the audit log, newest first: operations, and the events of identified callers. Works on a stopped runtime too.',
+    )
+    .argument('[what]', 'an actor (order/o-1), even an erased one, or a type (order)')
+    .option('--by <caller>', 'only what this caller asked for', nonEmpty)
+    .option('--limit <n>', 'at most this many records', parseInteger, 50)
+    .action(audit)
+  return withHelp(withSourceOptions(command), [
+    'audit',
+    'audit order/o-1',
+    'audit --by ann --limit 1000 --json',
+  ])
+}
+
+async function audit(what: string | undefined, flags: Flags): Promise<void> {
+  const { by, limit, json } = flags
+  const filter = what?.includes('/') ? idOf(rootOf(address(what))) : { type: what }
+  let count = 0
+  await withApi(flags, async api => {
+    const page = (last: AuditView | undefined) =>
+      api.audit({ ...filter, by, after: last?.id, limit: limit + 1 })
+    for await (const record of pagesOf(page, limit + 1)) {
+      if (++count > limit) break
+      if (json) printJson(record)
+      else printLine(auditLine(record))
+    }
+  })
+  if (json) return
+  if (count === 0) printLine('no operations are recorded')
+  if (count > limit) printLine('there are older records: raise --limit')
+}
+
+function auditLine({ at, operation, type, address, caller, via, detail, reason }: AuditView): string {
+  const what = [operation, address ?? `${type}/(erased)`, ...(detail === undefined ? [] : [`(${detail})`])]
+  const why = reason === undefined ? '' : `: ${reason}`
+  return `${formatTime(at)}  ${what.join(' ')} ${formatCaller({ name: caller, via })}${why}`
+}

@@ -1,0 +1,113 @@
+/** Decides which commands the audit log records, and what it says about them. */
+
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import { type AuditRecord, auditKeyOf, ERASED } from '../../../actors/model/audit.js'
+import { CALLER_REASON_CHARS_MAX, type Caller } from '../../../actors/model/caller.js'
+import type { Command, Operation } from '../../../actors/model/command.js'
+import { defined } from '../../../actors/util/defined.js'
+
+/** The format with which commands have callers and commits have audit records. */
+export const AUDIT_FORMAT = 5
+
+const PROGRAM: Caller = { via: 'program' }
+const DETAIL_CHARS_MAX = 200
+
+/** Operations that are recorded even if their sender has not named itself. */
+const INTERVENTIONS: ReadonlySet<Operation['type']> = new Set([
+  'terminate',
+  'cancel',
+  'quarantine',
+  'release',
+  'reset',
+  'fork',
+  'upgrade',
+])
+
+interface Action {
+  readonly operation: string
+  readonly reason?: string | undefined
+  readonly detail?: string | undefined
+}
+
+/** The record of a command that has taken effect; undefined if it needs none. */
+export function auditRecordOf(command: Command, at: number, seq?: number): AuditRecord | undefined {
+  const caller = command.caller ?? (isIntervention(command) ? PROGRAM : undefined)
+  // The redrive of a dead letter has its own record.
+  if (caller === undefined || command.redriven !== undefined) return undefined
+  const { target } = command
+  return { ...recordOf(target, actionOf(command), caller, at), address: target, ...defined({ seq }) }
+}
+
+/** Names the type of the actor, but not its key. */
+export function erasureRecord(root: Address, caller: Caller | undefined, at: number): AuditRecord {
+  return recordOf(root, { operation: 'erase' }, caller ?? PROGRAM, at)
+}
+
+/** Whether both belong to one retry by hand, which begins an attempt of each failed task. */
+export function isSameRetry(one: AuditRecord | undefined, next: AuditRecord): boolean {
+  const isRetry = next.operation === 'retry' && one?.operation === 'retry'
+  return isRetry && one.address === next.address && one.caller === next.caller && one.via === next.via
+}
+
+/** For members that do not know the field. */
+export function withoutCaller(command: Command): Command {
+  if (command.caller === undefined) return command
+  const { caller: _, ...rest } = command
+  return rest
+}
+
+function isIntervention(command: Command): boolean {
+  if (command.kind !== 'operator' || command.sender !== undefined) return false
+  const { order } = command
+  return INTERVENTIONS.has(order.type) && !(order.type === 'terminate' && order.reason === ERASED)
+}
+
+function recordOf(address: Address, action: Action, caller: Caller, at: number): AuditRecord {
+  const reason = (action.reason ?? caller.reason)?.slice(0, CALLER_REASON_CHARS_MAX).toWellFormed()
+  const detail = action.detail?.slice(0, DETAIL_CHARS_MAX).toWellFormed()
+  return {
+    at,
+    operation: action.operation,
+    via: caller.via,
+    actor: auditKeyOf(address),
+    type: typeOf(address),
+    ...defined({ caller: caller.name, reason, detail }),
+  }
+}
+
+function actionOf(command: Command): Action {
+  const isBuiltIn = command.target.startsWith('perdure:')
+  if (command.kind === 'start') return { operation: 'start', ...(isBuiltIn && planIn(command.input)) }
+  if (command.kind === 'message') {
+    const { type, reason } = command.event
+    return { operation: 'send', detail: type, ...(isBuiltIn && typeof reason === 'string' && { reason }) }
+  }
+  return command.kind === 'operator' ? operationOf(command.order) : { operation: command.kind }
+}
+
+function operationOf(order: Operation): Action {
+  const reason = 'reason' in order ? order.reason : undefined
+  switch (order.type) {
+    case 'attempt':
+      return { operation: 'retry' }
+    case 'redrive':
+      return { operation: 'retryDeadLetter', detail: `dead letter ${order.letter}` }
+    case 'drop':
+      return { operation: 'dropDeadLetter', reason, detail: `dead letter ${order.letter}` }
+    case 'reset':
+      return { operation: 'reset', reason, detail: `to entry ${order.toSeq}` }
+    case 'upgrade':
+      return { operation: 'upgrade', detail: `to version ${order.version}` }
+    default:
+      return { operation: order.type, reason }
+  }
+}
+
+/** What a batch or a schedule is going to do. */
+function planIn(input: unknown): Omit<Action, 'operation'> {
+  const { query, order, plan } = Object(input) as Record<string, Record<string, unknown> | undefined>
+  if (order === undefined) return plan === undefined ? {} : { detail: `starts ${plan.type}` }
+  const what = order.send === undefined ? Object.keys(order)[0] : `send ${Object(order.send).type}`
+  const reason = typeof order.terminate === 'string' ? order.terminate : undefined
+  return { detail: `${what} on ${query?.type}`, reason }
+}
