@@ -59,7 +59,7 @@ const THREAD_ENTRY = '^journal/threads/main\\.ts$'
 /** Packages that only some folders may use, so that each can be replaced in one place. */
 const OWNED = [
   { packages: 'xstate|@xstate/store', owners: 'machines|runtime/features', typesAlsoIn: 'actors|runtime' },
-  { packages: 'ai', owners: 'machines' },
+  { packages: 'ai', owners: 'machines', typesAlsoIn: 'runtime/console' },
   { packages: 'better-sqlite3', owners: 'journal' },
   { packages: '@nats-io', owners: 'cluster' },
 ]

@@ -6,6 +6,7 @@ import { href, navigate, path } from './links.js'
 import { Empty, Failed, Loading } from './ui/states.js'
 import { View } from './ui/view.js'
 
+const Actor = lazy(async () => (await import('./views/actor/actor.js')).ActorView)
 const Problems = lazy(async () => (await import('./views/problems/problems.js')).ProblemsView)
 
 export function Routes() {
@@ -15,7 +16,7 @@ export function Routes() {
         <Route path="/" component={Problems} />
         <Route path="/problems" component={Problems} />
 
-        {/* Actor: <Route path="/actors/*">{({ '*': address }) => <Actor key={address} address={address!} />}</Route> */}
+        <Route path="/actors/*">{({ '*': address }) => <Actor key={address} address={address!} />}</Route>
 
         {/* Types: /types, /types/:type (decodeURIComponent it), /system */}
 

@@ -5,6 +5,7 @@
 import { after, type TestContext, test } from 'node:test'
 import { launchBrowser } from '../../support/console/tab.js'
 import { startWorld, type World } from '../../support/console/world.js'
+import { actorTasks } from './actor.js'
 import { problemTasks } from './problems.js'
 import { servingTasks } from './serving.js'
 
@@ -13,7 +14,7 @@ const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
   serving: servingTasks,
   problems: problemTasks,
 
-  // actor
+  actor: actorTasks,
 
   // types, system
 

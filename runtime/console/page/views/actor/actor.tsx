@@ -1,0 +1,183 @@
+/** The view of one actor. The link holds the selected entry (`seq`) and its row (`row`). */
+import './actor.css'
+import { useMemo, useState } from 'preact/hooks'
+import type { ChartState } from '../../../../../actors/contract/definition.js'
+import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
+import type { ActorView as Actor } from '../../../../../actors/contract/views.js'
+import { parentOf, typeOf } from '../../../../../actors/model/address.js'
+import { call } from '../../api/client.js'
+import { useChanges, useLoaded, useQuery } from '../../api/queries.js'
+import { Chart, statePaths } from '../../chart/chart.js'
+import { href, parameters, setParameters } from '../../links.js'
+import { Badge, Button, StatusBadge } from '../../ui/controls.js'
+import { Empty, Loaded } from '../../ui/states.js'
+import { ActorLink, Ago, addressText, formatCount, plural, stateText, Text } from '../../ui/text.js'
+import { Json } from '../../ui/values.js'
+import { Card, View } from '../../ui/view.js'
+import { Approvals, agentIn, Conversation, isShownOfAgent, Tokens } from './agent.js'
+import { EntryCard, Section, StateOf, usePast } from './entry.js'
+import { Operations } from './operations.js'
+import { indexAt, trailOf } from './rows.js'
+import { type Draft, SendDialog, takenEvents } from './send.js'
+import { Name, Status } from './status.js'
+import { TimelineCard } from './timeline.js'
+import { useTimeline } from './use-timeline.js'
+
+export function ActorView({ address }: { address: string }) {
+  const isValid = isAddress(address)
+  const query = useQuery('get', { address }, { enabled: isValid })
+  useChanges(isValid ? address : undefined)
+  if (query.data !== undefined) return <Loaded query={query}>{actor => <Existing actor={actor!} />}</Loaded>
+  const missing = (
+    <Card>
+      <Empty title="There is no such actor">
+        It was never started, or it was erased or removed by retention.{' '}
+        <a href={href.find()}>Find an actor</a> by its key or its attributes.
+      </Empty>
+    </Card>
+  )
+  return (
+    <View title={isValid ? addressText(address) : 'Not found'}>
+      {isValid ? <Loaded query={query}>{() => missing}</Loaded> : missing}
+    </View>
+  )
+}
+
+function isAddress(text: string): boolean {
+  try {
+    return /^[^/]+(\/[^/]+)+$/.test(text) && addressText(text) !== ''
+  } catch {
+    return false
+  }
+}
+
+function Existing({ actor }: { actor: Actor }) {
+  const { id: address, version, status, quarantine } = actor
+  const given = Number(parameters.value.get('seq'))
+  const seq = Number.isSafeInteger(given) && given >= 1 ? Math.min(given, actor.seq) : undefined
+  const agent = agentIn(actor)
+  const loaded = useTimeline(address, actor.seq, seq)
+  const all = loaded.timeline?.rows
+  const rows = useMemo(() => (agent ? all?.filter(isShownOfAgent) : all) ?? [], [all])
+  const selected = seq === undefined ? -1 : indexAt(rows, seq, parameters.value.get('row') ?? undefined)
+  const describe = (signal: AbortSignal) =>
+    call('definition', { type: typeOf(address), ofActor: address }, signal)
+  const definition = useLoaded([`definition ${version} ${address}`], describe, { everyMs: 30_000 }).data
+  const [draft, setDraft] = useState<Draft>()
+  const isRunning = status === 'active' && quarantine === undefined
+  const events = isRunning ? takenEvents(actor, definition) : []
+  const actions = (
+    <>
+      {isRunning && (
+        <Button verb="tell" icon="arrow" onClick={() => setDraft({})}>
+          Send event
+        </Button>
+      )}
+      <Operations actor={actor} />
+    </>
+  )
+  return (
+    <View title={addressText(address)} {...headingOf(actor)} actions={actions}>
+      <Status actor={actor} rows={rows} events={events} onSend={setDraft}>
+        {agent && <Approvals actor={actor} agent={agent} onSend={setDraft} />}
+      </Status>
+      <div class="actor">
+        <div class="actor-main">
+          {agent && <Conversation actor={actor} agent={agent} />}
+          <TimelineCard loaded={loaded} rows={rows} selected={selected} onSelect={select} />
+        </div>
+        <div class="actor-side">
+          {seq !== undefined && <EntryCard actor={actor} seq={seq} row={rows[selected]} />}
+          {seq === undefined && agent && <Tokens agent={agent} />}
+          {seq === undefined && <StateCard actor={actor} rows={rows} depth={agent ? 0 : 1} />}
+        </div>
+        {definition?.kind === 'machine' && Boolean(definition.chart?.children.length) && (
+          <ChartCard actor={actor} chart={definition.chart!} rows={rows} seq={seq} />
+        )}
+      </div>
+      {draft && (
+        <SendDialog actor={actor} definition={definition} draft={draft} onClose={() => setDraft(undefined)} />
+      )}
+    </View>
+  )
+}
+
+function select(seq: number, { key }: TimelineRow): void {
+  setParameters({ seq, row: key })
+}
+
+interface Shown {
+  readonly actor: Actor
+  readonly rows: readonly TimelineRow[]
+}
+
+function StateCard({ actor, rows, depth }: Shown & { depth: number }) {
+  const input = rows.findLast(({ kind, name }) => kind === 'event' && name === 'start')?.input
+  return (
+    <Card title="State" isFlush>
+      <div class="entry-section">
+        <StateOf actor={actor} depth={depth} />
+      </div>
+      {input !== undefined && (
+        <Section title="Started with">
+          <Json value={input} depth={1} />
+        </Section>
+      )}
+      <p class="entry-section muted">
+        Select a row of the timeline to see the state then, and to reset or fork.
+      </p>
+    </Card>
+  )
+}
+
+function ChartCard({ actor, chart, rows, seq }: Shown & { chart: ChartState; seq: number | undefined }) {
+  const then = usePast(actor.id, seq).data
+  const trail = useMemo(() => trailOf(rows, seq ?? Number.POSITIVE_INFINITY), [rows, seq])
+  const active = seq === undefined || then ? statePaths((then ?? actor).value) : trail.at(-1)
+  return (
+    <Card title={seq === undefined ? 'Chart' : `Chart after entry ${formatCount(seq)}`} isFlush>
+      <Chart chart={chart} label={`Chart of ${typeOf(actor.id)}`} active={active} trail={trail} />
+    </Card>
+  )
+}
+
+function headingOf({ id, value, status, version, seq, at, pending, quarantine, startedBy }: Actor) {
+  const type = typeOf(id)
+  const parent = parentOf(id)
+  const state = stateText(value)
+  return {
+    above: (
+      <span class="actor-facts">
+        <a href={href.type(type)}>
+          <Text>{type}</Text>
+        </a>
+        {(parent ?? startedBy) !== undefined && (
+          <span>
+            {parent === undefined ? 'Started by' : 'Child of'} <ActorLink address={(parent ?? startedBy)!} />
+          </span>
+        )}
+      </span>
+    ),
+    badges: (
+      <>
+        <StatusBadge status={status} />
+        {quarantine && <Badge tone="warning">Quarantined</Badge>}
+        {pending?.some(one => one.state === 'waiting') && <Badge tone="warning">Retrying</Badge>}
+      </>
+    ),
+    description: (
+      <span class="actor-facts">
+        {state !== '' && state !== status && (
+          <span>
+            In <Name>{state}</Name>
+          </span>
+        )}
+        <Text>{`Version ${version}`}</Text>
+        <span>{plural(seq, 'entry', 'entries')}</span>
+        <span>
+          Changed <Ago at={at} />
+        </span>
+      </span>
+    ),
+  }
+}

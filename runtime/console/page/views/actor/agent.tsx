@@ -1,0 +1,320 @@
+/**
+ * An agent's conversation, tokens and approvals. All of it is read from the agent's state and its pages (machines/agent/messages.ts),
+ * so it needs no definition. Any field may have been redacted.
+ */
+import './agent.css'
+import type { DynamicToolUIPart, LanguageModelUsage, ToolUIPart, UIMessage } from 'ai'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
+import type { ActorView } from '../../../../../actors/contract/views.js'
+import { childAddress } from '../../../../../actors/model/address.js'
+import { call } from '../../api/client.js'
+import { useAction, useLoaded } from '../../api/queries.js'
+import { Badge, Button, type Tone } from '../../ui/controls.js'
+import { confirm } from '../../ui/dialog.js'
+import { ActionError, Empty } from '../../ui/states.js'
+import { formatCount, Text } from '../../ui/text.js'
+import { Json, valueText } from '../../ui/values.js'
+import { Card, Facts } from '../../ui/view.js'
+import { type Draft, useSend } from './send.js'
+import { Line, Name, Thrown } from './status.js'
+
+/** What is shown of `AgentData`. An agent that was started before format 4 has no messages in its state. */
+interface Agent {
+  readonly waiting: readonly WaitingCall[]
+  readonly usage: LanguageModelUsage
+  readonly messages?: readonly UIMessage[]
+  readonly queued?: readonly { readonly message: UIMessage }[]
+  readonly archive?: { readonly newestPage?: string }
+  readonly error?: { readonly name: string; readonly message: string }
+}
+
+interface WaitingCall {
+  readonly toolCallId: string
+  readonly toolName: string
+  readonly input: unknown
+  readonly for: 'approval' | 'output'
+  readonly reason?: string
+}
+
+interface Page {
+  readonly pieces: readonly UIMessage[]
+  readonly previous?: string
+}
+
+type Part = UIMessage['parts'][number]
+
+export function agentIn({ context }: ActorView): Agent | undefined {
+  const { waiting, usage } = Object(context)
+  return Array.isArray(waiting) && 'inputTokenDetails' in Object(usage) ? (context as Agent) : undefined
+}
+
+/** The states `model` and `tool` repeat the rows of the calls, and pages of messages are storage. */
+export function isShownOfAgent({ kind, name }: TimelineRow): boolean {
+  return kind === 'state' ? name === 'idle' || name === 'waiting' : !(kind === 'child' && name === 'messages')
+}
+
+function listOf<Item>(value: readonly Item[] | undefined): readonly Item[] {
+  return Array.isArray(value) ? value : []
+}
+
+/** Lines for the status: the calls that wait for a person, and the error of the last answer. */
+export function Approvals({
+  actor,
+  agent,
+  onSend,
+}: {
+  actor: ActorView
+  agent: Agent
+  onSend(draft: Draft): void
+}) {
+  const send = useSend(actor.id)
+  if (actor.status !== 'active') return null
+  const decide = ({ toolCallId, toolName, input }: WaitingCall, approved: boolean) =>
+    confirm({
+      title: `${approved ? 'Approve' : 'Deny'} ${toolName}?`,
+      body: (
+        <>
+          <p>
+            {approved
+              ? 'The tool runs with this input.'
+              : 'The tool does not run, and the model is told why.'}
+          </p>
+          <Json value={input} />
+        </>
+      ),
+      action: approved ? 'Approve' : 'Deny',
+      reason: 'optional',
+      run: reason => send({ type: 'TOOL_APPROVAL', toolCallId, approved, ...(reason && { reason }) }),
+      done: `${toolName} is ${approved ? 'approved' : 'denied'}.`,
+    })
+  const actionsOf = (one: WaitingCall) =>
+    one.for === 'approval' ? (
+      <>
+        <Button verb="tell" onClick={() => decide(one, false)}>
+          Deny
+        </Button>
+        <Button verb="tell" variant="primary" icon="check" onClick={() => decide(one, true)}>
+          Approve
+        </Button>
+      </>
+    ) : (
+      <Button
+        verb="tell"
+        onClick={() => onSend({ type: 'TOOL_OUTPUT', fields: { toolCallId: one.toolCallId, output: null } })}
+      >
+        Give its result
+      </Button>
+    )
+  return (
+    <>
+      {agent.waiting.map(one => (
+        <Line
+          key={one.toolCallId}
+          tone="warning"
+          icon="user"
+          title={
+            <>
+              <Name>{one.toolName}</Name> waits for {one.for === 'approval' ? 'approval' : 'its result'}
+              {one.reason !== undefined && <Text>{`: ${one.reason}`}</Text>}
+            </>
+          }
+          actions={actionsOf(one)}
+        >
+          <Json value={one.input} />
+        </Line>
+      ))}
+      {agent.error !== undefined && (
+        <Line tone="danger" icon="alert" title={<strong>The last answer failed</strong>}>
+          <Thrown error={agent.error} />
+        </Line>
+      )}
+    </>
+  )
+}
+
+export function Tokens({ agent: { usage } }: { agent: Agent }) {
+  const count = (tokens: unknown) => (typeof tokens === 'number' ? formatCount(tokens) : undefined)
+  const facts = {
+    Total: count(usage.totalTokens),
+    Input: count(usage.inputTokens),
+    Output: count(usage.outputTokens),
+    'From cache': count(usage.inputTokenDetails?.cacheReadTokens || undefined),
+    Reasoning: count(usage.outputTokenDetails?.reasoningTokens || undefined),
+  }
+  return (
+    <Card title="Tokens">
+      <Facts facts={facts} />
+    </Card>
+  )
+}
+
+/** The newest pages, oldest first. */
+async function pagesOf(address: string, newest: string | undefined, count: number): Promise<Page[]> {
+  const pages: Page[] = []
+  for (let id = newest; id !== undefined && pages.length < count; id = pages[0]!.previous) {
+    const child = await call('get', { address: childAddress(address, id) })
+    // A fork has no pages.
+    if (child === undefined) throw new Error('the earlier messages are not stored with this actor')
+    pages.unshift(child.context as Page)
+  }
+  return pages
+}
+
+export function Conversation({ actor, agent }: { actor: ActorView; agent: Agent }) {
+  const [count, setCount] = useState(0)
+  const newestPage = agent.archive?.newestPage
+  const earlier = useLoaded(
+    [`pages ${count} ${newestPage} ${actor.id}`],
+    () => pagesOf(actor.id, newestPage, count),
+    {
+      everyMs: false,
+      keepsPrevious: true,
+    },
+  )
+  const pages = earlier.data ?? []
+  const messages = [
+    ...pages.flatMap(({ pieces }) => listOf(pieces)),
+    ...listOf(agent.messages),
+    ...listOf(agent.queued).map(({ message }) => message),
+  ]
+  const log = useRef<HTMLDivElement>(null)
+  const isAtEnd = useRef(true)
+  useLayoutEffect(() => {
+    if (isAtEnd.current) log.current!.scrollTop = log.current!.scrollHeight
+  }, [actor.seq])
+  const onScroll = ({
+    currentTarget: { scrollTop, clientHeight, scrollHeight },
+  }: {
+    currentTarget: Element
+  }) => {
+    isAtEnd.current = scrollTop + clientHeight >= scrollHeight - 8
+  }
+  return (
+    <Card title="Conversation" isFlush>
+      <div ref={log} class="conversation" role="log" aria-label="Messages" tabIndex={0} onScroll={onScroll}>
+        {(pages.length === 0 ? newestPage : pages[0]!.previous) !== undefined && (
+          <Button
+            isSmall
+            isPending={earlier.isPrevious && !earlier.error}
+            onClick={() => setCount(count + 1)}
+          >
+            Show earlier messages
+          </Button>
+        )}
+        <ActionError error={earlier.error} />
+        {messages.length === 0 && (
+          <Empty title="No messages" icon="message">
+            The timeline has its model calls and tool calls.
+          </Empty>
+        )}
+        {messages.map(({ role, parts }, index) => (
+          <div key={messages.length - index} class="message" data-role={role}>
+            {messages[index - 1]?.role !== role && (
+              <span class="small muted">{role === 'user' ? 'User' : 'Agent'}</span>
+            )}
+            {listOf(parts).map((part, at) => (
+              <MessagePart key={at} part={part} />
+            ))}
+          </div>
+        ))}
+        {actor.status === 'active' && actor.value === 'model' && (
+          <p class="row muted">
+            <span class="spinner" /> The model is answering…
+          </p>
+        )}
+      </div>
+      {actor.status === 'active' && <Composer actor={actor} />}
+    </Card>
+  )
+}
+
+function MessagePart({ part }: { part: Part }) {
+  if (part.type === 'step-start') return null
+  if (part.type === 'text')
+    return (
+      <p class="message-text">
+        <Text lines>{String(part.text)}</Text>
+      </p>
+    )
+  if ('toolCallId' in part) return <ToolCall part={part} />
+  const { type, ...fields } = part
+  const title = part.type === 'file' ? `File ${part.filename ?? part.mediaType}` : type.replace(/^data-/, '')
+  return (
+    <details class="message-part">
+      <summary class="muted">
+        <Text>{title}</Text>
+      </summary>
+      {part.type === 'reasoning' ? <Text lines>{String(part.text)}</Text> : <Json value={fields} depth={4} />}
+    </details>
+  )
+}
+
+const CALL_STATES: Readonly<Record<string, readonly [string, Tone]>> = {
+  'approval-requested': ['Needs approval', 'warning'],
+  'output-available': ['Done', 'success'],
+  'output-error': ['Failed', 'danger'],
+  'output-denied': ['Denied', 'neutral'],
+}
+
+function ToolCall({ part }: { part: ToolUIPart | DynamicToolUIPart }) {
+  const { type, state, input, output, errorText, approval } = part
+  const [label, tone] = CALL_STATES[state] ?? ['In progress', 'info']
+  const details = { input, output, error: errorText, reason: approval?.reason }
+  return (
+    <details class="message-part">
+      <summary>
+        <Name>{'toolName' in part ? part.toolName : type.replace(/^tool-/, '')}</Name>
+        <span class="mono muted message-input">
+          <Text>{valueText(input).slice(0, 200)}</Text>
+        </span>
+        <Badge tone={tone}>{label}</Badge>
+      </summary>
+      <Json
+        value={Object.fromEntries(Object.entries(details).filter(([, value]) => value !== undefined))}
+        depth={3}
+      />
+    </details>
+  )
+}
+
+function Composer({ actor }: { actor: ActorView }) {
+  const [text, setText] = useState('')
+  const action = useAction(useSend(actor.id))
+  const takes = (type: string) => actor.tags.includes(type)
+  const submit = async (event: Event) => {
+    event.preventDefault()
+    if (!action.isPending && (await action.run({ type: 'MESSAGE', message: text }))) setText('')
+  }
+  const stop = () =>
+    confirm({
+      title: 'Stop the answer?',
+      body: <p>The running model call and tool calls are stopped. What the agent has said so far is kept.</p>,
+      action: 'Stop',
+      run: () => call('tell', { address: actor.id, event: { type: 'STOP' } }),
+    })
+  return (
+    <form class="row composer" onSubmit={submit}>
+      {takes('MESSAGE') && (
+        <>
+          <input
+            required
+            aria-label="Message"
+            placeholder="Write as the user"
+            value={text}
+            onInput={event => setText(event.currentTarget.value)}
+          />
+          <Button type="submit" verb="tell" isPending={action.isPending}>
+            Send
+          </Button>
+        </>
+      )}
+      {takes('STOP') && (
+        <Button verb="tell" variant="quiet" icon="stop" onClick={stop}>
+          Stop the answer
+        </Button>
+      )}
+      <ActionError error={action.error} />
+    </form>
+  )
+}

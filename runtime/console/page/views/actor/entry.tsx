@@ -1,0 +1,285 @@
+/** The selected entry: its row with every attempt, what it changed, and the state after it. */
+import diff, { type Difference } from 'microdiff'
+import type { ComponentChildren } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { commandAsEvent } from '../../../../../actors/contract/command-as-event.js'
+import type { TimelineAttempt, TimelineRow } from '../../../../../actors/contract/timeline.js'
+import type { ActorView } from '../../../../../actors/contract/views.js'
+import { parentOf } from '../../../../../actors/model/address.js'
+import { call } from '../../api/client.js'
+import { type Query, useLoaded } from '../../api/queries.js'
+import { setParameters } from '../../links.js'
+import { Badge, Button } from '../../ui/controls.js'
+import { Icon } from '../../ui/icon.js'
+import { Loaded } from '../../ui/states.js'
+import { ActorLink, formatCount, formatDuration, formatTime, plural, stateText, Text } from '../../ui/text.js'
+import { ErrorDetails, Json, valueText } from '../../ui/values.js'
+import { Card } from '../../ui/view.js'
+import { RevisionDialog } from './revision.js'
+import { inputOf, KINDS, nameOf, OUTCOMES, outcomeOf } from './rows.js'
+
+const ATTEMPTS_SHOWN = 5
+const CHANGES_SHOWN = 50
+const VALUE_CHARS_SHOWN = 200
+
+/** The state after an entry. Its key does not hold the address alone, since a change of the actor leaves it as it is. */
+export function usePast(address: string, seq: number | undefined): Query<ActorView | undefined> {
+  const load = (signal: AbortSignal) => call('get', { address, atSeq: seq }, signal)
+  return useLoaded([`past ${seq} ${address}`], load, {
+    everyMs: false,
+    enabled: seq !== undefined && seq > 0,
+  })
+}
+
+export function Section({ title, children }: { title: string; children: ComponentChildren }) {
+  return (
+    <div class="entry-section">
+      <h3>{title}</h3>
+      {children}
+    </div>
+  )
+}
+
+export function StateOf({ actor, depth }: { actor: ActorView; depth: number }) {
+  const { context, output } = actor
+  const isEmpty = context === undefined || JSON.stringify(context) === '{}'
+  return (
+    <>
+      {output !== undefined && <Json value={{ output }} depth={depth + 1} />}
+      {!isEmpty && <Json value={context} depth={depth} />}
+      {isEmpty && output === undefined && <p class="muted">Its context is empty.</p>}
+    </>
+  )
+}
+
+export function EntryCard({
+  actor,
+  seq,
+  row,
+}: {
+  actor: ActorView
+  seq: number
+  row: TimelineRow | undefined
+}) {
+  const { id: address } = actor
+  const then = usePast(address, seq)
+  const before = usePast(address, seq - 1)
+  const [revision, setRevision] = useState<'reset' | 'fork'>()
+  const element = useRef<HTMLDivElement>(null)
+  // On a narrow screen the card is below the timeline.
+  useEffect(() => element.current?.scrollIntoView({ block: 'nearest' }), [])
+  return (
+    <Card title={`Entry ${formatCount(seq)}`} actions={<Steps seq={seq} lastSeq={actor.seq} />} isFlush>
+      <div ref={element} class="entry-section">
+        {row !== undefined && <RowHeading row={row} />}
+        {then.data && <p class="small muted">{formatTime(then.data.at)}</p>}
+        {then.data && parentOf(address) === undefined && (
+          <div class="row">
+            {seq < actor.seq && (
+              <Button isSmall verb="reset" icon="undo" onClick={() => setRevision('reset')}>
+                Reset to here
+              </Button>
+            )}
+            <Button isSmall verb="fork" icon="branch" onClick={() => setRevision('fork')}>
+              Fork from here
+            </Button>
+          </div>
+        )}
+      </div>
+      {row === undefined || row.isShortened ? <Command address={address} seq={seq} /> : null}
+      {row !== undefined && <RowDetails key={row.key} address={address} row={row} seq={seq} />}
+      {then.data && before.data && (
+        <Section title="What changed">
+          <Changes before={before.data} after={then.data} />
+        </Section>
+      )}
+      <Section title="State after it">
+        <Loaded query={then}>
+          {view =>
+            view === undefined ? (
+              <p class="muted">This entry is no longer kept.</p>
+            ) : (
+              <>
+                {stateText(view.value) !== '' && <Text>{stateText(view.value)}</Text>}
+                <StateOf actor={view} depth={1} />
+              </>
+            )
+          }
+        </Loaded>
+      </Section>
+      {revision && then.data && (
+        <RevisionDialog
+          kind={revision}
+          actor={actor}
+          then={then.data}
+          onClose={() => setRevision(undefined)}
+        />
+      )}
+    </Card>
+  )
+}
+
+function Steps({ seq, lastSeq }: { seq: number; lastSeq: number }) {
+  const steps = [
+    ['Previous entry', 'left', seq - 1, seq <= 1],
+    ['Next entry', 'right', seq + 1, seq >= lastSeq],
+    ['Close the entry', 'close', undefined, false],
+  ] as const
+  return (
+    <>
+      {steps.map(([label, icon, to, isDisabled]) => (
+        <Button
+          key={label}
+          isSmall
+          variant="quiet"
+          icon={icon}
+          aria-label={label}
+          title={label}
+          disabled={isDisabled}
+          onClick={() => setParameters({ seq: to, row: undefined })}
+        />
+      ))}
+    </>
+  )
+}
+
+function RowHeading({ row }: { row: TimelineRow }) {
+  const { label, tone } = outcomeOf(row)
+  const { kind, actor } = row
+  return (
+    <>
+      <div class="row">
+        <Icon name={KINDS[kind].icon} />
+        <span class="muted">{KINDS[kind].label}</span>
+        <strong>
+          <Text>{nameOf(row)}</Text>
+        </strong>
+        {kind !== 'end' && <Badge tone={tone}>{label}</Badge>}
+      </div>
+      {actor !== undefined && (
+        <p>
+          {kind === 'event' || kind === 'operation' ? 'From ' : ''}
+          <ActorLink address={actor} />
+        </p>
+      )}
+    </>
+  )
+}
+
+function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; seq: number }) {
+  const { key, kind, name, attempts = [], error, isShortened } = row
+  const load = (signal: AbortSignal) =>
+    call('timeline', { address, after: (row.seq ?? seq) - 1, limit: 1 }, signal)
+  const whole = useLoaded([`row ${row.seq ?? seq} ${address}`], load, {
+    everyMs: false,
+    enabled: isShortened === true,
+  })
+  const given = row.input ?? whole.data?.rows.find(one => one.key === key)?.input
+  const input = inputOf({ kind, name, input: given })
+  return (
+    <>
+      {error !== undefined && attempts.at(-1)?.error === undefined && attempts.length <= 1 && (
+        <Section title="Error">
+          <ErrorDetails error={error} />
+        </Section>
+      )}
+      {input !== undefined && (
+        <Section title={input !== given || kind === 'end' ? 'Fields' : 'Input'}>
+          <Json value={input} />
+        </Section>
+      )}
+      {row.output !== undefined && (
+        <Section title="Result">
+          <Json value={row.output} />
+        </Section>
+      )}
+      {attempts.some(
+        one => one.attempt > 1 || one.worker !== undefined || one.status !== row.status || one.error,
+      ) && <Attempts attempts={attempts} seq={seq} />}
+    </>
+  )
+}
+
+/** The newest first. The one of the selected entry is open. */
+function Attempts({ attempts, seq }: { attempts: readonly TimelineAttempt[]; seq: number }) {
+  const [wanted, setWanted] = useState(ATTEMPTS_SHOWN)
+  const newest = attempts.toReversed()
+  const shown = Math.max(wanted, newest.findIndex(({ endSeq }) => endSeq === seq) + 1)
+  return (
+    <Section title="Attempts">
+      {newest.slice(0, shown).map(({ attempt, status, startedAt, endedAt, endSeq, worker, error }, index) => (
+        <details key={attempts.length - index} class="attempt" open={endSeq === seq && error !== undefined}>
+          <summary>
+            <Badge tone={OUTCOMES[status].tone}>#{attempt}</Badge>{' '}
+            <Text>{error?.message ?? OUTCOMES[status].label}</Text>
+          </summary>
+          <div class="stack">
+            <p class="small muted">
+              {formatTime(startedAt ?? endedAt ?? Date.now())}
+              {startedAt !== undefined &&
+                endedAt !== undefined &&
+                `, took ${formatDuration(endedAt - startedAt)}`}
+              {worker !== undefined && <Text>{`, on ${worker}`}</Text>}
+            </p>
+            {error !== undefined && <ErrorDetails error={error} />}
+          </div>
+        </details>
+      ))}
+      {newest.length > shown && (
+        <Button isSmall variant="quiet" onClick={() => setWanted(shown * 4)}>
+          Show {plural(newest.length - shown, 'earlier attempt')}
+        </Button>
+      )}
+    </Section>
+  )
+}
+
+/** For an entry without a row, such as a heartbeat, and for values that were too large for the timeline. */
+function Command({ address, seq }: { address: string; seq: number }) {
+  const load = (signal: AbortSignal) => call('history', { address, after: seq - 1, limit: 1 }, signal)
+  const [entry] = useLoaded([`entry ${seq} ${address}`], load, { everyMs: false }).data ?? []
+  if (entry?.seq !== seq) return null
+  return (
+    <Section title="Command">
+      <Json value={commandAsEvent(entry.command)} />
+    </Section>
+  )
+}
+
+function Changes({ before, after }: { before: ActorView; after: ActorView }) {
+  const comparable = ({ value, status, version, context }: ActorView) => ({
+    state: stateText(value),
+    status,
+    version,
+    context,
+  })
+  const changes = diff(comparable(before), comparable(after), { cyclesFix: false })
+  if (changes.length === 0) return <p class="muted">The state stayed as it was.</p>
+  return (
+    <ul class="changes">
+      {changes.slice(0, CHANGES_SHOWN).map((change, index) => (
+        <Change key={index} change={change} />
+      ))}
+      {changes.length > CHANGES_SHOWN && (
+        <li class="muted">and {formatCount(changes.length - CHANGES_SHOWN)} more</li>
+      )}
+    </ul>
+  )
+}
+
+function Change({ change }: { change: Difference }) {
+  const path = change.path.filter(key => key !== '$date')
+  const short = (value: unknown) => {
+    const text = path.length === 1 && typeof value === 'string' ? value : valueText(value)
+    return <Text>{text.length > VALUE_CHARS_SHOWN ? `${text.slice(0, VALUE_CHARS_SHOWN)}…` : text}</Text>
+  }
+  return (
+    <li>
+      <span class="muted">
+        <Text>{path.join('.')}</Text>
+      </span>{' '}
+      {change.type !== 'CREATE' && <del data-tone="danger">{short(change.oldValue)}</del>}{' '}
+      {change.type !== 'REMOVE' && <ins data-tone="success">{short(change.value)}</ins>}
+    </li>
+  )
+}

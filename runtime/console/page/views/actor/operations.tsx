@@ -1,0 +1,136 @@
+/** The operations on a whole actor, each behind a confirmation that says what will happen. */
+import type { ActorView } from '../../../../../actors/contract/views.js'
+import { parentOf, typeOf } from '../../../../../actors/model/address.js'
+import { call, newId } from '../../api/client.js'
+import { href, navigate } from '../../links.js'
+import { Button } from '../../ui/controls.js'
+import { confirm } from '../../ui/dialog.js'
+import { addressText, plural } from '../../ui/text.js'
+
+export function Operations({ actor }: { actor: ActorView }) {
+  const isActive = actor.status === 'active'
+  const isRoot = parentOf(actor.id) === undefined
+  const isRunning = isActive && actor.quarantine === undefined
+  return (
+    <>
+      {isRunning && isRoot && (
+        <Button verb="quarantine" onClick={() => quarantine(actor)}>
+          Quarantine
+        </Button>
+      )}
+      {isRunning && actor.cancelled === undefined && (
+        <Button verb="cancel" onClick={() => cancel(actor)}>
+          Cancel
+        </Button>
+      )}
+      {isActive && (
+        <Button verb="terminate" variant="danger" onClick={() => terminate(actor)}>
+          Terminate
+        </Button>
+      )}
+      {isRoot && (
+        <Button verb="erase" variant="danger" onClick={() => erase(actor)}>
+          Erase
+        </Button>
+      )}
+    </>
+  )
+}
+
+/** `1 running step and 2 timers`; undefined if it has nothing in progress. */
+function workOf({ pending = [], timers = [], children = [] }: ActorView): string | undefined {
+  const parts = [
+    ...(pending.length > 0 ? [plural(pending.length, 'pending step')] : []),
+    ...(timers.length > 0 ? [plural(timers.length, 'timer')] : []),
+    ...(children.length > 0 ? [plural(children.length, 'child', 'children')] : []),
+  ]
+  return parts.length === 0 ? undefined : new Intl.ListFormat('en').format(parts)
+}
+
+function cancel({ id: address }: ActorView): void {
+  const id = newId()
+  confirm({
+    title: `Cancel ${addressText(address)}?`,
+    body: (
+      <p>
+        The actor is asked to end, and runs its clean-up first: the <code>finally</code> blocks of a workflow,
+        or what a machine does on its <code>cancelEvent</code>. One without a clean-up ends at once.
+      </p>
+    ),
+    action: 'Cancel the actor',
+    reason: 'required',
+    run: reason => call('cancel', { address, id, reason }),
+    done: 'The actor was asked to end.',
+  })
+}
+
+function terminate(actor: ActorView): void {
+  const id = newId()
+  const work = workOf(actor)
+  confirm({
+    title: `Terminate ${addressText(actor.id)}?`,
+    body: (
+      <p>
+        The actor ends at once in its current state, and no clean-up runs.{work && ` This stops its ${work}.`}{' '}
+        Its state and history are kept.
+      </p>
+    ),
+    action: 'Terminate',
+    isDangerous: true,
+    reason: 'required',
+    run: reason => call('terminate', { address: actor.id, id, reason }),
+    done: 'The actor is terminated.',
+  })
+}
+
+function quarantine({ id: address }: ActorView): void {
+  confirm({
+    title: `Quarantine ${addressText(address)}?`,
+    body: (
+      <p>
+        The actor and its children take no steps until you release it. Timers, retries and messages from other
+        actors wait. Clients that send it an event get an error.
+      </p>
+    ),
+    action: 'Quarantine',
+    reason: 'required',
+    run: reason => call('quarantine', { address, reason }),
+    done: 'The actor is quarantined.',
+  })
+}
+
+export function release({ id: address, quarantine }: ActorView): void {
+  const held = quarantine?.held ?? 0
+  confirm({
+    title: `Release ${addressText(address)}?`,
+    body: (
+      <p>
+        The actor continues{held > 0 && `, beginning with the ${plural(held, 'command')} that it holds`}.
+        Timers and retries that are overdue run at once.
+      </p>
+    ),
+    action: 'Release',
+    run: () => call('release', { address }),
+    done: 'The actor is released.',
+  })
+}
+
+function erase({ id: address, status }: ActorView): void {
+  confirm({
+    title: `Erase ${addressText(address)}?`,
+    body: (
+      <p>
+        {status === 'active' && 'The actor is terminated without a clean-up. '}Its state, history, children
+        and dead letters are deleted from the journal. <strong>This cannot be undone.</strong> Backups that
+        you have made still hold it.
+      </p>
+    ),
+    action: 'Erase',
+    isDangerous: true,
+    async run() {
+      await call('erase', { address })
+      navigate(href.find({ type: typeOf(address) }))
+    },
+    done: `${addressText(address)} is erased.`,
+  })
+}

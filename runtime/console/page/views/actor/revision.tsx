@@ -1,0 +1,148 @@
+/** The dialogs of `reset` and `fork`. They ask for `rerun` and `newKeys` only where these are needed, and say what they mean. */
+import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
+import type { ActorView } from '../../../../../actors/contract/views.js'
+import { childIdOf } from '../../../../../actors/model/address.js'
+import { ApiError, call, newId } from '../../api/client.js'
+import { useAction } from '../../api/queries.js'
+import { href, navigate } from '../../links.js'
+import { Button } from '../../ui/controls.js'
+import { Dialog, toast } from '../../ui/dialog.js'
+import { ActionError } from '../../ui/states.js'
+import { addressText, formatCount, plural, stateText, Text } from '../../ui/text.js'
+
+interface RevisionProps {
+  readonly kind: 'reset' | 'fork'
+  readonly actor: ActorView
+  /** The state after the chosen entry. */
+  readonly then: ActorView
+  onClose(): void
+}
+
+/** The option that a refusal asks for, with the work or the actors that it names. */
+type Needed = Partial<Record<'rerun' | 'newKeys', readonly string[]>>
+
+export function RevisionDialog({ kind, actor, then, onClose }: RevisionProps) {
+  const { id: address } = actor
+  const isReset = kind === 'reset'
+  const [text, setText] = useState('')
+  const [id] = useState(newId)
+  const [refused, setRefused] = useState<Needed>({})
+  const again = refused.rerun ?? workToRepeat(then, isReset ? actor : undefined)
+  const action = useAction(async () => {
+    const rerun = again.length > 0
+    const newKeys = refused.newKeys !== undefined
+    try {
+      const { snapshot } = await (isReset
+        ? call('reset', { address, id, toSeq: then.seq, reason: text.trim(), rerun, newKeys })
+        : call('fork', { address, id, atSeq: then.seq, key: text, rerun }))
+      toast(isReset ? `Reset to entry ${then.seq}.` : `Forked as ${addressText(snapshot.id)}.`)
+      onClose()
+      navigate(href.actor(snapshot.id), { replace: isReset })
+    } catch (error) {
+      const needed = neededBy(error)
+      if (needed === undefined || Object.keys(needed).some(name => name in refused)) throw error
+      setRefused({ ...refused, ...needed })
+    }
+  })
+  const submit = (event: Event) => {
+    event.preventDefault()
+    if (!action.isPending) void action.run()
+  }
+  const title = `${isReset ? 'Reset' : 'Fork'} ${addressText(address)} ${isReset ? 'to' : 'from'} entry ${formatCount(then.seq)}?`
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <form class="stack" onSubmit={submit}>
+        <Consequences kind={kind} actor={actor} then={then} />
+        <label class="field">
+          {isReset ? 'Reason' : 'Key of the new actor'}
+          <input
+            required
+            pattern=".*\S.*"
+            value={text}
+            onInput={event => setText(event.currentTarget.value)}
+          />
+        </label>
+        {again.length > 0 && (
+          <Consent label={`Run ${namesOf(again)} again`}>
+            This was in progress at that entry. It starts over with a new idempotency key, so what it does
+            outside, such as a payment, can happen twice.
+          </Consent>
+        )}
+        {refused.newKeys !== undefined && (
+          <Consent label="It will start other keys, or none">
+            After that entry it started <Text>{namesOf(refused.newKeys.map(addressText))}</Text>. These actors
+            stay, and starting one of their keys again fails.
+          </Consent>
+        )}
+        <ActionError error={action.error} />
+        <div class="dialog-actions">
+          <Button onClick={onClose}>Back</Button>
+          <Button type="submit" variant="primary" isPending={action.isPending}>
+            {isReset ? 'Reset' : 'Fork'}
+          </Button>
+        </div>
+      </form>
+    </Dialog>
+  )
+}
+
+function Consequences({ kind, actor, then }: Omit<RevisionProps, 'onClose'>) {
+  const state = stateText(then.value)
+  const where = (
+    <>
+      the state that {kind === 'reset' ? 'it' : 'this one'} had then
+      {state !== '' && (
+        <>
+          ,{' '}
+          <strong>
+            <Text>{state}</Text>
+          </strong>
+        </>
+      )}
+    </>
+  )
+  if (kind === 'fork')
+    return <p>A new actor starts with {where}, and runs by itself. This one does not change.</p>
+  return (
+    <p>
+      The actor returns to {where}, and continues from there. Work that it has begun since is stopped. Its
+      history keeps the {plural(actor.seq - then.seq, 'later entry', 'later entries')}, and what they did
+      outside is not undone.
+    </p>
+  )
+}
+
+function Consent({ label, children }: { label: string; children: ComponentChildren }) {
+  return (
+    <div class="notice stack consent" data-tone="warning" role="status">
+      <label>
+        <input type="checkbox" required />
+        <strong>
+          <Text>{label}</Text>
+        </strong>
+      </label>
+      <p>{children}</p>
+    </div>
+  )
+}
+
+/** What was in progress then, and no longer is. */
+function workToRepeat(then: ActorView, now: ActorView | undefined): readonly string[] {
+  const running = new Set(now?.pending?.map(({ id, since }) => `${since} ${id}`))
+  const steps = then.pending?.filter(({ id, since }) => !running.has(`${since} ${id}`)) ?? []
+  const children = then.children?.filter(child => !now?.children?.includes(child)) ?? []
+  return [...new Set([...steps.map(({ src }) => src), ...children.map(childIdOf)])]
+}
+
+function neededBy(error: unknown): Needed | undefined {
+  const running = error instanceof ApiError ? error.details?.running : undefined
+  const option = Array.isArray(running)
+    ? /'(rerun|newKeys)'[^']*$/.exec((error as Error).message)?.[1]
+    : undefined
+  return option === undefined ? undefined : { [option]: running }
+}
+
+function namesOf(names: readonly string[]): string {
+  return names.length > 3 ? `${names.slice(0, 3).join(', ')} and ${names.length - 3} more` : names.join(', ')
+}

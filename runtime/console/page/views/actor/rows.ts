@@ -1,0 +1,142 @@
+/** How rows of a timeline are named and colored, which entry a row stands for, and where a time is on the axis. */
+import type { TimelineAttempt, TimelineRow } from '../../../../../actors/contract/timeline.js'
+import type { Tone } from '../../ui/controls.js'
+import type { IconName } from '../../ui/icon.js'
+import { formatDuration } from '../../ui/text.js'
+import { valueText } from '../../ui/values.js'
+
+export const KINDS: Readonly<Record<TimelineRow['kind'], { label: string; icon: IconName }>> = {
+  state: { label: 'State', icon: 'state' },
+  wait: { label: 'Wait for event', icon: 'pause' },
+  activity: { label: 'Activity', icon: 'bolt' },
+  ask: { label: 'Ask', icon: 'message' },
+  actor: { label: 'Started actor', icon: 'branch' },
+  child: { label: 'Child', icon: 'branch' },
+  timer: { label: 'Timer', icon: 'clock' },
+  event: { label: 'Event', icon: 'arrow' },
+  operation: { label: 'Operation', icon: 'user' },
+  end: { label: 'End', icon: 'flag' },
+}
+
+export const OUTCOMES: Readonly<
+  Record<(TimelineRow | TimelineAttempt)['status'], { label: string; tone: Tone }>
+> = {
+  running: { label: 'Running', tone: 'info' },
+  waiting: { label: 'Retrying', tone: 'warning' },
+  queued: { label: 'Queued', tone: 'info' },
+  done: { label: 'Done', tone: 'success' },
+  failed: { label: 'Failed', tone: 'danger' },
+  lost: { label: 'Lost in a crash', tone: 'danger' },
+  stopped: { label: 'Stopped', tone: 'neutral' },
+  unhandled: { label: 'Not handled', tone: 'warning' },
+  held: { label: 'Held', tone: 'warning' },
+  unknown: { label: 'Ended', tone: 'neutral' },
+}
+
+/** States, waits, timers and events do not succeed, so they are not green. */
+export function outcomeOf({ kind, status }: TimelineRow): { label: string; tone: Tone } {
+  const isWork = kind === 'activity' || kind === 'ask' || kind === 'actor' || kind === 'child'
+  if (isWork || kind === 'end' || (status !== 'done' && status !== 'running')) return OUTCOMES[status]
+  if (status === 'running') return { label: kind === 'state' ? 'Current' : 'Waiting', tone: 'info' }
+  return {
+    label: { state: 'Left', timer: 'Fired', wait: 'Received' }[kind as string] ?? 'Applied',
+    tone: 'neutral',
+  }
+}
+
+/** `after 1h` for the event of XState's `after`. The timers of a workflow are numbered. */
+export function timerName(event: string): string {
+  const step = /^(sleep|receive)(\.\d+)?$/.exec(event)?.[1]
+  if (step !== undefined) return step === 'sleep' ? step : 'receive timeout'
+  const delay = /^xstate\.after\.([^.]+)\./.exec(event)?.[1]
+  if (delay === undefined) return event
+  return `after ${/^\d+$/.test(delay) ? formatDuration(Number(delay)) : delay}`
+}
+
+export function nameOf({ kind, name, task }: TimelineRow): string {
+  if (kind === 'timer') return timerName(name)
+  return task === undefined ? name : `${name}[${task}]`
+}
+
+/** The fields of an event or operation without its type, or the input of a step. Undefined if there is nothing. */
+export function inputOf({ kind, name, input }: Pick<TimelineRow, 'kind' | 'name' | 'input'>): unknown {
+  const { type, ...fields } = Object(input)
+  if (type !== name && kind !== 'operation') return input
+  return Object.keys(fields).length > 0 ? fields : undefined
+}
+
+const SUMMARY_CHARS_MAX = 120
+
+/** One line beside the bars: the error, the reason, the result, or the fields of an event. */
+export function summaryOf(row: TimelineRow): string {
+  const { kind, error, output, input } = row
+  if (error !== undefined) return error.message.slice(0, SUMMARY_CHARS_MAX)
+  if (kind === 'operation' || (kind === 'end' && output === undefined))
+    return String(Object(input).reason ?? '')
+  const value = kind === 'event' ? inputOf(row) : output
+  return value === undefined || value === null ? '' : valueText(value).slice(0, SUMMARY_CHARS_MAX)
+}
+
+/** The entry that a click on the row selects: where a state begins, and the last outcome of anything else. */
+export function entryOf({ kind, seq, endSeq, attempts, status }: TimelineRow, fallback: number): number {
+  if (kind === 'state' || kind === 'wait' || (kind === 'timer' && status !== 'done')) return seq ?? fallback
+  return endSeq ?? attempts?.findLast(one => one.endSeq !== undefined)?.endSeq ?? seq ?? fallback
+}
+
+/** The index of the row with that key that contains the entry, or without a key of the first row that the entry is part of; -1 if none. */
+export function indexAt(rows: readonly TimelineRow[], entry: number, key: string | undefined): number {
+  if (key !== undefined)
+    return rows.findLastIndex(
+      row => row.key === key && (row.seq ?? 0) <= entry && entry <= (row.endSeq ?? Number.POSITIVE_INFINITY),
+    )
+  const arrival = rows.findIndex(row => row.key === `entry.${entry}`)
+  if (arrival !== -1) return arrival
+  return rows.findIndex(
+    row =>
+      row.kind !== 'state' &&
+      (row.endSeq === entry || row.attempts?.some(one => one.endSeq === entry || one.seq === entry)),
+  )
+}
+
+const TRAIL_ROWS_MAX = 200
+
+/** The active states after each change up to an entry, oldest first. */
+export function trailOf(rows: readonly TimelineRow[], until: number): string[][] {
+  const states = rows.filter(({ kind, seq = 0 }) => kind === 'state' && seq <= until).slice(-TRAIL_ROWS_MAX)
+  return [...new Set(states.map(({ seq = 0 }) => seq))].map(at =>
+    states
+      .filter(({ seq = 0, endSeq = Number.POSITIVE_INFINITY }) => seq === at || (seq < at && at < endSeq))
+      .map(({ name }) => name),
+  )
+}
+
+export interface Scale {
+  /** From 0 to 100. */
+  percentOf(at: number): number
+  /** Some of the times, far enough apart for a label. */
+  readonly ticks: readonly number[]
+}
+
+const TICK_GAP_PERCENT = 22
+
+/**
+ * An axis through the given times. Unless it is linear, the gap between two of them grows with the logarithm of its length,
+ * so that a step of milliseconds stays visible beside a wait of days.
+ */
+export function scaleOf(times: readonly number[], isLinear: boolean): Scale {
+  const points = [...new Set(times)].sort((one, other) => one - other)
+  const offsets = new Map<number, number>()
+  let length = 0
+  for (const [index, at] of points.entries()) {
+    const gap = at - (points[index - 1] ?? at)
+    if (gap > 0) length += isLinear ? gap : Math.log10(10 + gap) ** 1.3
+    offsets.set(at, length)
+  }
+  const percentOf = (at: number) => (100 * (offsets.get(at) ?? 0)) / (length || 1)
+  const ticks: number[] = []
+  for (const at of points) {
+    const fits = ticks.length === 0 || percentOf(at) - percentOf(ticks.at(-1)!) >= TICK_GAP_PERCENT
+    if (fits && percentOf(at) <= 100 - TICK_GAP_PERCENT / 2) ticks.push(at)
+  }
+  return { percentOf, ticks }
+}

@@ -1,0 +1,308 @@
+/** What the actor waits for, or why it has ended. Each line has the button that moves it on. */
+import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
+import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
+import type { ActorView, PendingView, TimerView } from '../../../../../actors/contract/views.js'
+import { childIdOf, parentOf } from '../../../../../actors/model/address.js'
+import { call } from '../../api/client.js'
+import { useAction } from '../../api/queries.js'
+import { href } from '../../links.js'
+import { Button, type Tone } from '../../ui/controls.js'
+import { toast } from '../../ui/dialog.js'
+import { Icon, type IconName } from '../../ui/icon.js'
+import { ActionError } from '../../ui/states.js'
+import { ActorLink, Ago, Countdown, formatCount, plural, Text } from '../../ui/text.js'
+import { ErrorDetails, Json } from '../../ui/values.js'
+import { usePast } from './entry.js'
+import { release } from './operations.js'
+import { RevisionDialog } from './revision.js'
+import { timerName } from './rows.js'
+import type { Draft } from './send.js'
+
+/** Of each kind of line, and of links in one line. */
+const LINES_SHOWN = 3
+const LINKS_SHOWN = 12
+
+interface LineProps {
+  readonly tone?: Tone
+  readonly icon: IconName
+  readonly title: ComponentChildren
+  readonly actions?: ComponentChildren
+  readonly children?: ComponentChildren
+}
+
+export function Line({ tone = 'neutral', icon, title, actions, children }: LineProps) {
+  return (
+    <li class="status-line" data-tone={tone}>
+      <span class="status-icon">
+        <Icon name={icon} />
+      </span>
+      <div class="status-title">{title}</div>
+      {actions && <div class="row status-actions">{actions}</div>}
+      {children && <div class="stack status-body">{children}</div>}
+    </li>
+  )
+}
+
+export function Name({ children }: { children: string }) {
+  return (
+    <strong>
+      <Text>{children}</Text>
+    </strong>
+  )
+}
+
+interface StatusProps {
+  readonly actor: ActorView
+  readonly rows: readonly TimelineRow[]
+  /** The types of the events that it takes now. */
+  readonly events: readonly string[]
+  onSend(draft: Draft): void
+  /** Lines that come first. */
+  readonly children?: ComponentChildren
+}
+
+export function Status({ actor, rows, events, onSend, children: first }: StatusProps) {
+  const { pending = [], timers = [], children = [], quarantine, cancelled, status } = actor
+  const isUrgent = ({ state, error }: PendingView) => Number(state === 'parked' || error !== undefined)
+  const steps = pending.toSorted((one, other) => isUrgent(other) - isUrgent(one))
+  const soonest = timers.toSorted((one, other) => (one.dueAt ?? 0) - (other.dueAt ?? 0))
+  const hidden = Math.max(0, steps.length - LINES_SHOWN) + Math.max(0, timers.length - LINES_SHOWN)
+  return (
+    <ul class="card status" aria-label={status === 'active' ? 'What it waits for' : 'How it ended'}>
+      {status !== 'active' && <Ending actor={actor} end={rows.findLast(({ kind }) => kind === 'end')} />}
+      {quarantine && <Quarantined actor={actor} />}
+      {status === 'active' && cancelled !== undefined && (
+        <Line
+          tone="warning"
+          icon="stop"
+          title={<Text>{`Cancelled, and running its clean-up: ${cancelled}`}</Text>}
+        />
+      )}
+      {first}
+      {steps.slice(0, LINES_SHOWN).map(step => (
+        <Step key={`${step.task} ${step.id}`} actor={actor} step={step} />
+      ))}
+      {events.length > 0 && (
+        <Line
+          icon="arrow"
+          title={
+            <div class="row">
+              Takes {events.length === 1 ? 'this event' : 'these events'} now
+              {events.map(type => (
+                <Button key={type} isSmall verb="tell" onClick={() => onSend({ type })}>
+                  <Text>{type}</Text>
+                </Button>
+              ))}
+            </div>
+          }
+        />
+      )}
+      {soonest.slice(0, LINES_SHOWN).map((timer, index) => (
+        <Timer key={index} timer={timer} />
+      ))}
+      {children.length > 0 && <Children addresses={children} />}
+      {hidden > 0 && (
+        <Line icon="list" title={`${formatCount(hidden)} more steps and timers are in the timeline.`} />
+      )}
+    </ul>
+  )
+}
+
+function Quarantined({ actor }: { actor: ActorView }) {
+  const { reason, since, held } = actor.quarantine!
+  return (
+    <Line
+      tone="warning"
+      icon="pause"
+      title={
+        <>
+          <strong>Quarantined</strong> <Ago at={since} />: <Text>{reason}</Text>
+          {held > 0 && <span class="muted"> · holds {plural(held, 'command')}</span>}
+        </>
+      }
+      actions={
+        parentOf(actor.id) === undefined && (
+          <Button verb="release" variant="primary" onClick={() => release(actor)}>
+            Release
+          </Button>
+        )
+      }
+    />
+  )
+}
+
+const STEP_TEXTS: Readonly<Record<PendingView['state'], string>> = {
+  running: 'is running',
+  waiting: 'has failed',
+  elsewhere: 'is running on a worker, or waits to be completed by its token',
+  queued: 'is queued for a worker or a limit',
+  parked: 'has a result that the actor could not apply',
+}
+
+function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
+  const { id, src, task, state, attempt, attempts, since, dueAt, error, stack } = step
+  const retry = useAction(async () => {
+    const { begun } = await call('retry', { address: actor.id })
+    toast(begun === 0 ? 'The attempt has begun already.' : `${plural(begun, 'attempt')} started.`)
+  })
+  const isWaiting = state === 'waiting'
+  const heartbeat = actor.heartbeats?.find(one => one.id === id && one.task === task)?.details
+  const number = `attempt ${formatCount(attempt)}${attempts === undefined ? '' : ` of ${formatCount(attempts)}`}`
+  const title = (
+    <>
+      <Name>{task === undefined ? src : `${src}[${task}]`}</Name>{' '}
+      {step.actor === undefined ? (
+        STEP_TEXTS[state]
+      ) : (
+        <>
+          waits for <ActorLink address={step.actor} />
+        </>
+      )}
+      {isWaiting && ` ${attempt === 2 ? 'once' : `${formatCount(attempt - 1)} times`}`}
+      <div class="small muted">
+        Began <Ago at={since} />
+        {attempt > 1 && ` · ${number}`}
+        {dueAt !== undefined && (
+          <>
+            {' '}
+            {isWaiting ? 'starts' : '· times out'} <Countdown to={dueAt} />
+          </>
+        )}
+      </div>
+    </>
+  )
+  const actions = isWaiting ? (
+    <Button
+      verb="retry"
+      variant="primary"
+      icon="retry"
+      isPending={retry.isPending}
+      onClick={() => retry.run()}
+    >
+      Retry now
+    </Button>
+  ) : (
+    state === 'parked' && <DeadLetterLink />
+  )
+  const hasBody = error !== undefined || heartbeat !== undefined
+  const tone = state === 'parked' ? 'danger' : error === undefined ? 'info' : 'warning'
+  return (
+    <Line tone={tone} icon={tone === 'info' ? 'bolt' : 'alert'} title={title} actions={actions}>
+      {hasBody && (
+        <>
+          {error !== undefined && <Thrown error={{ ...error, stack }} />}
+          {heartbeat !== undefined && <Json value={{ heartbeat }} />}
+          <ActionError error={retry.error} />
+        </>
+      )}
+    </Line>
+  )
+}
+
+function DeadLetterLink() {
+  return (
+    <a class="button" href={href.problems()}>
+      See its dead letter
+    </a>
+  )
+}
+
+/** An error, with its stack one click away. */
+export function Thrown({ error: { stack, ...error } }: { error: NonNullable<TimelineRow['error']> }) {
+  return (
+    <div class="thrown">
+      <ErrorDetails error={error} />
+      {stack && (
+        <details>
+          <summary class="small muted">Stack trace</summary>
+          <pre class="error-stack">
+            <Text lines>{stack}</Text>
+          </pre>
+        </details>
+      )}
+    </div>
+  )
+}
+
+function Timer({ timer: { event, dueAt, to } }: { timer: TimerView }) {
+  const title = (
+    <>
+      Timer <Name>{timerName(event)}</Name>{' '}
+      {to !== undefined && (
+        <>
+          for <ActorLink address={to} />{' '}
+        </>
+      )}
+      {dueAt === undefined ? (
+        'has fired, and its step has failed'
+      ) : (
+        <>
+          fires <Countdown to={dueAt} />
+        </>
+      )}
+    </>
+  )
+  if (dueAt === undefined)
+    return <Line tone="danger" icon="clock" title={title} actions={<DeadLetterLink />} />
+  return <Line icon="clock" title={title} />
+}
+
+function Children({ addresses }: { addresses: readonly string[] }) {
+  const more = addresses.length - LINKS_SHOWN
+  return (
+    <Line
+      icon="branch"
+      title={
+        <div class="row">
+          {plural(addresses.length, 'child', 'children')}
+          {addresses.slice(0, LINKS_SHOWN).map(address => (
+            <ActorLink key={address} address={address}>
+              {childIdOf(address)}
+            </ActorLink>
+          ))}
+          {more > 0 && <span class="muted">and {formatCount(more)} more in the timeline</span>}
+        </div>
+      }
+    />
+  )
+}
+
+function Ending({ actor, end }: { actor: ActorView; end: TimelineRow | undefined }) {
+  const { status, terminated, cancelled, error } = actor
+  const [isAsked, setAsked] = useState(false)
+  const canReset = status === 'error' && (end?.seq ?? 0) > 1 && parentOf(actor.id) === undefined
+  const before = usePast(actor.id, canReset ? end!.seq! - 1 : undefined).data
+  const reason = terminated ?? cancelled
+  const word = terminated !== undefined ? 'Terminated' : cancelled !== undefined ? 'Cancelled' : undefined
+  const title = (
+    <>
+      <strong>{status === 'error' ? 'Failed' : (word ?? (status === 'done' ? 'Done' : 'Stopped'))}</strong>{' '}
+      <Ago at={end?.endedAt ?? actor.at} />
+      {reason !== undefined && (
+        <Text>{`${status === 'error' ? `, after it was cancelled` : ''}: ${reason}`}</Text>
+      )}
+    </>
+  )
+  if (status !== 'error')
+    return (
+      <Line
+        tone={word === undefined && status === 'done' ? 'success' : 'neutral'}
+        icon="flag"
+        title={title}
+      />
+    )
+  const actions = before && (
+    <Button verb="reset" icon="undo" onClick={() => setAsked(true)}>
+      Reset to before the failure
+    </Button>
+  )
+  return (
+    <Line tone="danger" icon="alert" title={title} actions={actions}>
+      {end?.error === undefined ? <Json value={{ error }} /> : <Thrown error={end.error} />}
+      {isAsked && before && (
+        <RevisionDialog kind="reset" actor={actor} then={before} onClose={() => setAsked(false)} />
+      )}
+    </Line>
+  )
+}
