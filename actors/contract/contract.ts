@@ -25,6 +25,7 @@ import type { RestorePoint } from '../model/revision.js'
 import { EventPage } from '../ports/event-log.js'
 import { AuditView, auditFilter } from './audit.js'
 import { DefinitionView } from './definition.js'
+import { ProblemMember, ProblemsReply, StateCount, Suggestions } from './problems.js'
 import { LeasedTask, pollOptions, ReportedError, ReportResult, WorkerReport } from './queues.js'
 import {
   anything,
@@ -35,6 +36,7 @@ import {
   type HttpForm,
   integer,
   object,
+  oneOf,
   type Schema,
   string,
   typed,
@@ -76,6 +78,9 @@ const filter = {
   quarantined: described(boolean, 'Whether the actor is quarantined.'),
   retrying: described(boolean, 'Whether an activity of the actor has failed and awaits its next attempt.'),
   idleMs: ms('Only actors without a new entry for this many milliseconds.'),
+  prefix: described(string, 'Only actors whose key begins with this.'),
+  olderThanMs: ms('Only actors that started at least this many milliseconds ago.'),
+  newerThanMs: ms('Only actors that started at most this many milliseconds ago.'),
   /** Over HTTP as JSON. */
   where: described(
     typed<Where>({ type: 'object' }),
@@ -186,7 +191,7 @@ export const contract = {
     isRead: true,
   },
   list: {
-    summary: 'A page of root actors, in the order of their addresses or of an attribute.',
+    summary: 'A page of root actors, in the order of their addresses, their start times or an attribute.',
     role: 'view',
     input: object(
       {},
@@ -196,7 +201,10 @@ export const contract = {
           string,
           "An attribute of `type`; '-total' for descending. Actors without it are left out.",
         ),
-        after: afterName('an address; with `orderBy` also a comma and the value as JSON'),
+        order: described(oneOf('newest', 'oldest'), 'Order by start time, beginning with these.'),
+        after: afterName(
+          'an address; with `orderBy` or `order` also a comma and the value as JSON, or `startedAt`',
+        ),
         limit,
       },
     ),
@@ -208,9 +216,56 @@ export const contract = {
   count: {
     summary: 'Counts root actors.',
     role: 'view',
-    input: object({}, filter),
+    input: object({}, { ...filter, upTo: described(limit, 'Stop counting at this number.') }),
     response: integer,
     http: get('/actors/count', { reply: 'count' }),
+    servedBy: 'shards',
+    isRead: true,
+  },
+  problems: {
+    summary: 'Retrying activities, failed actors and dead letters, grouped by type, activity and cause.',
+    role: 'view',
+    input: object({}, { type: filter.type }),
+    response: ProblemsReply,
+    http: get('/problems'),
+    servedBy: 'shards',
+    isRead: true,
+  },
+  /** An empty page is the end. */
+  problemMembers: {
+    summary: 'A page of the actors or dead letters of a problem, in the order of their addresses.',
+    role: 'view',
+    input: object(
+      { id: string },
+      { after: afterName('an address; for a dead letter also a comma and its id'), limit },
+    ),
+    response: array(ProblemMember),
+    http: get('/problems/:id/members', { id: 'id', reply: 'members' }),
+    servedBy: 'shards',
+    isRead: true,
+  },
+  states: {
+    summary: 'The number of root actors of a type in each state, and since when the oldest is in it.',
+    role: 'view',
+    input: object({ type: string }, { version: filter.version }),
+    response: array(StateCount),
+    http: get('/states/:type', { id: 'type', reply: 'states' }),
+    servedBy: 'shards',
+    isRead: true,
+  },
+  suggest: {
+    summary: 'Completes keys and attribute names of a type, or the values of one attribute.',
+    role: 'view',
+    input: object(
+      { type: string },
+      {
+        attribute: described(string, 'Complete the values of this attribute.'),
+        prefix: described(string, 'What the results begin with.'),
+        limit: described(limit, 'Maximum length of each list; 20 by default.'),
+      },
+    ),
+    response: Suggestions,
+    http: get('/suggestions/:type', { id: 'type' }),
     servedBy: 'shards',
     isRead: true,
   },
@@ -357,11 +412,17 @@ export const contract = {
         order: typed<BatchOperation>({ type: 'object' }),
         onlyIf: typed<ListFilter>({ type: 'object' }),
       },
-      { version: described(string, 'For an upgrade: a version that the runtime must have.') },
+      {
+        version: described(string, 'For an upgrade: a version that the runtime must have.'),
+        problem: described(
+          string,
+          'For a retry: the problem that the actor must have, in place of `onlyIf`.',
+        ),
+      },
     ),
     response: typed<BatchOutcome>({ type: 'string' }),
     http: post(`${ACTOR}/apply-if`, {
-      ...body('applyIfBody', ['id', 'order', 'onlyIf', 'version']),
+      ...body('applyIfBody', ['id', 'order', 'onlyIf', 'version', 'problem']),
       reply: 'outcome',
       open: 'local',
     }),
@@ -623,6 +684,12 @@ export function verbOf(name: VerbName): Verb {
 /** The name of a verb in messages and documents. `tell` is its name on the wire only. */
 export function publicName(name: VerbName): string {
   return name === 'tell' ? 'send' : name
+}
+
+/** A field of a request to `list` or `count`, or of a batch's query, that versions before format 5 would ignore. */
+export function newerFilterIn(request: unknown): string | undefined {
+  const fields = Object(request) as Readonly<Record<string, unknown>>
+  return ['prefix', 'olderThanMs', 'newerThanMs', 'order', 'problem'].find(name => fields[name] !== undefined)
 }
 
 interface Waiting {

@@ -190,6 +190,9 @@ export const ListedView = named(
       quarantined: isTrue,
       /** An activity of it has failed and waits for its next attempt. */
       retrying: isTrue,
+      /** Milliseconds since 1970 at which it started, and at which its state last changed. Earlier releases send neither. */
+      startedAt: number,
+      enteredAt: number,
       /** Its search attributes. */
       attributes: typed<Attributes>({ type: 'object' }),
     },

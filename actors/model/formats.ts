@@ -61,6 +61,8 @@
  *    of a heartbeat, so those are sent at once.
  *    `JournalEntry.policies`; `generation` of entries and records; outlines in the table `fingerprint` and under the keys `outline.*`
  *    of the bucket of shards, which older members ignore.
+ *    The requests `problems`, `problemMembers`, `states` and `suggest`, which older members refuse. `prefix`, ages and `order` in `list` and `count`,
+ *    whose responses have `format` to show that these were applied. `prefix`, ages and `problem` in the query of a batch.
  */
 export const CURRENT_FORMAT = 5
 

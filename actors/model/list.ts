@@ -1,6 +1,7 @@
 /**
  * Filters and order of lists of actors, and the position after which the next page begins. Without `orderBy` order and position are by address. With it, actors are in the
  * order of that attribute (`-name`: descending; numbers and booleans before strings), then by address; a position is `<address>,<value as JSON>`.
+ * With `order` they are in the order of their start times, which are the values of positions.
  */
 
 import { InvalidEventError } from '../errors/errors.js'
@@ -15,6 +16,7 @@ export interface SortKey {
 interface Sortable {
   readonly address: Address
   readonly attributes?: Attributes | undefined
+  readonly startedAt?: number | undefined
 }
 
 export class AttributeOrder {
@@ -61,10 +63,62 @@ export class AttributeOrder {
   }
 }
 
+/** By start time and then address; `newest` is the reverse of `oldest`. */
+export class StartOrder extends AttributeOrder {
+  /** @throws InvalidEventError */
+  constructor(order: 'newest' | 'oldest', after?: string) {
+    super(order === 'newest' ? '-startedAt' : 'startedAt', after)
+    if (typeof this.after?.value === 'string')
+      throw new InvalidEventError(
+        "'after'",
+        "the id and 'startedAt' of the last actor of a page",
+        `'${after}'`,
+      )
+  }
+
+  override keyOf({ address, startedAt }: Sortable): SortKey | undefined {
+    return startedAt === undefined ? undefined : { address, value: startedAt }
+  }
+
+  override compare(one: SortKey, other: SortKey): number {
+    const [a, b] = this.isDescending ? [other, one] : [one, other]
+    return this.compareValues(one.value, other.value) || compareStrings(a.address, b.address)
+  }
+}
+
+export interface Ordering {
+  /** An attribute of the listed type. */
+  readonly orderBy?: string | undefined
+  /** By start time. */
+  readonly order?: 'newest' | 'oldest' | undefined
+}
+
+/** Undefined for the order of addresses. @throws InvalidEventError */
+export function orderOf({ orderBy, order }: Ordering, after?: string): AttributeOrder | undefined {
+  if (order === undefined) return orderBy === undefined ? undefined : new AttributeOrder(orderBy, after)
+  if (orderBy !== undefined) throw new InvalidEventError("'order'", "either 'order' or 'orderBy'", 'both')
+  if (order !== 'newest' && order !== 'oldest')
+    throw new InvalidEventError("'order'", 'newest or oldest', `'${order}'`)
+  return new StartOrder(order, after)
+}
+
 /** The `after` of the page that follows this actor. */
-export function positionOf(actor: Sortable, orderBy: string | undefined): string {
-  if (orderBy === undefined) return actor.address
-  return `${actor.address},${JSON.stringify(new AttributeOrder(orderBy).keyOf(actor)?.value)}`
+export function positionOf(actor: Sortable, ordering: Ordering): string {
+  const order = orderOf(ordering)
+  return order === undefined ? actor.address : `${actor.address},${JSON.stringify(order.keyOf(actor)?.value)}`
+}
+
+/** Conditions on the time since an actor's start. */
+export interface Ages {
+  readonly olderThanMs?: number | undefined
+  readonly newerThanMs?: number | undefined
+}
+
+export function startBounds({ olderThanMs, newerThanMs }: Ages, now: number): ListFilter {
+  return {
+    ...(olderThanMs !== undefined && { startedUntil: now - olderThanMs }),
+    ...(newerThanMs !== undefined && { startedFrom: now - newerThanMs }),
+  }
 }
 
 function readPosition(position: string): SortKey {
@@ -101,4 +155,9 @@ export interface ListFilter {
   /** Last entry at or before that time, in ms since 1970. */
   readonly idleSince?: number
   readonly where?: Where
+  /** What the key of the actor, or of its root, begins with. */
+  readonly prefix?: string
+  /** Bounds of the start time, both included, in ms since 1970. A step does not check them. */
+  readonly startedFrom?: number
+  readonly startedUntil?: number
 }

@@ -36,6 +36,10 @@ export function hasFields(required: Fields, optional: Fields = {}): Check {
   }
 }
 
+const isDuration: Check = value => (Number.isFinite(toMs(value)) ? undefined : `must be ${A_DURATION}`)
+const isAge: Check = value =>
+  isDuration(value) ?? ((toMs(value) as number) < 0 ? 'must not be negative' : undefined)
+
 /** The conditions of `list`, `count` and `batch`. */
 export const filterFields = {
   state: isString,
@@ -43,7 +47,10 @@ export const filterFields = {
   status: isOneOf('active', 'done', 'error', 'stopped'),
   version: isString,
   retrying: isOneOf(true, false),
-  idleMs: value => (Number.isFinite(toMs(value)) ? undefined : `must be ${A_DURATION}`),
+  idleMs: isDuration,
+  prefix: isString,
+  olderThanMs: isAge,
+  newerThanMs: isAge,
   where: value => {
     const expected = whereProblem(value)
     return expected && `needs ${expected}`

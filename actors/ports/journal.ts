@@ -18,9 +18,11 @@ import type {
   PublishedEvent,
   StateAt,
 } from '../model/commit.js'
-import type { ListFilter } from '../model/list.js'
+import type { ListFilter, Ordering } from '../model/list.js'
 import type { ActorStatus } from '../model/logic.js'
+import type { Occurrence, Problems } from '../model/problem.js'
 import type { ActorRecord } from '../model/record.js'
+import type { StateTotal, Suggested, SuggestionQuery } from '../model/summaries.js'
 import type { BlobHolds, BlobStore } from './blobs.js'
 
 /** Makes commits durable. */
@@ -93,8 +95,15 @@ export interface Journal extends CommitLog {
   count(query: ListFilter): number
   /** `list` in time slices. An actor that changes meanwhile is matched by its state when it is read. */
   listing(query: ListQuery): TimeSliced<readonly ListedActor[]>
-  /** `count` in time slices. */
-  counting(query: ListFilter): TimeSliced<number>
+  /** `count` in time slices. It ends at `upTo`. */
+  counting(query: ListFilter, upTo?: number): TimeSliced<number>
+  /** The roots of a type, or of one of its versions, by state. */
+  states(of: Pick<ListFilter, 'type' | 'version'>): TimeSliced<readonly StateTotal[]>
+  suggestions(query: SuggestionQuery): Suggested
+  /** The groups of all types, or of one. */
+  problems(type: string | undefined): TimeSliced<Problems>
+  /** A page of a group or family, by address and dead letter: fewer than `limit` are the last. */
+  problemMembers(query: MemberQuery): TimeSliced<readonly Occurrence[]>
   /** Number of roots by type, version and status. */
   counts(): readonly ActorCount[]
   /** How far the idle actors of a version have been added to the attribute index; undefined: none has been. */
@@ -203,16 +212,30 @@ export interface DueActor {
 /** Work divided into time slices of about half a millisecond. The caller lets other work run between them. */
 export type TimeSliced<Result> = Generator<undefined, Result, undefined>
 
-export interface ListQuery extends ListFilter {
-  /** An attribute of `type`; then `after` is a position in that order (actors/model/list.ts). */
-  readonly orderBy?: string
+export interface ListQuery extends ListFilter, Ordering {
+  /** An address, or a position in the order (actors/model/list.ts). */
   readonly after?: Address
   readonly limit: number
+  /** Whether the actors have their times. They always do if the query uses them. */
+  readonly withTimes?: boolean
+}
+
+export interface MemberQuery {
+  readonly problem: string
+  readonly after: Pick<Occurrence, 'address' | 'letter'>
+  readonly limit: number
+}
+
+/** In ms since 1970, as in the actor's entries. */
+export interface ActorTimes {
+  readonly startedAt: number
+  /** When its state's value last changed. */
+  readonly enteredAt: number
 }
 
 export type { ListFilter }
 
-export interface ListedActor {
+export interface ListedActor extends Partial<ActorTimes> {
   readonly address: Address
   readonly value: unknown
   readonly tags: readonly string[]

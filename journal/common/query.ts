@@ -17,8 +17,19 @@ export function matches(query: ListFilter, actor: ListedActor): boolean {
   if (query.retrying !== undefined && query.retrying !== (actor.retrying === true)) return false
   if (query.tag !== undefined && !actor.tags.includes(query.tag)) return false
   if (query.idleSince !== undefined && actor.at > query.idleSince) return false
+  if (query.prefix !== undefined && !hasKeyPrefix(actor.address, query.prefix)) return false
+  // Both are false for an actor that is listed without its times.
+  if (actor.startedAt! < query.startedFrom! || actor.startedAt! > query.startedUntil!) return false
   if (query.where !== undefined && !matchesWhere(query.where, actor.attributes)) return false
   return query.state === undefined || statePaths(actor.value).includes(query.state)
+}
+
+function hasKeyPrefix(address: string, prefix: string): boolean {
+  return address.startsWith(encodeToken(prefix), address.indexOf('/') + 1)
+}
+
+export function hasStartBounds({ startedFrom, startedUntil }: ListFilter): boolean {
+  return startedFrom !== undefined || startedUntil !== undefined
 }
 
 export function listedActor(

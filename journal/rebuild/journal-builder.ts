@@ -32,6 +32,7 @@ import { HistoryJson } from '../sqlite/writer/history-json.js'
 import { KindRows } from '../sqlite/writer/kind-rows.js'
 import { PAGE_ENTRIES_MAX } from '../sqlite/writer/materializer.js'
 import { LetterRows } from '../sqlite/writer/row-removal.js'
+import { SummaryRows } from '../sqlite/writer/summary-rows.js'
 import {
   type BlobHoldRow,
   type FingerprintRow,
@@ -70,6 +71,7 @@ export class JournalBuilder {
   readonly #segments: SegmentTable
   readonly #kinds: KindRows
   readonly #letters: LetterRows
+  readonly #summaries: SummaryRows
   readonly #detachedEvents: DetachedEvents
   readonly #at: number
   #end: HighWaterMark = endOf(undefined)
@@ -96,6 +98,7 @@ export class JournalBuilder {
     this.#segments = new SegmentTable(db, this.#files.journal)
     this.#kinds = new KindRows(db)
     this.#letters = new LetterRows(db)
+    this.#summaries = new SummaryRows(db)
     this.#detachedEvents = new DetachedEvents(db)
     this.audit = new AuditTable(db)
     this.#at = at
@@ -107,7 +110,7 @@ export class JournalBuilder {
     return this.#end.position + this.#entries.length
   }
 
-  addActor({ row: { no: _, ...row }, snapshots, base }: SourceActor): void {
+  addActor({ row: { no: _, ...row }, snapshots, base, times, problems }: SourceActor): void {
     const values = { ...row, kind: this.#kinds.idOf(row) }
     const columns = Object.keys(values)
     this.#insertActor ??= this.#db.prepare(
@@ -120,6 +123,8 @@ export class JournalBuilder {
       )
     for (const snapshot of snapshots) into('snapshot').run(actor, snapshot)
     if (base !== undefined) into('history_base').run(actor, base)
+    if (times !== undefined) this.#summaries.addTimes({ ...values, no: Number(actor) }, times)
+    this.#summaries.addProblems(problems)
   }
 
   /** Records that some actors lack the beginning of their history, because their former journal began with a checkpoint. */
@@ -160,6 +165,7 @@ export class JournalBuilder {
     const id = letterId({ commit: 0, ordinal: ++this.#letterCount })
     const { command, error } = letter
     this.#letters.insert({ ...letter, id })
+    this.#summaries.addLetter({ ...letter, id })
     for (const hash of blobHashesIn(encode([command, error])))
       this.addBlobHold({ address: command.target, hash, seq: 0 }, id)
   }

@@ -10,14 +10,16 @@ import { type Address, encodeToken } from '../../actors/model/address.js'
 import type { StoredAuditRecord } from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
 import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js'
+import type { CausedOccurrence } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
-import type { LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
+import type { ActorTimes, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
 import { type Connection, connect, type Statement, statementCache } from '../files/database.js'
 import { journalFiles } from '../files/directory.js'
 import type { Holder } from '../files/lock.js'
 import { entryBytesAt, keptIndexes, tailOf } from '../segment/segment.js'
 import { openJournal } from '../sqlite/open.js'
 import { LetterTable } from '../sqlite/query/dead-letters.js'
+import { Derived } from '../sqlite/query/derived.js'
 import { ActorTable } from '../sqlite/tables/actor-table.js'
 import { AuditTable } from '../sqlite/tables/audit-table.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
@@ -25,6 +27,9 @@ import type { KindOf } from '../sqlite/writer/kind-rows.js'
 
 const READ = [
   'actor',
+  'actor_time',
+  'problem',
+  'problem_member',
   'snapshot',
   'history_base',
   'segment',
@@ -46,6 +51,7 @@ const OMITTED = [
   'actor_kind',
   'actor_by_kind',
   'actor_by_attribute',
+  'summary_backfill',
   'removed_entry',
   'segment_to_check',
 ]
@@ -62,6 +68,9 @@ export interface SourceActor {
   readonly row: KindOf & RecordRow & { readonly no: number }
   readonly snapshots: readonly RecordRow[]
   readonly base: RecordRow | undefined
+  /** Of a root. */
+  readonly times: ActorTimes | undefined
+  readonly problems: readonly CausedOccurrence[]
 }
 
 export interface SourceEntry {
@@ -138,11 +147,17 @@ export class JournalSource {
     const [snapshots, bases] = ['snapshot', 'history_base'].map(table =>
       this.#db.prepare(`SELECT seq, checksum, record FROM ${table} WHERE actor = ?`),
     )
+    const times = this.#prepare(
+      'SELECT started_at AS startedAt, entered_at AS enteredAt FROM actor_time WHERE no = ?',
+    )
+    const derived = new Derived(this.#db, this.#segments)
     for (const row of this.#rows<SourceActor['row']>('SELECT * FROM actor ORDER BY no'))
       yield {
         row,
         snapshots: snapshots!.all(row.no) as RecordRow[],
         base: bases!.get(row.no) as RecordRow | undefined,
+        times: times.get(row.no) as ActorTimes | undefined,
+        problems: derived.known(row.address),
       }
   }
 

@@ -255,6 +255,34 @@ export function recordHead(bytes: Buffer): RecordHead {
   return { address, version, seq, position, at, status }
 }
 
+export function incarnationIn(bytes: Buffer): number {
+  return (leadingItems(bytes, 2, RECORD_HEAD_BYTES)?.[1] ?? unpackAround(bytes).incarnation) as number
+}
+
+/** A field of every error. */
+const MESSAGE = Buffer.from('message')
+
+/** A record without its state. Undefined, without decoding it, if it cannot hold an error. */
+export function recordWithError(bytes: Buffer): Omit<ActorRecord, 'state'> | undefined {
+  if (!bytes.subarray(0, stateAt(bytes)).includes(MESSAGE)) return undefined
+  return unpackAround(bytes) as unknown as ActorRecord
+}
+
+const TIME_AT = entryFields.indexOf('at')
+const VALUE_AT = entryFields.indexOf('value')
+
+export function entryTime(bytes: Buffer): number {
+  return (leadingItems(bytes, TIME_AT + 1)?.[TIME_AT] as number | undefined) ?? unpackEntry(bytes).at
+}
+
+/** Whether an entry has a `value`. Decodes only entries that are not plain. */
+export function changesValue(bytes: Buffer): boolean {
+  reader.begin(bytes, 0)
+  const length = reader.listLength()
+  if (length > 0 && length <= VALUE_AT) return false
+  return length > 0 && reader.skip(VALUE_AT) ? !reader.isUndefined : unpackEntry(bytes).value !== undefined
+}
+
 type RecordHeadRow = [string, number, string, number, number, number, RecordHead['status']]
 
 function pack(names: readonly string[], value: object): unknown[] {
@@ -295,6 +323,17 @@ function leadingItems(bytes: Buffer, count: number, from = 0): readonly Item[] |
 
 const SHORT_BYTES_MAX = 10
 
+/** Bytes that follow the first one of nil, booleans and numbers. */
+const FIXED_BYTES = new Map([
+  [0xc0, 0],
+  [0xc2, 0],
+  [0xc3, 0],
+  [0xcb, 8],
+  [0xcc, 1],
+  [0xcd, 2],
+  [0xce, 4],
+])
+
 class Reader {
   #bytes: Buffer = Buffer.alloc(0)
   #at = 0
@@ -334,6 +373,30 @@ class Reader {
       default:
         return undefined
     }
+  }
+
+  get isUndefined(): boolean {
+    return this.#bytes[this.#at] === 0xd4 && this.#bytes[this.#at + 1] === 0
+  }
+
+  /** Returns false at a value that is rare or not plain. */
+  skip(count: number): boolean {
+    for (let left = count; left > 0; left--) {
+      if (this.isUndefined) {
+        this.#at += 3
+        continue
+      }
+      const word = this.#bytes[this.#at++]!
+      let bytes: number | undefined = 0
+      if (word >= 0x80 && word < 0xa0) left += word < 0x90 ? 2 * (word & 0x0f) : word & 0x0f
+      else if (word === 0xdc || word === 0xde) left += this.#uint(2) * (word === 0xde ? 2 : 1)
+      else if (word >= 0xa0 && word < 0xc0) bytes = word & 0x1f
+      else if (word === 0xd9 || word === 0xda) bytes = this.#uint(word - 0xd8)
+      else if (word >= 0xc0 && word < 0xe0) bytes = FIXED_BYTES.get(word)
+      if (bytes === undefined) return false
+      this.#at += bytes
+    }
+    return true
   }
 
   #uint(length: number): number {

@@ -15,7 +15,9 @@ import type { Address } from '../../actors/model/address.js'
 import type { AuditQuery, StoredAuditRecord } from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
 import type { Commit, InboxPosition, Loss } from '../../actors/model/commit.js'
+import type { Occurrence, Problems } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
+import type { StateTotal, Suggested, SuggestionQuery } from '../../actors/model/summaries.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type {
   ActorCount,
@@ -31,6 +33,7 @@ import type {
   ListFilter,
   ListQuery,
   LogPosition,
+  MemberQuery,
   StoredCommit,
   StoredDeadLetter,
   StoredRecord,
@@ -287,8 +290,24 @@ export class SqliteJournal implements Journal {
     return this.#timeSliced(() => this.#readers.lists.listing(query))
   }
 
-  counting(query: ListFilter): TimeSliced<number> {
-    return this.#timeSliced(() => this.#readers.lists.counting(query))
+  counting(query: ListFilter, upTo?: number): TimeSliced<number> {
+    return this.#timeSliced(() => this.#readers.lists.counting(query, upTo))
+  }
+
+  states(of: Pick<ListFilter, 'type' | 'version'>): TimeSliced<readonly StateTotal[]> {
+    return this.#timeSliced(() => this.#readers.lists.states(of))
+  }
+
+  suggestions(query: SuggestionQuery): Suggested {
+    return this.#readInTransaction(() => this.#readers.suggestions.suggestions(query))
+  }
+
+  problems(type: string | undefined): TimeSliced<Problems> {
+    return this.#timeSliced(() => this.#readers.problems.problems(type))
+  }
+
+  problemMembers(query: MemberQuery): TimeSliced<readonly Occurrence[]> {
+    return this.#timeSliced(() => this.#readers.problems.members(query))
   }
 
   counts(): readonly ActorCount[] {

@@ -7,13 +7,13 @@ import type { ListedView } from '../../actors/contract/views.js'
 import { InvalidEventError, NoActorsOfTypeError, UnknownTypeError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { whereProblem } from '../../actors/model/attributes.js'
-import { AttributeOrder } from '../../actors/model/list.js'
+import { orderOf, startBounds } from '../../actors/model/list.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal, ListFilter, TimeSliced } from '../../actors/ports/journal.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { listedView } from './common/views.js'
 
-type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy'>
+type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy' | 'order'>
 
 export interface ListingDeps {
   readonly journal: Journal
@@ -25,21 +25,20 @@ export interface ListingDeps {
   scan<Result>(slices: TimeSliced<Result>): Promise<Result>
 }
 
-/** A page, in address order. @throws UnknownTypeError, NoActorsOfTypeError, InvalidEventError for invalid conditions */
+/** A page. @throws UnknownTypeError, NoActorsOfTypeError, InvalidEventError for invalid conditions */
 export async function listed(
   { after, limit, ...filter }: Input<'list'>,
   deps: ListingDeps,
 ): Promise<readonly ListedView[]> {
   assertKnownType(filter, deps)
-  if (filter.orderBy !== undefined) {
-    const { attribute } = new AttributeOrder(filter.orderBy, after)
-    if (filter.type === undefined)
-      throw new InvalidEventError("'orderBy'", `the type that has '${attribute}'`, 'no type')
-  }
+  const order = orderOf(filter, after)
+  if (filter.orderBy !== undefined && filter.type === undefined)
+    throw new InvalidEventError("'orderBy'", `the type that has '${order!.attribute}'`, 'no type')
   const { journal, clock, limits } = deps
   const { pageRowsMax } = limits
   const page = {
     after,
+    withTimes: true,
     limit: Math.min(limit ?? pageRowsMax, pageRowsMax),
   }
   const found = await deps.scan(journal.listing({ ...rootsOf(filter, clock), ...page }))
@@ -50,13 +49,13 @@ export async function listed(
  * Counts by type, status and version are kept by the journal.
  * @throws as `listed`
  */
-export async function counted(filter: Filter, deps: ListingDeps): Promise<number> {
+export async function counted({ upTo, ...filter }: Input<'count'>, deps: ListingDeps): Promise<number> {
   assertKnownType(filter, deps)
   const { journal, clock } = deps
   const { type, status, version, ...rest } = filter
   if (Object.values(rest).some(one => one !== undefined))
-    return deps.scan(journal.counting(rootsOf(filter, clock)))
-  return journal
+    return deps.scan(journal.counting(rootsOf(filter, clock), upTo))
+  const count = journal
     .counts()
     .filter(
       one =>
@@ -65,9 +64,13 @@ export async function counted(filter: Filter, deps: ListingDeps): Promise<number
         (version ?? one.version) === one.version,
     )
     .reduce((sum, { count }) => sum + count, 0)
+  return Math.min(count, upTo ?? count)
 }
 
-function assertKnownType({ type, where }: Filter, { journal, bindings }: ListingDeps): void {
+/** Also checks the conditions. @throws as `listed` */
+export function assertKnownType({ type, where, prefix }: Filter, { journal, bindings }: ListingDeps): void {
+  if (prefix?.isWellFormed() === false)
+    throw new InvalidEventError("'prefix'", 'well-formed Unicode', 'a lone surrogate')
   const problem = where === undefined ? undefined : whereProblem(where)
   if (problem !== undefined) throw new InvalidEventError("'where'", problem, JSON.stringify(where))
   if (type === undefined || bindings?.has(type) === true) return
@@ -77,6 +80,8 @@ function assertKnownType({ type, where }: Filter, { journal, bindings }: Listing
   throw new UnknownTypeError(type, [...new Set([...bindings.types, ...found])])
 }
 
-function rootsOf({ idleMs, ...same }: Filter, clock: Clock): ListFilter {
-  return { ...same, idleSince: idleMs === undefined ? undefined : clock.now() - idleMs, roots: true }
+function rootsOf({ idleMs, olderThanMs, newerThanMs, ...same }: Filter, clock: Clock): ListFilter {
+  const now = clock.now()
+  const idleSince = idleMs === undefined ? undefined : now - idleMs
+  return { ...same, ...startBounds({ olderThanMs, newerThanMs }, now), idleSince, roots: true }
 }

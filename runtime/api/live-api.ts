@@ -7,6 +7,7 @@ import type { AuditView } from '../../actors/contract/audit.js'
 import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import type { DefinitionView } from '../../actors/contract/definition.js'
+import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '../../actors/contract/problems.js'
 import type { LeasedTask, ReportResult } from '../../actors/contract/queues.js'
 import type { Finding, SystemView } from '../../actors/contract/system.js'
 import type { Timeline } from '../../actors/contract/timeline.js'
@@ -71,6 +72,7 @@ import { timelineOf } from './common/timeline.js'
 import { actorView, letterView, typeView } from './common/views.js'
 import { definitionView } from './definition.js'
 import { counted, type ListingDeps, listed } from './listing.js'
+import { problemMembersOf, problemsOf, statesOf, suggestionsOf } from './summaries.js'
 
 export interface LiveDeps {
   readonly service: ShardService
@@ -260,7 +262,7 @@ export class LiveApi implements Api {
   }
 
   async applyIf(request: Input<'applyIf'>): Promise<BatchOutcome> {
-    return appliedIf(this.#root(request.address), this.#deps.service.revisions, request)
+    return appliedIf(() => this.#root(request.address), this.#deps.service, request)
   }
 
   async reset(request: Input<'reset'>): Promise<AskReply> {
@@ -383,6 +385,22 @@ export class LiveApi implements Api {
 
   async count(request: Input<'count'> = {}): Promise<number> {
     return counted(request, this.#listing)
+  }
+
+  async problems(request: Input<'problems'> = {}): Promise<ProblemsReply> {
+    return problemsOf(request, this.#listing)
+  }
+
+  async problemMembers(request: Input<'problemMembers'>): Promise<readonly ProblemMember[]> {
+    return problemMembersOf(request, this.#listing)
+  }
+
+  async states(request: Input<'states'>): Promise<readonly StateCount[]> {
+    return statesOf(request, this.#listing)
+  }
+
+  async suggest(request: Input<'suggest'>): Promise<Suggestions> {
+    return suggestionsOf(request, this.#listing)
   }
 
   get #listing(): ListingDeps {

@@ -27,6 +27,7 @@ import { timelineOf } from './common/timeline.js'
 import { assertHistoryAfter, letterView, typeView } from './common/views.js'
 import { definitionView } from './definition.js'
 import { counted, type ListingDeps, listed } from './listing.js'
+import { problemMembersOf, problemsOf, statesOf, suggestionsOf } from './summaries.js'
 
 export interface OfflineDeps {
   readonly journal: Journal
@@ -93,6 +94,10 @@ export function offlineApi(deps: OfflineDeps): Api {
     list: async (request = {}) => listed(request, listing),
     count: async (request = {}) => counted(request, listing),
     audit: async (request = {}) => auditPage(request, deps),
+    problems: async (request = {}) => problemsOf(request, listing),
+    problemMembers: request => problemMembersOf(request, listing),
+    states: request => statesOf(request, listing),
+    suggest: request => suggestionsOf(request, listing),
     deadLetters: async ({ after, limit } = {}) => journal.deadLetters(after, rows(limit)).map(letterView),
     deadLetter: async ({ id }) => {
       const letter = journal.deadLetter(id)

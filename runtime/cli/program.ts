@@ -22,6 +22,7 @@ import { historyCommand } from './commands/history.js'
 import { listCommand } from './commands/list.js'
 import { membersCommand } from './commands/members.js'
 import { permissionsCommand } from './commands/permissions.js'
+import { problemsCommand } from './commands/problems.js'
 import { quarantineCommand, releaseCommand } from './commands/quarantine.js'
 import { forkCommand, resetCommand, upgradeCommand } from './commands/revisions.js'
 import { runCommand } from './commands/run.js'
@@ -59,6 +60,7 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     consoleCommand(),
     getCommand(),
     listCommand(),
+    problemsCommand(),
     historyCommand(),
     timelineCommand(),
     auditCommand(),

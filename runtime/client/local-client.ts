@@ -8,8 +8,8 @@ import { InvalidEventError, UnknownTypeError } from '../../actors/errors/errors.
 import { type Address, addressOf, idOf } from '../../actors/model/address.js'
 import type { Where } from '../../actors/model/attributes.js'
 import { behavior, type Definition } from '../../actors/model/definition.js'
-import { positionOf } from '../../actors/model/list.js'
-import { toMs } from '../../actors/options/duration.js'
+import { orderOf, positionOf, startBounds } from '../../actors/model/list.js'
+import { toMs, withMs } from '../../actors/options/duration.js'
 import { filterFields, hasFields, isString } from '../../actors/options/field-checks.js'
 import type { ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
@@ -135,23 +135,43 @@ export class LocalClient {
     this.#assertKnown(definition)
     const { clock, limits, logger } = this.#service
     callOptions.list.assertForCall(query, definition.type, logger)
-    const { limit = Number.POSITIVE_INFINITY, orderBy, where, idleMs } = query
-    assertQuery(definition, { orderBy, where, idleMs })
+    const {
+      limit = Number.POSITIVE_INFINITY,
+      orderBy,
+      order,
+      where,
+      idleMs,
+      prefix,
+      olderThanMs,
+      newerThanMs,
+    } = query
+    assertQuery(definition, { orderBy, where, idleMs, prefix, olderThanMs, newerThanMs })
+    orderOf({ orderBy, order })
     let after: Address | undefined
     for (let left = limit; left > 0; ) {
       const rows = Math.min(Math.ceil(left), limits.pageRowsMax)
       const page = await this.#service.list({
         ...filterOf(definition, query, clock.now()),
         after,
-        ...(orderBy !== undefined && { orderBy }),
+        ...defined({ orderBy, order }),
+        withTimes: true,
         limit: rows,
       })
-      for (const { address, version, value, seq, attributes = {} } of page) {
-        yield { id: address, key: idOf(address).key, version, value, seq, attributes: attributes as Found }
+      for (const { address, version, value, seq, startedAt, enteredAt, attributes = {} } of page) {
+        const times = defined({ startedAt, enteredAt })
+        yield {
+          id: address,
+          key: idOf(address).key,
+          version,
+          value,
+          seq,
+          ...times,
+          attributes: attributes as Found,
+        }
         if (--left === 0) return
       }
       if (page.length < rows) return
-      after = positionOf(page.at(-1)!, orderBy)
+      after = positionOf(page.at(-1)!, { orderBy, order })
     }
   }
 
@@ -196,7 +216,7 @@ export class LocalClient {
 }
 
 /** `count` takes the query of a list too. */
-const isQuery = hasFields({}, { ...filterFields, orderBy: isString, limit: () => undefined })
+const isQuery = hasFields({}, { ...filterFields, orderBy: isString, order: isString, limit: () => undefined })
 
 function assertQuery({ type }: Definition, query: object): void {
   const problem = isQuery(query)
@@ -205,7 +225,17 @@ function assertQuery({ type }: Definition, query: object): void {
 
 function filterOf(
   { type }: Definition,
-  { state, tag, status, version, retrying, idleMs, where }: ListOptions & { readonly where?: object },
+  {
+    state,
+    tag,
+    status,
+    version,
+    retrying,
+    idleMs,
+    where,
+    prefix,
+    ...ages
+  }: ListOptions & { readonly where?: object },
   nowMs: number,
 ): ListFilter {
   return {
@@ -217,6 +247,7 @@ function filterOf(
     version,
     retrying,
     idleSince: idleMs === undefined ? undefined : nowMs - toMs(idleMs),
-    ...defined({ where: where as Where | undefined }),
+    ...startBounds(withMs(ages), nowMs),
+    ...defined({ where: where as Where | undefined, prefix }),
   }
 }

@@ -44,7 +44,7 @@ export interface Client extends AsyncDisposable {
   batch<L extends AnyActorLogic, Found = Record<never, never>>(
     id: string,
     definition: ActorDefinition<L, unknown> & Searchable<Found>,
-    query: Omit<Query<NoInfer<Found>>, 'limit' | 'orderBy'>,
+    query: Omit<Query<NoInfer<Found>>, 'limit' | 'orderBy' | 'order'>,
     operation: BatchOperationFor<L>,
   ): Promise<BatchHandle>
   /**

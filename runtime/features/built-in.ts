@@ -3,12 +3,13 @@
  * the HTTP handler.
  */
 
+import { newerFilterIn } from '../../actors/contract/contract.js'
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
 import { lazyBehavior, noRuntime } from '../client/handle/lazy-behavior.js'
 import type { ActorService } from '../client/handle/service.js'
 import type { ShardFeatures } from '../engine/shared/shard-host-options.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { batchActor } from './batches/batch-workflow.js'
+import { type BatchInput, batchActor } from './batches/batch-workflow.js'
 import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.js'
 import { groupActor } from './consumer-groups/group-actor.js'
 import { firstUnread } from './consumer-groups/unread-events.js'
@@ -29,7 +30,7 @@ export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly D
   const batch = lazyBehavior(() => batchActor(() => batchAccess(own())))
   return [
     builtIn(scheduleBehavior(), schedule),
-    builtIn(batchBehavior(), batch),
+    builtIn({ ...batchBehavior(), newerInput: input => newerFilterIn((input as BatchInput).query) }, batch),
     builtIn(groupBehavior(), groupBehavior),
   ]
 }

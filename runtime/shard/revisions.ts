@@ -45,12 +45,10 @@ export class OwnerRevisions implements Revisions {
     this.#deps = deps
   }
 
-  async reset({
-    toSeq,
-    rerun = false,
-    newKeys = false,
-    ...request
-  }: Input<'reset'>): Promise<AppliedCommand> {
+  async reset(
+    { toSeq, rerun = false, newKeys = false, ...request }: Input<'reset'>,
+    onlyIf?: ListFilter,
+  ): Promise<AppliedCommand> {
     const { address } = request
     const reason = admitReason(address, request.reason, this.#deps.service.limits)
     assertSeq(address, 'toSeq', toSeq)
@@ -64,6 +62,7 @@ export class OwnerRevisions implements Revisions {
       address,
       { type: 'reset', toSeq, reason, incarnation, rerun, ...carried(point) },
       request,
+      onlyIf,
     )
   }
 

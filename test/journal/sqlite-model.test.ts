@@ -13,7 +13,7 @@ import type { Journal } from '../../actors/ports/journal.js'
 import { commitForm, openJournal, type SqliteJournal, type WriterOptions } from '../../journal/index.js'
 import { runs } from '../support/effort.js'
 import { type Applied, CommitMaker, prune, remove, T0 } from '../support/journal-commits.js'
-import { assertSameAsModel } from '../support/journal-comparison.js'
+import { assertSameAsModel, assertSameSummaries } from '../support/journal-comparison.js'
 import { copyJournal, openForTest, sharedWriterThread, temporaryDirectory } from '../support/journal-files.js'
 import { MemoryJournal } from '../support/memory-journal.js'
 
@@ -52,13 +52,34 @@ const applied: fc.Arbitrary<Applied> = fc
         { total: 2 },
       ),
     }),
-    status: fc.constantFrom('active' as const, 'done' as const),
+    status: fc.constantFrom('active' as const, 'done' as const, 'error' as const),
+    message: fc.constantFrom(undefined, 'card 17 declined', 'card 4 declined', 'no route'),
+    changesValue: fc.boolean(),
     at: fc.integer({ min: T0, max: T0 + 5 }),
     persistSnapshot: fc.boolean(),
     size: fc.constantFrom(0, 10, 9_000, 9_000, 9_000),
     edit: fc.record({ at: fc.nat(9_000), with: fc.uint8Array({ maxLength: 40 }) }),
   })
-  .map(({ status, size, edit, ...rest }) => ({ ...rest, record: { status, state: edited(size, edit) } }))
+  .map(({ status, size, edit, message, changesValue, ...rest }) => {
+    const record = { status, state: edited(size, edit) }
+    const entry = changesValue ? { value: rest.index.value } : {}
+    const error = { name: 'Error', message: message ?? 'lost' }
+    if (status === 'error') return { ...rest, record, entry: { ...entry, error } }
+    if (status === 'done' || message === undefined) return { ...rest, record, entry }
+    const tasks = [{ input: 1, attempt: 2, state: 'waiting' as const, error }]
+    const invocation = { id: 'i', src: 'charge', epoch: 1, startedAt: T0, position: 1, deadlineAt: T0, tasks }
+    const token = { actor: rest.address, incarnation: 1, id: 'i', epoch: 1, task: 0, attempt: 1 }
+    const outcome = { status: 'error' as const, error, retry: true }
+    return {
+      ...rest,
+      index: { ...rest.index, owes: true },
+      record: { ...record, invocations: [invocation] },
+      entry: {
+        ...entry,
+        command: { kind: 'result' as const, commandId: 'r', target: rest.address, token, outcome },
+      },
+    }
+  })
 
 /** Bytes that are the same for a given size except for one edit, so that a commit can store them as a patch. */
 function edited(size: number, edit: { readonly at: number; readonly with: Uint8Array }): Uint8Array {
@@ -150,6 +171,7 @@ async function live(
         break
       case 'forget':
         for (const one of [journal, model]) await remove(one, { roots: [rootOf(step.address)] })
+        maker.forget(rootOf(step.address))
         break
       case 'compact':
         await journal.compact()
@@ -170,6 +192,7 @@ async function live(
       }
     }
     assertSameAsModel(journal, model, ADDRESSES)
+    assertSameSummaries(journal, model)
     if (index % 5 === 0) assertReaderAlike(home, model)
   }
   assert.equal(journal.verifyChain(), model.position)
@@ -191,5 +214,6 @@ function commitOf(maker: CommitMaker, step: Extract<Step, { kind: 'commit' }>, m
 function assertReaderAlike(path: string, model: Journal): void {
   const reader: SqliteJournal = openJournal({ path, readOnly: true })
   assertSameAsModel(reader, model, ADDRESSES)
+  assertSameSummaries(reader, model)
   reader.close()
 }

@@ -52,6 +52,11 @@ export class CommitMaker {
     return this.#position
   }
 
+  /** The next entry at the root's address starts a new actor. */
+  forget(root: Address): void {
+    this.#born.delete(root)
+  }
+
   make(applied: readonly Applied[], extras: CommitExtras = {}): Commit {
     const first = this.#position + 1
     const entries = applied.map(one => this.#entry(one))

@@ -1,7 +1,10 @@
 /** Compares a journal with a model: the same contents must give the same answers. */
 import assert from 'node:assert/strict'
 import type { Address } from '../../actors/model/address.js'
+import { positionOf } from '../../actors/model/list.js'
+import { familyOf, readMemberPosition } from '../../actors/model/problem.js'
 import type { Journal, ListFilter } from '../../actors/ports/journal.js'
+import { runToCompletion } from '../../journal/index.js'
 import { T0 } from './journal-commits.js'
 import { pendingWorkPages } from './pending-work-pages.js'
 
@@ -47,4 +50,49 @@ export function assertSameAsModel(journal: Journal, model: Journal, addresses: r
     same(one => one.entries(address, 2, 3))
     for (const seq of [1, 3, 6, 100]) same(one => one.recordAt(address, seq))
   }
+}
+
+/** The same for times, problems, states and suggestions. */
+export function assertSameSummaries(journal: Journal, model: Journal): void {
+  const same = (ask: (journal: Journal) => unknown) => assert.deepStrictEqual(ask(journal), ask(model))
+  const filters: ListFilter[] = [
+    {},
+    { type: 'order', state: 'a' },
+    { prefix: 'a ' },
+    { type: 'order', prefix: '2', where: { customer: 'ann' } },
+    { startedFrom: T0 + 2 },
+    { type: 'order', status: 'active', startedUntil: T0 + 3 },
+  ]
+  for (const filter of filters.map(one => ({ ...one, roots: true }))) {
+    for (const upTo of [1, undefined]) same(one => runToCompletion(one.counting(filter, upTo)))
+    same(one => one.list({ ...filter, withTimes: true, limit: 100 }))
+    const order = filter.type === undefined ? 'newest' : 'oldest'
+    const [first] = model.list({ ...filter, order, limit: 1 })
+    for (const after of [undefined, first && positionOf(first, { order })])
+      same(one => one.list({ ...filter, order, after, limit: 2 }))
+  }
+  for (const of of [{ type: 'order' }, { type: 'stock', version: 'v1' }])
+    same(one => runToCompletion(one.states(of)))
+  for (const [attribute, prefix] of [
+    [undefined, ''],
+    [undefined, 'c'],
+    ['total', '1'],
+    ['total', ''],
+    ['on', '2026'],
+  ])
+    for (const type of ['order', 'stock'])
+      same(one => one.suggestions({ type, attribute, prefix: prefix!, limit: 2 }))
+  // Of members that failed at the same time, any may be the example.
+  const problems = (one: Journal, type?: string) =>
+    runToCompletion(one.problems(type)).problems.map(({ example, ...group }) => ({
+      ...group,
+      at: example.lastAt,
+    }))
+  same(problems)
+  same(one => problems(one, 'stock'))
+  for (const { id: problem } of problems(model).flatMap(group => [group, familyOf(group)]))
+    for (const after of [undefined, 'order/1'])
+      same(one =>
+        runToCompletion(one.problemMembers({ problem, after: readMemberPosition(after), limit: 2 })),
+      )
 }

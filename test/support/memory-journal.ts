@@ -9,6 +9,7 @@ import { encodedLength, normalize } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import { type Address, idOf, parentOf, rootOf } from '../../actors/model/address.js'
+import { comparable } from '../../actors/model/attributes.js'
 import {
   type AuditQuery,
   afterErasure,
@@ -25,10 +26,13 @@ import type {
   Removals,
   StateAt,
 } from '../../actors/model/commit.js'
-import { AttributeOrder } from '../../actors/model/list.js'
+import { orderOf } from '../../actors/model/list.js'
+import { byMember, isInProblem, joinedProblems } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
+import { joinedSuggestions, StateTotals, type SuggestionQuery } from '../../actors/model/summaries.js'
 import type {
   ActorCount,
+  ActorTimes,
   AttributeIndexBatch,
   AttributeIndexProgress,
   CommitEvents,
@@ -41,6 +45,7 @@ import type {
   ListFilter,
   ListQuery,
   LogPosition,
+  MemberQuery,
   StoredCommit,
   StoredDeadLetter,
   StoredRecord,
@@ -49,13 +54,31 @@ import type {
 } from '../../actors/ports/journal.js'
 import { checkCommit } from '../../journal/common/commit-check.js'
 import { emptyMetadata, type JournalMetadata, metadataAfter } from '../../journal/common/journal-metadata.js'
-import { byAddress, byKind, EntryPage, letterId, listedActor, matches } from '../../journal/common/query.js'
+import { failedOccurrence, letterOccurrences, retryingOccurrences } from '../../journal/common/occurrences.js'
+import {
+  byAddress,
+  byKind,
+  EntryPage,
+  hasStartBounds,
+  letterId,
+  listedActor,
+  matches,
+  statePaths,
+} from '../../journal/common/query.js'
 import { keptSnapshots } from '../../journal/common/snapshots.js'
 import { noBlobs } from './no-blobs.js'
+
+interface PastEntry {
+  readonly entry: JournalEntry
+  readonly before: PastEntry | undefined
+}
 
 interface StoredActor {
   readonly change: RecordChange
   readonly snapshots: readonly ActorRecord[]
+  readonly times: ActorTimes
+  /** Newest first; pruning does not shorten it. */
+  readonly past: PastEntry | undefined
 }
 
 export class MemoryJournal implements Journal {
@@ -102,10 +125,20 @@ export class MemoryJournal implements Journal {
     kept.deadLetters.forEach((letter, ordinal) => {
       this.#letters.push({ ...letter, id: letterId({ commit: this.#count, ordinal }) })
     })
+    const entriesOf = new Map<Address, JournalEntry[]>(kept.entries.map(({ address }) => [address, []]))
+    for (const entry of kept.entries) entriesOf.get(entry.address)!.push(entry)
     for (const change of kept.records) {
       const before = this.#actors.get(change.record.address)?.snapshots ?? []
       const snapshots = change.persistSnapshot ? keptSnapshots([...before, change.record]) : before
-      this.#actors.set(change.record.address, { change, snapshots })
+      const { address, at, incarnation } = change.record
+      let { times = { startedAt: at, enteredAt: at }, past } = this.#actors.get(address) ?? {}
+      for (const entry of entriesOf.get(address) ?? []) {
+        if (entry.seq === 1 || entry.position === incarnation)
+          times = { startedAt: entry.at, enteredAt: entry.at }
+        else if (entry.value !== undefined) times = { ...times, enteredAt: entry.at }
+        past = { entry, before: past }
+      }
+      this.#actors.set(address, { change, snapshots, times, past })
     }
     if (removals !== undefined) this.#remove(removals)
   }
@@ -191,9 +224,9 @@ export class MemoryJournal implements Journal {
   }
 
   list(query: ListQuery): readonly ListedActor[] {
-    const { after, orderBy, limit } = query
-    if (orderBy !== undefined)
-      return normalize(new AttributeOrder(orderBy, after).page(this.#listed(query), limit))
+    const { after, limit } = query
+    const order = orderOf(query, after)
+    if (order !== undefined) return normalize(order.page(this.#listed(query), limit))
     return normalize(
       this.#listed(query)
         .filter(actor => after === undefined || actor.address > after)
@@ -210,8 +243,69 @@ export class MemoryJournal implements Journal {
     return inOneShare(() => this.list(query))
   }
 
-  counting(query: ListFilter): TimeSliced<number> {
-    return inOneShare(() => this.count(query))
+  counting(query: ListFilter, upTo = Number.POSITIVE_INFINITY): TimeSliced<number> {
+    return inOneShare(() => Math.min(upTo, this.count(query)))
+  }
+
+  states(of: Pick<ListFilter, 'type' | 'version'>) {
+    return inOneShare(() => {
+      const totals = new StateTotals()
+      for (const { value, status, enteredAt } of this.#listed({ ...of, roots: true, withTimes: true })) {
+        const active = status === 'active' ? 1 : 0
+        totals.add(statePaths(value), { count: 1, active, oldestAt: active ? enteredAt : undefined })
+      }
+      return totals.list()
+    })
+  }
+
+  suggestions({ type, attribute, prefix, limit }: SuggestionQuery) {
+    const fitting = <Item>(items: Item[]) => items.filter(item => String(item).startsWith(prefix))
+    const parts = this.#listed({ type, roots: true }).map(({ address, attributes = {} }) =>
+      attribute === undefined
+        ? { keys: fitting([idOf(address).key]), attributes: fitting(Object.keys(attributes)) }
+        : {
+            values: fitting(Object.hasOwn(attributes, attribute) ? [comparable(attributes[attribute]!)] : []),
+          },
+    )
+    return joinedSuggestions(parts, limit)
+  }
+
+  problems(type: string | undefined) {
+    return inOneShare(() =>
+      joinedProblems(
+        this.#occurrences()
+          .filter(({ cause }) => (type ?? cause.type) === cause.type)
+          .map(({ cause, ...one }) => ({
+            ...cause,
+            count: 1,
+            firstAt: one.firstAt,
+            lastAt: one.lastAt,
+            example: one,
+          })),
+      ),
+    )
+  }
+
+  problemMembers({ problem, after, limit }: MemberQuery) {
+    return inOneShare(() =>
+      this.#occurrences()
+        .filter(one => isInProblem(one.cause, problem) && byMember(one, after) > 0)
+        .map(({ cause: _, ...one }) => one)
+        .sort(byMember)
+        .slice(0, limit),
+    )
+  }
+
+  #occurrences() {
+    const ofActors = [...this.#actors.values()].flatMap(({ change: { record }, past }) => {
+      function* recent() {
+        for (let one = past; one !== undefined; one = one.before) yield one.entry
+      }
+      const all = { recent, known: () => [], older: () => [] }
+      if (record.status !== 'error') return retryingOccurrences(record, all)
+      return parentOf(record.address) === undefined ? failedOccurrence(record.address, record.at, all) : []
+    })
+    return [...ofActors, ...this.#letters.flatMap(letterOccurrences)]
   }
 
   counts(): readonly ActorCount[] {
@@ -351,9 +445,13 @@ export class MemoryJournal implements Journal {
     })
   }
 
-  #listed(query: ListFilter): ListedActor[] {
+  #listed(query: Omit<ListQuery, 'limit'>): ListedActor[] {
+    const withTimes = query.withTimes || query.order !== undefined || hasStartBounds(query)
     return [...this.#actors.values()]
-      .map(({ change: { record, index } }) => listedActor(record, index))
+      .map(({ change: { record, index }, times }) => ({
+        ...listedActor(record, index),
+        ...(withTimes && times),
+      }))
       .filter(actor => matches(query, actor))
   }
 }

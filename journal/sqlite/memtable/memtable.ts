@@ -244,12 +244,12 @@ export class MemTableActor implements RecordHead {
 
   keepSnapshot(): void {
     // A snapshot is never a patch.
-    this.snapshots = keptSnapshots([...this.snapshots, { seq: this.seq, record: this.#bytes }])
+    this.snapshots = keptSnapshots([...this.snapshots, { seq: this.seq, record: this.storedBytes }])
   }
 
   /** The encoded record with its full state; undefined if it is a patch on a damaged base. */
   get record(): Buffer | undefined {
-    const bytes = this.#bytes
+    const bytes = this.storedBytes
     if (!isPatched(bytes)) return bytes
     return this.#state && withFullState(bytes, this.#state)
   }
@@ -257,12 +257,13 @@ export class MemTableActor implements RecordHead {
   /** Undefined if the record is a patch on a damaged base. */
   get stateAt(): StateAt | undefined {
     const { seq } = this
-    const bytes = this.#bytes
+    const bytes = this.storedBytes
     if (!isPatched(bytes)) return { seq, state: stateIn(bytes) }
     return this.#state && { seq, state: this.#state }
   }
 
-  get #bytes(): Buffer {
+  /** The encoded record as it was committed, so its state may be a patch. */
+  get storedBytes(): Buffer {
     return recordAt(this.#segment.records, this.#recordAt)
   }
 

@@ -1,5 +1,5 @@
 /**
- * Chooses the index for a list: by kind, by attribute or by the minute of the last entry, whichever has the fewest rows
+ * Chooses the index for a list: by kind, attribute, start time or minute of the last entry, whichever has the fewest rows
  * for it. The result may contain actors that do not match, since the caller checks each of them, but never misses one
  * that does.
  */
@@ -14,19 +14,22 @@ import {
 import type { AttributeOrder, SortKey } from '../../../actors/model/list.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
-import { matches } from '../../common/query.js'
+import { hasStartBounds, matches } from '../../common/query.js'
 import type { Connection, Statement } from '../../files/database.js'
 import { unorderedFrom } from '../tables/attribute-text.js'
 import { type AddressSource, addressesIn, type IndexRange, SecondaryIndex } from './address-source.js'
+import { type StartRange, startRange, type TimeIndex } from './times.js'
 
 /**
  * Cost of reading one actor row, in index entries. An index that is not in address order is read completely for each
  * page; without one, rows are read in address order until enough of them match.
  */
 const INDEX_ENTRIES_PER_ROW = 40
+/** Rows of the index by start time that are sorted by address in one time slice. */
+const STARTS_MAX = 20_000
 
 /** A row of `actor_kind`. */
-interface KindRow {
+export interface KindRow {
   readonly id: number
   readonly type: string
   readonly root: 0 | 1
@@ -53,13 +56,15 @@ export class ActorIndex {
   readonly #addresses: Statement
   readonly #byKind: SecondaryIndex
   readonly #byAttribute: SecondaryIndex
+  readonly #times: TimeIndex
 
-  constructor(db: Connection) {
+  constructor(db: Connection, times: TimeIndex) {
+    this.#times = times
     this.#backfillProgress = db.prepare("SELECT 1 FROM fact WHERE name = 'kinds'").pluck()
     this.#kinds = db.prepare('SELECT * FROM actor_kind WHERE count > 0')
     this.#kindOf = db.prepare('SELECT kind FROM actor WHERE address = ?').pluck()
     this.#addresses = db
-      .prepare('SELECT address FROM actor WHERE address > max(?, ?) AND address < ? ORDER BY address LIMIT ?')
+      .prepare('SELECT address FROM actor WHERE address >= max(? || ' ', ?) AND address < ? ORDER BY address LIMIT ?')
       .pluck()
     this.#byKind = new SecondaryIndex(db, 'actor_by_kind', ['kind', 'minute'])
     this.#byAttribute = new SecondaryIndex(db, 'actor_by_attribute', ['name', 'value'])
@@ -72,16 +77,28 @@ export class ActorIndex {
     return !this.#isPartial
   }
 
-  /** Number of rows that match, and their kinds; undefined when each row has to be checked. */
+  /** Number of rows that match apart from their start times, and their kinds; undefined when each row has to be checked. */
   count(filter: ListFilter): { readonly count: number; readonly kinds: ReadonlySet<number> } | undefined {
-    const { idleSince, where, state, tag } = filter
-    if (idleSince !== undefined || where !== undefined || !this.#hasKinds()) return undefined
+    const { idleSince, where, prefix, state, tag } = filter
+    if ((idleSince ?? where ?? prefix) !== undefined || !this.#hasKinds()) return undefined
     const kinds = this.#kindsOf(filter)
     if ((state ?? tag) !== undefined && kinds.some(isOfAnyState)) return undefined
     return {
       count: kinds.reduce((sum, { count }) => sum + count, 0),
       kinds: new Set(kinds.map(({ id }) => id)),
     }
+  }
+
+  /** The kinds that match, if each of them has one state. */
+  kindsByState(filter: ListFilter): KindRow[] | undefined {
+    const kinds = this.#kindsOf(filter)
+    return this.#hasKinds() && !kinds.some(isOfAnyState) ? kinds : undefined
+  }
+
+  /** The rows of `actor_time` that can match, those of the largest kind first. */
+  startRange(filter: ListFilter): StartRange {
+    const kinds = this.#kindsOf(filter).sort((a, b) => b.count - a.count)
+    return startRange(kinds.map(({ id }) => id), filter)
   }
 
   kindOf(address: Address): number | undefined {
@@ -94,8 +111,15 @@ export class ActorIndex {
     const all = sum(this.#kindsOf({ type }).map(({ count }) => count))
     const sizeMax = Math.sqrt(INDEX_ENTRIES_PER_ROW * Math.min(limit, all) * all)
     let best: AccessPath = { size: sizeMax, source: this.#all(filter) }
-    for (const path of [...this.#pathsByKind(filter, sizeMax), ...this.#pathsByAttribute(filter, sizeMax)])
-      if (path.size < best.size) best = path
+    const paths = [
+      ...this.#pathsByKind(filter, sizeMax),
+      ...this.#pathsByAttribute(filter, sizeMax),
+      ...this.#pathsByStart(filter, Math.min(sizeMax, STARTS_MAX)),
+    ]
+    for (const path of paths) if (path.size < best.size) best = path
+    // Rows with a prefix are in address order, so they are read only until the page is full.
+    if (filter.prefix !== undefined && best.size < sizeMax && this.#hasFewer(filter, best.size / INDEX_ENTRIES_PER_ROW))
+      return this.#all(filter)
     return best.source
   }
 
@@ -111,11 +135,38 @@ export class ActorIndex {
     return this.#byAttribute.byValue(range, isDescending)
   }
 
-  /** All addresses, or those of a type. */
-  #all({ type }: ListFilter): AddressSource {
-    // Addresses are ASCII, where '0' follows '/', so this range contains all addresses of the type.
-    const [from, to] = type === undefined ? ['', '\x7f'] : [`${encodeToken(type)}/`, `${encodeToken(type)}0`]
-    return addressesIn((after, limit) => this.#addresses.all(after, from, to, limit) as Address[])
+  /** All addresses, or those with the filter's type and prefix. */
+  #all(filter: ListFilter): AddressSource {
+    const starts = this.#addressStarts(filter)
+    return addressesIn((after, limit) => this.#addressesAfter(starts, after, limit))
+  }
+
+  #hasFewer(filter: ListFilter, rows: number): boolean {
+    const limit = Math.ceil(rows) + 1
+    return this.#addressesAfter(this.#addressStarts(filter), '', limit).length < limit
+  }
+
+  /** What the addresses begin with, in order. */
+  #addressStarts({ type, prefix }: ListFilter): string[] {
+    const key = encodeToken(prefix ?? '')
+    if (type !== undefined) return [`${encodeToken(type)}/${key}`]
+    if (prefix === undefined || !this.#hasKinds()) return ['']
+    return [...new Set(this.#kindsOf({}).map(kind => `${kind.type}/${key}`))].sort()
+  }
+
+  /** Addresses are printable ASCII without spaces. */
+  #addressesAfter(starts: readonly string[], after: Address, limit: number): Address[] {
+    let found: Address[] = []
+    for (const start of starts)
+      found = found.concat(this.#addresses.all(after, start, `${start}\x7f`, limit - found.length) as Address[])
+    return found
+  }
+
+  #pathsByStart(filter: ListFilter, sizeMax: number): AccessPath[] {
+    if (!hasStartBounds(filter) || filter.roots !== true || !this.#times.isComplete) return []
+    const range = this.startRange(filter)
+    const size = this.#times.count(range, sizeMax)
+    return size < sizeMax ? [{ size, source: this.#times.source(range) }] : []
   }
 
   #pathsByKind(filter: ListFilter, sizeMax: number): AccessPath[] {
@@ -141,8 +192,8 @@ export class ActorIndex {
   }
 
   /** Kinds whose actors can match. */
-  #kindsOf({ idleSince: _, where: __, ...filter }: ListFilter): KindRow[] {
-    const { state: ___, tag: ____, ...ofAnyState } = filter
+  #kindsOf({ idleSince: _, where: __, prefix: ___, ...filter }: ListFilter): KindRow[] {
+    const { state: _state, tag: _tag, ...ofAnyState } = filter
     return (this.#kinds.all() as KindRow[]).filter(kind =>
       matches(isOfAnyState(kind) ? ofAnyState : filter, {
         address: kind.root === 1 ? `${kind.type}/a` : `${kind.type}/a/b`,
@@ -159,8 +210,8 @@ export class ActorIndex {
   }
 }
 
-/** For a name that SQLite cannot be given. It never ends, so the list is made by sorting the actors that match. */
-function* withoutIndex(): Generator<readonly SortKey[]> {
+/** For an order that has no index. It never ends, so the list is made by sorting the actors that match. */
+export function* withoutIndex(): Generator<readonly SortKey[]> {
   for (;;) yield []
 }
 

@@ -4,7 +4,8 @@
  */
 
 import { type Address, idOf, parentOf, rootOf } from '../../../actors/model/address.js'
-import { AttributeOrder, type SortKey } from '../../../actors/model/list.js'
+import { type AttributeOrder, orderOf, type SortKey, StartOrder } from '../../../actors/model/list.js'
+import { type StateTotal, StateTotals } from '../../../actors/model/summaries.js'
 import type {
   ActorCount,
   EndedActor,
@@ -13,13 +14,14 @@ import type {
   ListQuery,
   TimeSliced,
 } from '../../../actors/ports/journal.js'
-import { byAddress, byKind, listedActor, matches } from '../../common/query.js'
+import { byAddress, byKind, hasStartBounds, listedActor, matches, statePaths } from '../../common/query.js'
 import type { MemTableActor } from '../memtable/memtable.js'
 import type { MemTables } from '../memtable/memtables.js'
 import type { ActorKind, ActorTable } from '../tables/actor-table.js'
 import { unorderedFrom } from '../tables/attribute-text.js'
-import type { ActorIndex } from './actor-index.js'
+import { type ActorIndex, withoutIndex } from './actor-index.js'
 import { merged } from './address-source.js'
+import { startRange, type TimeIndex } from './times.js'
 
 /** Number of rows, and of memtable actors, that one time slice reads. */
 const SLICE_ROWS = 48
@@ -28,33 +30,39 @@ const SLICE_MEM_TABLE_ACTORS = 1_024
 const ADDRESS_PAGE_MIN = 256
 const ADDRESS_PAGE_MAX = 16_384
 
+type Filter = ListFilter & Pick<ListQuery, 'withTimes'>
+
 export class Lists {
   readonly #table: ActorTable
   readonly #index: ActorIndex
+  readonly #times: TimeIndex
   readonly #memTables: () => MemTables
 
-  constructor(table: ActorTable, index: ActorIndex, memTables: () => MemTables) {
+  constructor(table: ActorTable, index: ActorIndex, times: TimeIndex, memTables: () => MemTables) {
+    this.#times = times
     this.#table = table
     this.#index = index
     this.#memTables = memTables
   }
 
-  *listing({ after = '', limit, orderBy, ...filter }: ListQuery): TimeSliced<ListedActor[]> {
-    if (orderBy !== undefined && limit > 0)
-      return yield* this.#ordered(filter, new AttributeOrder(orderBy, after || undefined), limit)
+  *listing({ after = '', limit, orderBy, order, ...filter }: ListQuery): TimeSliced<ListedActor[]> {
+    const sorted = limit > 0 ? orderOf({ orderBy, order }, after || undefined) : undefined
+    if (sorted !== undefined)
+      return yield* this.#ordered(
+        order === undefined ? filter : { ...filter, withTimes: true },
+        sorted,
+        limit,
+      )
     const page: ListedActor[] = []
     if (limit > 0) yield* this.#walk(filter, { after, limit }, actor => page.push(actor) < limit)
     return page
   }
 
-  *#ordered(filter: ListFilter, order: AttributeOrder, limit: number): TimeSliced<ListedActor[]> {
+  *#ordered(filter: Filter, order: AttributeOrder, limit: number): TimeSliced<ListedActor[]> {
     return yield* orderedPage(order, limit, {
       inMemory: yield* this.#matchesInMemTables(filter, ''),
-      indexed: this.#index.inOrder(filter, order),
-      matching: address => {
-        const actor = this.#current(address)
-        return actor !== undefined && matches(filter, actor) ? actor : undefined
-      },
+      indexed: this.#inOrder(filter, order),
+      matching: address => this.#matching(filter, address),
       eachMatching: take =>
         this.#walk(filter, { after: '', limit }, actor => {
           take(actor)
@@ -63,15 +71,63 @@ export class Lists {
     })
   }
 
-  *counting(filter: ListFilter): TimeSliced<number> {
+  #inOrder(filter: ListFilter, order: AttributeOrder): Iterable<readonly SortKey[]> {
+    if (!(order instanceof StartOrder)) return this.#index.inOrder(filter, order)
+    if (!this.#hasTimes(filter)) return withoutIndex()
+    return this.#times.inOrder(() => this.#index.startRange(filter), order)
+  }
+
+  /** Whether all rows that can match are in the index of times. */
+  #hasTimes({ roots }: ListFilter): boolean {
+    return roots === true && this.#times.isComplete
+  }
+
+  *counting(filter: ListFilter, upTo = Number.POSITIVE_INFINITY): TimeSliced<number> {
     const counted = this.#index.count(filter)
-    if (counted !== undefined) return this.#corrected(counted, filter)
+    if (counted !== undefined && !hasStartBounds(filter))
+      return Math.min(upTo, this.#corrected(counted, filter))
+    if (counted !== undefined && this.#hasTimes(filter)) {
+      const range = startRange([...counted.kinds], filter)
+      const shadowed = this.#times.countShadowed(range)
+      const recent = [...this.#memTables().actors()].filter(({ address }) => this.#matching(filter, address))
+      return Math.min(upTo, this.#times.count(range, upTo + shadowed) - shadowed + recent.length)
+    }
     let count = 0
-    yield* this.#walk(filter, { after: '', limit: Number.POSITIVE_INFINITY }, () => {
-      count++
-      return true
-    })
+    yield* this.#walk(filter, { after: '', limit: upTo }, () => ++count < upTo)
     return count
+  }
+
+  *states({ type, version }: ListFilter): TimeSliced<StateTotal[]> {
+    const filter = { type, version, roots: true }
+    const totals = new StateTotals()
+    const add = (actor: ListedActor) => {
+      const active = actor.status === 'active' ? 1 : 0
+      const oldestAt = active === 1 ? this.#times.of(actor).enteredAt : undefined
+      totals.add(statePaths(actor.value), { count: 1, active, oldestAt })
+      return true
+    }
+    const kinds = this.#times.isComplete ? this.#index.kindsByState(filter) : undefined
+    if (kinds === undefined) {
+      yield* this.#walk(filter, { after: '', limit: Number.POSITIVE_INFINITY }, add)
+      return totals.list()
+    }
+    const memTables = this.#memTables()
+    const shadowed = new Map<number | undefined, number>()
+    const hide = (kind: number | undefined) => shadowed.set(kind, (shadowed.get(kind) ?? 0) + 1)
+    for (const kind of this.#table.kindsOf(memTables.removedRoots())) hide(kind)
+    for (const actor of memTables.actors()) {
+      const listed = listedActor(actor, actor.index)
+      if (!matches({ type, roots: true }, listed)) continue
+      if (!memTables.isRemoved(actor.address)) hide(this.#index.kindOf(actor.address))
+      if (matches(filter, listed)) add(listed)
+    }
+    for (const { id, value, status, count: rows } of kinds) {
+      const count = rows - (shadowed.get(id) ?? 0)
+      const active = status === 'active' ? count : 0
+      const oldestAt = active > 0 ? this.#times.oldest(id) : undefined
+      totals.add(statePaths(JSON.parse(value ?? 'null')), { count, active, oldestAt })
+    }
+    return totals.list()
   }
 
   /** Runs several queries: call it within a transaction. */
@@ -102,7 +158,7 @@ export class Lists {
 
   /** Calls `take` with each matching actor, in address order, until it returns false. */
   *#walk(
-    filter: ListFilter,
+    filter: Filter,
     { after, limit }: { readonly after: Address; readonly limit: number },
     take: (actor: ListedActor) => boolean,
   ): TimeSliced<void> {
@@ -115,8 +171,8 @@ export class Lists {
       const begin = next
       while (next < inMemory.length && (end === undefined || inMemory[next]! <= end)) next++
       for (const address of merged(addresses, inMemory.slice(begin, next))) {
-        const actor = this.#current(address)
-        if (actor !== undefined && matches(filter, actor) && !take(actor)) return
+        const actor = this.#matching(filter, address)
+        if (actor !== undefined && !take(actor)) return
         if (++scanned % SLICE_ROWS === 0) yield
       }
       if (end === undefined) return
@@ -132,6 +188,15 @@ export class Lists {
       if (++scanned % SLICE_MEM_TABLE_ACTORS === 0) yield
     }
     return found.sort()
+  }
+
+  /** The actor as it is now, if it matches. */
+  #matching(filter: Filter, address: Address): ListedActor | undefined {
+    const actor = this.#current(address)
+    if (actor === undefined || !matches(filter, actor)) return undefined
+    if (filter.withTimes !== true && !hasStartBounds(filter)) return actor
+    const timed = { ...actor, ...this.#times.of(actor) }
+    return matches(filter, timed) ? timed : undefined
   }
 
   #current(address: Address): ListedActor | undefined {
@@ -195,9 +260,11 @@ export interface OrderedSources {
 
 /** Actors that one time slice reads. */
 const SLICE_ACTORS = 48
+/** The same for actors in memtables, of which a list by start time reads all that match. */
+const SLICE_RECENT_ACTORS = 256
 
 /**
- * Makes a page of a list that is ordered by an attribute. There are two ways: read the attribute's index in order until
+ * Makes a page of a list that is ordered by an attribute or the start time. There are two ways: read that index in order until
  * the page is full, which is fast when many actors match; or sort all that match, which is fast when few do. Both run
  * in turns, and the first to finish gives the result.
  */
@@ -226,11 +293,12 @@ function* readIndex(
   let read = 0
   for (const address of inMemory) {
     page.add(matching(address))
-    if (++read % SLICE_ACTORS === 0) yield
+    if (++read % (order instanceof StartOrder ? SLICE_RECENT_ACTORS : SLICE_ACTORS) === 0) yield
   }
   for (const rows of indexed) {
     for (const row of rows) {
       const { last } = page
+      if (last !== undefined && order instanceof StartOrder && order.compare(row, last) > 0) return
       if (last !== undefined && order.compareValues(row.value, last.value) > 0 && !isNear(row, last)) return
       const isOutside = !order.isAfterPosition(row) || (last !== undefined && order.compare(row, last) > 0)
       if (isOutside && isExact(row)) continue
@@ -273,6 +341,7 @@ class Page {
   add(actor: ListedActor | undefined): void {
     const key = actor && this.#order.keyOf(actor)
     if (key === undefined || !this.#order.isAfterPosition(key) || this.#actors.has(key.address)) return
+    if (this.last !== undefined && this.#order.compare(key, this.last) > 0) return
     this.#actors.set(key.address, actor!)
     if (this.#actors.size % this.#limit !== 0) return
     const first = this.actors()

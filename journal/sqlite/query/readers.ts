@@ -25,10 +25,14 @@ import { AttributeProgress, FingerprintTable, MetadataRow } from '../tables/fact
 import { type KeptSegment, SegmentTable } from '../tables/segment-table.js'
 import { ActorIndex } from './actor-index.js'
 import { Letters, LetterTable } from './dead-letters.js'
+import { Derived } from './derived.js'
 import { Due } from './due.js'
 import { HistoryTable } from './history.js'
 import { Lists } from './lists.js'
+import { ProblemIndex } from './problems.js'
 import { Records } from './records.js'
+import { SuggestionIndex } from './suggestions.js'
+import { TimeIndex } from './times.js'
 
 export class Readers {
   readonly db: Connection
@@ -40,6 +44,8 @@ export class Readers {
   readonly lists: Lists
   readonly letters: Letters
   readonly audit: AuditTable
+  readonly problems: ProblemIndex
+  readonly suggestions: SuggestionIndex
   readonly fingerprints: FingerprintTable
   readonly metadataRow: MetadataRow
   readonly attributeProgress: AttributeProgress
@@ -57,9 +63,13 @@ export class Readers {
     this.records = new Records(this.actors, this.#states, memTables, db.readonly)
     this.history = new HistoryTable(db, this.segments, memTables)
     this.due = new Due(db, memTables)
-    this.lists = new Lists(this.actors, new ActorIndex(db), memTables)
+    const derived = new Derived(db, this.segments)
+    const times = new TimeIndex(db, derived, memTables)
+    this.lists = new Lists(this.actors, new ActorIndex(db, times), times, memTables)
     this.letters = new Letters(new LetterTable(db), memTables)
     this.audit = new AuditTable(db)
+    this.problems = new ProblemIndex(db, derived, this.letters, memTables)
+    this.suggestions = new SuggestionIndex(db, this.actors, memTables)
     this.fingerprints = new FingerprintTable(db)
     this.metadataRow = new MetadataRow(db)
     this.attributeProgress = new AttributeProgress(db)

@@ -371,6 +371,80 @@ const audit = `
   CREATE INDEX audit_by_type ON audit (type);
 `
 
+/**
+ * Times of root actors, and problems (writer/summary-rows.ts). They are no columns of `actor`, so that they can be dropped for the
+ * previous release; triggers delete their rows, so that its removals do too. Rows of earlier releases are missing while
+ * `summary_backfill` has a row.
+ */
+const summaries = `
+  CREATE TABLE actor_time (
+    no INTEGER PRIMARY KEY,
+    kind INTEGER NOT NULL,
+    is_active INTEGER NOT NULL,
+    started_at REAL NOT NULL,
+    entered_at REAL NOT NULL, -- when its value last changed
+    address TEXT NOT NULL
+  ) STRICT;
+  CREATE INDEX actor_by_start ON actor_time (kind, started_at, address);
+  CREATE INDEX actor_by_entering ON actor_time (kind, entered_at) WHERE is_active = 1;
+
+  -- Groups and their families (actors/model/problem.ts), each for as long as it has members.
+  CREATE TABLE problem (
+    id TEXT PRIMARY KEY,
+    is_family INTEGER NOT NULL,
+    cause TEXT NOT NULL, -- JSON
+    count INTEGER NOT NULL
+  ) STRICT, WITHOUT ROWID;
+  CREATE INDEX problem_family ON problem (id) WHERE is_family;
+  CREATE TABLE problem_member (
+    problem TEXT NOT NULL,
+    address TEXT NOT NULL,
+    letter TEXT NOT NULL, -- the id of the dead letter, or ''
+    first_at REAL NOT NULL,
+    last_at REAL NOT NULL,
+    seq INTEGER NOT NULL,
+    PRIMARY KEY (problem, address, letter)
+  ) STRICT, WITHOUT ROWID;
+  CREATE INDEX problem_member_by_address ON problem_member (address, letter);
+  CREATE INDEX problem_member_by_first ON problem_member (problem, first_at);
+  CREATE INDEX problem_member_by_last ON problem_member (problem, last_at);
+  CREATE TRIGGER problem_member_added AFTER INSERT ON problem_member BEGIN
+    UPDATE problem SET count = count + 1 WHERE id = new.problem;
+  END;
+  CREATE TRIGGER problem_member_removed AFTER DELETE ON problem_member BEGIN
+    UPDATE problem SET count = count - 1 WHERE id = old.problem;
+    DELETE FROM problem WHERE id = old.problem AND count = 0;
+  END;
+  CREATE TRIGGER actor_summaries_removed AFTER DELETE ON actor BEGIN
+    DELETE FROM actor_time WHERE no = old.no;
+    DELETE FROM problem_member WHERE address = old.address AND letter = '';
+  END;
+  CREATE TRIGGER dead_letter_problem_removed AFTER DELETE ON dead_letter BEGIN
+    DELETE FROM problem_member WHERE address = old.address AND letter = printf('%012d-%04d', old.segment, old.ordinal);
+  END;
+
+  -- The last actor's number and the last dead letter's id that the backfill has seen.
+  CREATE TABLE summary_backfill (actor INTEGER NOT NULL, letter TEXT) STRICT;
+  INSERT INTO summary_backfill SELECT 0, NULL WHERE EXISTS (SELECT 1 FROM actor) OR EXISTS (SELECT 1 FROM dead_letter);
+`
+
+const dropSummaries = `
+  DROP TRIGGER actor_summaries_removed;
+  DROP TRIGGER dead_letter_problem_removed;
+  DROP TABLE actor_time;
+  DROP TABLE problem_member;
+  DROP TABLE problem;
+  DROP TABLE summary_backfill;
+`
+
+/** Lets a read-only connection use a file whose summaries are missing, or may be out of date. */
+const withoutSummaries = `
+  CREATE TEMP TABLE actor_time (no, kind, is_active, started_at, entered_at, address);
+  CREATE TEMP TABLE problem (id, is_family, cause, count);
+  CREATE TEMP TABLE problem_member (problem, address, letter, first_at, last_at, seq);
+  CREATE TEMP TABLE summary_backfill AS SELECT 0 AS actor, NULL AS letter;
+`
+
 const dropBlobs = `
   DROP TABLE audit;
   DROP TABLE new_segment;
@@ -419,7 +493,7 @@ const migrations: readonly string[] = [
   losses,
   lists,
   removals,
-  blobs + newSegments + audit,
+  blobs + newSegments + audit + summaries,
 ]
 
 /** The schema this code reads and writes. */
@@ -454,10 +528,15 @@ export function migrate(db: Connection, file: string, readOnly: boolean, allowsD
       `${file} has schema ${found}, but this version of Perdure supports schemas up to ${schemaVersion}: upgrade Perdure`,
       { file, found, known: schemaVersion },
     )
+  // It was not closed since it was opened with `allowsDowngrade`, so the previous release may have written actors since.
+  if (found !== marked)
+    db.exec(readOnly ? withoutSummaries : `BEGIN IMMEDIATE; ${dropSummaries} ${summaries} COMMIT`)
   if (found === schemaVersion && (readOnly || marked === mark)) return
   if (readOnly && found >= SCHEMA_WITHOUT_LISTS)
     return void db.exec(
-      [withoutLists, withoutRemovals, withoutBlobs].slice(found - SCHEMA_WITHOUT_LISTS).join(''),
+      [withoutLists, withoutRemovals, withoutBlobs + withoutSummaries]
+        .slice(found - SCHEMA_WITHOUT_LISTS)
+        .join(''),
     )
   if (readOnly)
     throw new SetupError(
@@ -482,7 +561,7 @@ export function settleSchema(open: () => Connection, allowsDowngrade: boolean): 
     db = open()
     if (db.pragma('user_version', { simple: true }) !== SCHEMA_WITHOUT_BLOBS) return
     if (allowsDowngrade && db.prepare('SELECT 1 FROM blob_hold').get() === undefined)
-      db.exec(`BEGIN IMMEDIATE; ${dropBlobs} COMMIT`)
+      db.exec(`BEGIN IMMEDIATE; ${dropBlobs} ${dropSummaries} COMMIT`)
     else db.pragma(`user_version = ${schemaVersion}`)
   } catch {
     // As after a crash, the journal stays as it was opened, which both releases can use.

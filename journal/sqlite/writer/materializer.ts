@@ -25,6 +25,7 @@ import { BlobRows } from './blob-rows.js'
 import { HistoryJson } from './history-json.js'
 import type { KindRows } from './kind-rows.js'
 import { type LetterRows, type RemovalStep, RowRemoval } from './row-removal.js'
+import { SummaryRows } from './summary-rows.js'
 
 /** Entries in one row of history. */
 export const PAGE_ENTRIES_MAX = 256
@@ -39,6 +40,7 @@ const SEGMENT_BYTES_PER_ROW = 8 * 1024
 export class Materializer {
   readonly removal: RowRemoval
   readonly blobs: BlobRows
+  readonly summaries: SummaryRows
   /** Whether materialized segments keep their records, because a compaction has to copy them. */
   keepsRecords = false
   readonly #upsertActor: Statement
@@ -68,6 +70,7 @@ export class Materializer {
     this.#auditRetainMs = auditRetainMs
     this.removal = new RowRemoval(db, letters)
     this.blobs = new BlobRows(db)
+    this.summaries = new SummaryRows(db)
     this.#letters = letters
     this.#kinds = kinds
     this.#upsertActor = db.prepare(upsertOf(1)).raw()
@@ -124,22 +127,26 @@ export class Materializer {
 
   /** Writes up to `ACTORS_AT_ONCE` actors, without their history. Returns their row numbers in the same order. */
   writeActors(actors: readonly MemTableActor[]): readonly number[] {
-    const numbers = this.#upsert(actors)
-    return actors.map(({ address, snapshots }) => {
-      const no = numbers.get(address)!
+    this.#kinds.makeSpace()
+    const rows = actors.map(actor => this.#rowOf(actor))
+    const written = this.#upsert(rows)
+    const numbers = actors.map(({ address, snapshots }) => {
+      const no = written.get(address)!
       for (const { seq, record } of snapshots) this.#writeSnapshot.run(no, seq, crc32(record), record)
       if (snapshots.length > 0) this.#dropSnapshots.run({ no })
       return no
     })
+    const kinds = rows.map(row => row[KIND_AT] as number)
+    this.summaries.writeActors(actors, numbers, kinds)
+    return numbers
   }
 
   /** Keyed by address, because the order of RETURNING is unspecified. */
-  #upsert(actors: readonly MemTableActor[]): ReadonlyMap<Address, number> {
-    this.#kinds.makeSpace()
+  #upsert(rows: readonly unknown[][]): ReadonlyMap<Address, number> {
     const written =
-      actors.length === ACTORS_AT_ONCE
-        ? this.#upsertActors.all(...actors.map(actor => this.#rowOf(actor)))
-        : actors.flatMap(actor => this.#upsertActor.all(this.#rowOf(actor)))
+      rows.length === ACTORS_AT_ONCE
+        ? this.#upsertActors.all(...rows)
+        : rows.flatMap(row => this.#upsertActor.all(row))
     return new Map(written as [Address, number][])
   }
 
@@ -185,7 +192,10 @@ export class Materializer {
     const last = memTable.segments.at(-1)
     if (last === undefined) return
     this.blobs.materialize(memTable)
-    for (const letter of memTable.deadLetters.values()) this.#letters.insert(letter)
+    for (const letter of memTable.deadLetters.values()) {
+      this.#letters.insert(letter)
+      this.summaries.addLetter(letter)
+    }
     for (const id of memTable.settledLetters) this.#letters.delete(id)
     this.#audit.materialize(memTable.audit, last.at - this.#auditRetainMs)
     const pending = pendingBytes(last.records)
@@ -231,6 +241,9 @@ const COLUMNS = [
   'retrying',
   'attributes',
 ]
+
+/** A row begins with the address. */
+const KIND_AT = 1 + COLUMNS.indexOf('kind')
 
 const NO_TAGS = '[]'
 

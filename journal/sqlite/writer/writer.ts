@@ -241,9 +241,9 @@ export class Writer {
       return true
     }
     if (this.#clean()) return true
-    if (!this.#kindBackfill.isDone) {
+    if (!this.#kindBackfill.isDone || this.#materializer.summaries.needsBackfill) {
       this.#isStalled = true
-      this.#backfillKinds()
+      this.#backfill()
       this.#isStalled = false
       return true
     }
@@ -342,10 +342,11 @@ export class Writer {
     }
   }
 
-  #backfillKinds(): void {
+  #backfill(): void {
+    const { db } = this.#deps
     this.#setSynchronous('normal')
-    if (this.#rows(this.#deps.db.transaction(() => this.#kindBackfill.next()).immediate))
-      this.#kindBackfill.ended()
+    if (this.#kindBackfill.isDone) db.transaction(() => this.#materializer.summaries.backfill()).immediate()
+    else if (this.#rows(db.transaction(() => this.#kindBackfill.next()).immediate)) this.#kindBackfill.ended()
     this.#checkpointIfDue()
   }
 

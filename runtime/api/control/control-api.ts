@@ -8,14 +8,15 @@
 import { StringDecoder } from 'node:string_decoder'
 import { createParser } from 'eventsource-parser'
 import { decode, encode } from '../../../actors/codec/codec.js'
-import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import { newerFilterIn, type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Verb } from '../../../actors/contract/schema.js'
-import { PerdureError, TooLargeError } from '../../../actors/errors/errors.js'
+import { PerdureError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { RemoteApi } from '../../client/remote/watching.js'
+import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'
 import { forwardingApi } from '../common/forwarding-api.js'
 import {
   BLOB_PATH,
@@ -54,8 +55,27 @@ export function controlApi({ path, clock, limits }: ControlApiOptions): ControlA
     verbOf(name).stream === undefined
       ? requestVerb(connection, limits, name, input)
       : stream(connection, limits, name, input)
+  const api = forwardingApi(forward) as RemoteApi
+  /** A runtime of an earlier release would ignore the filter. It has no verb `suggest` either. */
+  const assertFiltersKnown = async (request: unknown): Promise<void> => {
+    const newer = newerFilterIn(request)
+    if (newer === undefined) return
+    await api.suggest({ type: BATCH_TYPE, limit: 1 }).catch((error: PerdureError) => {
+      if (error.code !== 'NotFound') throw error
+      const why = `the runtime on ${path} is an earlier version of Perdure, without '${newer}': upgrade it`
+      throw new UnavailableError(why, undefined, false)
+    })
+  }
   return {
-    ...(forwardingApi(forward) as RemoteApi),
+    ...api,
+    list: async request => {
+      await assertFiltersKnown(request)
+      return api.list(request ?? {})
+    },
+    count: async request => {
+      await assertFiltersKnown(request)
+      return api.count(request ?? {})
+    },
     blobs: blobsOver(connection, limits),
     close: () => connection.close(),
     mayHaveArrived,

@@ -91,14 +91,19 @@ function upgradeSubcommand(): Command {
   ])
 }
 
-function withIdOption(command: Command): Command {
+export function withIdOption(command: Command): Command {
   return command.option('--id <id>', 'name of the batch; repeat it to see the progress', nonEmpty)
 }
 
-async function run(type: string, operation: BatchOperation, flags: Flags): Promise<void> {
+function run(type: string, operation: BatchOperation, flags: Flags): Promise<void> {
+  return runBatch({ query: { ...defined(filterOf(flags)), type }, order: operation }, flags)
+}
+
+/** Starts the batch unless it exists, and prints its progress and result. */
+export async function runBatch(input: BatchInput, flags: Flags): Promise<void> {
   const id = flags.id ?? mintCommandId()
   const address = addressOf(BATCH_TYPE, id)
-  const input: BatchInput = { query: { ...defined(filterOf(flags)), type }, order: operation }
+  const { type } = input.query
   const ended = await interruptible(signal =>
     withApi(
       flags,

@@ -1,6 +1,6 @@
 /** `perdure list`: lists or counts actors by type and state. */
 
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { ListedView } from '../../../actors/contract/views.js'
 import type { Attributes } from '../../../actors/model/attributes.js'
@@ -19,6 +19,8 @@ const defaultRows = 100
 
 interface Flags extends SourceFlags, FilterFlags {
   readonly orderBy?: string
+  readonly newest?: boolean
+  readonly oldest?: boolean
   readonly limit?: number
   readonly count?: boolean
   readonly json?: boolean
@@ -32,6 +34,8 @@ export function listCommand(): Command {
       .argument('[type]', 'only actors of this type'),
   )
     .option('--order-by <attribute>', "sort by this attribute; '-total' for descending")
+    .addOption(new Option('--newest', 'sort by start time, newest first').conflicts(['orderBy', 'oldest']))
+    .addOption(new Option('--oldest', 'sort by start time, oldest first').conflicts('orderBy'))
     .option('--limit <n>', `maximum number to show (${defaultRows}; with --json all)`, parseInteger)
     .option('--count', 'print only the number of actors')
     .action(list)
@@ -40,18 +44,17 @@ export function listCommand(): Command {
     'list order --status error --count',
     "list order --where 'customer=ann' --where 'total>100'",
     'list order --retrying',
+    'list order --prefix eu- --newer-than 1d --newest',
     'list --json | jq -r .id',
   ])
 }
 
 async function list(type: string | undefined, flags: Flags): Promise<void> {
-  const asked = {
-    type,
-    ...filterOf(flags),
-    ...(flags.orderBy !== undefined && { orderBy: flags.orderBy }),
-  }
+  const filter = { type, ...filterOf(flags) }
+  const order = flags.newest ? 'newest' : flags.oldest ? 'oldest' : undefined
+  const asked: Input<'list'> = { ...filter, orderBy: flags.orderBy, order }
   await withApi(flags, async api => {
-    if (flags.count) return printCount(await api.count(asked), flags)
+    if (flags.count) return printCount(await api.count(filter), flags)
     if (flags.json) {
       for await (const one of pagesOf<ListedView>(after => pageOf(api, asked, after), flags.limit))
         printJson(one)
@@ -62,7 +65,7 @@ async function list(type: string | undefined, flags: Flags): Promise<void> {
 }
 
 function pageOf(api: Api, asked: Input<'list'>, last: ListedView | undefined) {
-  const after = last && positionOf({ ...last, address: last.id }, asked.orderBy)
+  const after = last && positionOf({ ...last, address: last.id }, asked)
   return api.list({ ...asked, after })
 }
 
@@ -76,6 +79,7 @@ async function printRows(api: Api, asked: Input<'list'>, limit: number): Promise
   for await (const one of pagesOf<ListedView>(after => pageOf(api, asked, after), limit + 1)) rows.push(one)
   if (rows.length === 0) return printNone(api, asked)
   const shown = rows.slice(0, limit)
+  const isByAge = (asked.order ?? asked.olderThanMs ?? asked.newerThanMs) !== undefined
   const hasAttributes = shown.some(one => one.attributes !== undefined)
   printTable(
     [
@@ -85,6 +89,7 @@ async function printRows(api: Api, asked: Input<'list'>, limit: number): Promise
       'tags',
       'version',
       'entries',
+      ...(isByAge ? ['started'] : []),
       'last',
       ...(hasAttributes ? ['attributes'] : []),
     ],
@@ -95,6 +100,7 @@ async function printRows(api: Api, asked: Input<'list'>, limit: number): Promise
       one.tags.join(' '),
       one.version,
       one.seq,
+      ...(isByAge ? [formatTime(one.startedAt)] : []),
       formatTime(one.at),
       ...(hasAttributes ? [formatAttributes(one.attributes)] : []),
     ]),

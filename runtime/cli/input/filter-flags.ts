@@ -15,6 +15,9 @@ export interface FilterFlags {
   readonly retrying?: boolean
   readonly where?: Where
   readonly idle?: number
+  readonly prefix?: string
+  readonly olderThan?: number
+  readonly newerThan?: number
 }
 
 export function withFilterOptions(command: Command): Command {
@@ -45,6 +48,9 @@ export function withFilterOptions(command: Command): Command {
         'only actors without a new entry for at least this long: 10s, 5m, 1h, 2d',
         duration,
       )
+      .option('--prefix <text>', 'only actors whose key begins with this')
+      .option('--older-than <time>', 'only actors that started at least this long ago', duration)
+      .option('--newer-than <time>', 'only actors that started at most this long ago', duration)
   )
 }
 
@@ -59,6 +65,9 @@ export function filterOf(flags: FilterFlags): Omit<Input<'list'>, 'type' | 'afte
     retrying,
     where,
     idleMs: idle,
+    prefix: flags.prefix,
+    olderThanMs: flags.olderThan,
+    newerThanMs: flags.newerThan,
   }
 }
 

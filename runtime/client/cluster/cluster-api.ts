@@ -24,7 +24,7 @@ import { InvalidEventError, UnavailableError } from '../../../actors/errors/erro
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, addressOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
-import { AttributeOrder } from '../../../actors/model/list.js'
+import { orderOf } from '../../../actors/model/list.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
@@ -47,6 +47,7 @@ import { replyToCall, replyWhen } from '../remote/retrying-api.js'
 import type { RemoteApi, StatesListener } from '../remote/watching.js'
 import { workerVerbs } from './cluster-queues.js'
 import { type ClusterStatus, statusVerbs } from './cluster-status.js'
+import { letterId, summariesOfAllShards } from './cluster-summaries.js'
 import { type FeedRequest, readFeedMessage } from './feed-messages.js'
 import { ShardRequests, type ShardWire, subjectTypeOf } from './shard-requests.js'
 
@@ -95,6 +96,7 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
     ...ofOwner,
     ...commandsThrough(wire, limits, requests),
     ...ofAllShards(requests, wire.shards, limits),
+    ...summariesOfAllShards(requests, limits),
     fork: async request => {
       const shard = wire.shardOf(addressOf(typeOf(request.address), request.key))
       return requests.of(shard, 'fork', { ...request, point: await ofOwner.restorePoint(request) })
@@ -236,16 +238,18 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
     list: async (request = {}) => {
       const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
       const pages = await requests.ofAll<readonly ListedView[]>('list', { ...request, limit })
-      if (request.orderBy !== undefined) {
-        const all = pages.flat().map(view => ({ address: view.id, attributes: view.attributes, view }))
-        return new AttributeOrder(request.orderBy, request.after).page(all, limit).map(({ view }) => view)
+      const order = orderOf(request, request.after)
+      if (order !== undefined) {
+        const all = pages.flat().map(view => ({ ...view, address: view.id, view }))
+        return order.page(all, limit).map(({ view }) => view)
       }
       return pages
         .flat()
         .sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
         .slice(0, limit)
     },
-    count: async (request = {}) => sum(await requests.ofAll<number>('count', request)),
+    count: async (request = {}) =>
+      Math.min(sum(await requests.ofAll<number>('count', request)), request.upTo ?? Number.POSITIVE_INFINITY),
     /** Ordered by shard, then by age. */
     deadLetters: async ({ after, limit = pageRowsMax } = {}) => {
       const letters: DeadLetterView[] = []
@@ -326,11 +330,6 @@ function sumStats(all: readonly Stats[]): Stats {
       actorsInMemory: sum(all.map(one => one.live?.actorsInMemory ?? 0)),
     },
   }
-}
-
-/** The id of a dead letter: its shard and its id in that shard's journal. */
-function letterId(shard: number, id: string): string {
-  return `${shard}.${id}`
 }
 
 /** @throws InvalidEventError for an invalid dead letter id. */

@@ -1,7 +1,8 @@
 /** Sends verbs of the contract to the owners of shards. */
 
 import { decode, encode } from '../../../actors/codec/codec.js'
-import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import { newerFilterIn, type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { encodeToken } from '../../../actors/model/address.js'
@@ -24,8 +25,7 @@ export interface ShardWire {
 /** The one type of actors that a request reads or changes, as a token of an address. Undefined if it may concern others too. */
 export function subjectTypeOf(verb: string, input: unknown): string | undefined {
   const { address, token, type } = (input ?? {}) as Readonly<Record<string, unknown>>
-  if (verb === 'list' || verb === 'count')
-    return typeof type === 'string' && type !== '' ? encodeToken(type) : undefined
+  if (isFiltered(verb)) return typeof type === 'string' && type !== '' ? encodeToken(type) : undefined
   if (verb !== FEED_VERB && verbOf(verb as VerbName)?.servedBy !== 'owner') return undefined
   const actors = [address, typeof token === 'string' ? readAttemptToken(token).actor : undefined]
   const [only, ...others] = new Set(
@@ -35,6 +35,16 @@ export function subjectTypeOf(verb: string, input: unknown): string | undefined 
 }
 
 const FEED_VERB = 'follow'
+
+/** The response to such a verb names the owner's format, since an earlier release ignores the filters that it does not know. */
+export function isFiltered(verb: string): boolean {
+  return verb === 'list' || verb === 'count'
+}
+
+function olderOwner(shard: number, what: string): UnavailableError {
+  const why = `the owner of shard ${shard} runs an earlier version of Perdure, without ${what}: upgrade all members of the cluster`
+  return new UnavailableError(why, undefined, false)
+}
 
 export class ShardRequests {
   readonly #wire: ShardWire
@@ -59,8 +69,13 @@ export class ShardRequests {
 
   async of<Result>(shard: number, verb: VerbName, input: object): Promise<Result> {
     const response = decode(await this.#send(shard, verb, encode(input), subjectTypeOf(verb, input)))
-    const { ok, result } = response as { ok: boolean; result: Result }
-    if (!ok) throw errorIn(response)
+    const { ok, result, format } = response as { ok: boolean; result: Result; format?: number }
+    if (!ok) {
+      const error = errorIn(response)
+      throw error.message.startsWith(`unknown verb '${verb}'`) ? olderOwner(shard, `'${verb}'`) : error
+    }
+    const ignored = isFiltered(verb) && format === undefined ? newerFilterIn(input) : undefined
+    if (ignored !== undefined) throw olderOwner(shard, `'${ignored}' in '${verb}'`)
     return result
   }
 

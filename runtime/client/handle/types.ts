@@ -233,6 +233,12 @@ export interface ListOptions {
   readonly retrying?: boolean
   /** Only actors without a new entry for at least this long. */
   readonly idleMs?: Duration
+  /** What the key begins with. */
+  readonly prefix?: string
+  /** Only actors that started at least this long ago. */
+  readonly olderThanMs?: Duration
+  /** Only actors that started at most this long ago. */
+  readonly newerThanMs?: Duration
   readonly limit?: number
 }
 
@@ -242,6 +248,8 @@ export interface Query<Found = Record<never, never>> extends ListOptions {
   readonly where?: [keyof Found] extends [never] ? never : WhereOf<Found>
   /** The attribute that orders a list, with `-` for descending. Actors without it are left out. Default: the key. */
   readonly orderBy?: `${'' | '-'}${keyof Found & string}`
+  /** Orders a list by start time instead. */
+  readonly order?: 'newest' | 'oldest'
 }
 
 /** One actor in a list. */
@@ -253,5 +261,9 @@ export interface Listed<Found = Record<never, never>> {
   readonly version: string
   readonly value: unknown
   readonly seq: number
+  /** When it started, in ms since 1970. Absent only if an earlier release runs the actor. */
+  readonly startedAt?: number
+  /** When `value` last changed; absent like `startedAt`. */
+  readonly enteredAt?: number
   readonly attributes: Found
 }

@@ -452,7 +452,7 @@ export class RemoteService implements ActorService {
   }
 
   /** Always lists root actors. Requests further pages until the requested one is full, since the runtime's pages may be smaller. */
-  async list({ limit, after, ...filter }: ListQuery): Promise<readonly ListedActor[]> {
+  async list({ limit, after, withTimes: _, ...filter }: ListQuery): Promise<readonly ListedActor[]> {
     const listed: ListedActor[] = []
     for (let last = after; listed.length < limit; ) {
       const page: readonly ListedView[] = await this.#reconnecting.retry(() =>
@@ -464,7 +464,7 @@ export class RemoteService implements ActorService {
       )
       if (page.length === 0) break
       listed.push(...page.map(({ id, ...one }) => ({ ...one, address: id })))
-      last = positionOf(listed.at(-1)!, filter.orderBy)
+      last = positionOf(listed.at(-1)!, filter)
     }
     return listed
   }
@@ -473,9 +473,12 @@ export class RemoteService implements ActorService {
     return this.#reconnecting.retry(() => this.#deps.api.count(this.#toInput(filter)))
   }
 
-  #toInput({ roots: _, idleSince, ...same }: ListFilter): Input<'count'> {
+  #toInput({ roots: _, idleSince, startedFrom, startedUntil, ...same }: ListFilter): Input<'count'> {
+    const age = (at: number) => Math.max(0, Math.round(this.clock.now() - at))
     return {
       ...same,
+      ...(startedFrom !== undefined && { newerThanMs: age(startedFrom) }),
+      ...(startedUntil !== undefined && { olderThanMs: age(startedUntil) }),
       ...(idleSince === undefined ? {} : { idleMs: Math.max(0, this.clock.now() - idleSince) }),
     }
   }

@@ -100,6 +100,13 @@ function refusalIn(draft: Draft, command: Command): PerdureError | undefined {
       address,
       false,
     )
+  const newer = command.kind === 'start' ? binding.behavior.newerInput?.(command.input) : undefined
+  if (newer !== undefined && !draft.mayUse(5))
+    return new UnavailableError(
+      `'${newer}' is unavailable until all members of the cluster are upgraded`,
+      address,
+      false,
+    )
   if (command.kind !== 'message') return undefined
   if (isCall && binding.logic.refusal === undefined)
     return new InvalidEventError(address, "a workflow for 'call'", "another kind of actor: use 'ask'")

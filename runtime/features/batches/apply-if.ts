@@ -5,17 +5,22 @@ import { NotStartedError } from '../../../actors/errors/errors.js'
 import { endCommand, messageCommand, type Recipient } from '../../client/handle/sending.js'
 import { ConditionNotMetError } from '../../engine/commit/conditions.js'
 import type { OwnerRevisions } from '../../shard/revisions.js'
+import type { ShardService } from '../../shard/shard-service.js'
+import { retriedMember } from './retry-problem.js'
 
 export async function appliedIf(
-  to: Recipient,
-  revisions: OwnerRevisions,
+  recipient: () => Recipient,
+  service: ShardService,
   request: Input<'applyIf'>,
 ): Promise<BatchOutcome> {
+  const { problem } = request
   try {
-    return (await isHandled(to, revisions, request)) ? 'applied' : 'unhandled'
+    if (problem !== undefined) return await retriedMember({ ...request, problem }, service, recipient)
+    return (await isHandled(recipient(), service.revisions, request)) ? 'applied' : 'unhandled'
   } catch (error) {
     if (error instanceof ConditionNotMetError) return 'skipped'
-    if (error instanceof NotStartedError) return 'missing'
+    // A dead letter whose actor is still missing stays, which is a failure.
+    if (error instanceof NotStartedError && problem === undefined) return 'missing'
     throw error
   }
 }

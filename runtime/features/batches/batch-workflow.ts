@@ -9,6 +9,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { Where } from '../../../actors/model/attributes.js'
 import type { BatchOperation } from '../../../actors/model/command.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
+import { A_PROBLEM_ID, isProblemId } from '../../../actors/model/problem.js'
 import {
   asSchema,
   type Check,
@@ -36,8 +37,13 @@ const isEvent: Check = event =>
     : "must be an event with a 'type'"
 const operations = { send: isEvent, terminate: isString, retry: isOneOf(true), upgrade: isOneOf(true) }
 
-const isBatch = hasFields({
-  query: hasFields({ type: isString }, { ...filterFields, quarantined: isOneOf(true, false) }),
+const isProblem: Check = id => (isProblemId(id) ? undefined : `must be ${A_PROBLEM_ID}`)
+
+const hasBatchFields = hasFields({
+  query: hasFields(
+    { type: isString },
+    { ...filterFields, quarantined: isOneOf(true, false), problem: isProblem },
+  ),
   order: order => {
     const given = Object.values(order ?? {})
     const isSingle = given.length === 1 && given[0] !== undefined
@@ -46,6 +52,15 @@ const isBatch = hasFields({
       : `must have one of ${Object.keys(operations).join(', ')}`
   },
 })
+
+const isBatch: Check = input => hasBatchFields(input) ?? problemMisuse(input as BatchInput)
+
+function problemMisuse({ query: { type: _, problem, ...others }, order }: BatchInput): string | undefined {
+  if (problem === undefined) return undefined
+  if (!('retry' in order)) return "query: 'problem' is only for the operation 'retry'"
+  const other = Object.entries(others).find(([, value]) => value !== undefined)
+  return other && `query: 'problem' cannot be combined with '${other[0]}'`
+}
 
 export function batchActor(access: () => BatchAccess) {
   return workflow({
@@ -122,6 +137,11 @@ export interface BatchQuery {
   readonly retrying?: boolean
   readonly idleMs?: number
   readonly where?: Where
+  readonly prefix?: string
+  readonly olderThanMs?: number
+  readonly newerThanMs?: number
+  /** In place of all other conditions: the members of this problem, with children and the targets of dead letters. */
+  readonly problem?: string
 }
 
 export type { BatchOperation }

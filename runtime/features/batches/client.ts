@@ -12,7 +12,8 @@ import type { Caller } from '../../../actors/model/caller.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import { toMs, withMs } from '../../../actors/options/duration.js'
+import { startBounds } from '../../../actors/model/list.js'
+import { withMs } from '../../../actors/options/duration.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { LocalActorHandle } from '../../client/handle/actor-handle.js'
@@ -120,7 +121,7 @@ async function admitOperation(
 export interface OwnClient {
   readonly service: ActorService
   readonly bindings: Bindings
-  readonly api: Pick<Api, 'retry' | 'applyIf'>
+  readonly api: Pick<Api, 'retry' | 'applyIf' | 'problemMembers'>
   /** The format that all members read. Absent: the current one. */
   readonly format?: () => number
 }
@@ -142,6 +143,7 @@ export function batchAccess({
     async find({ query, now, after, limit }) {
       // Throws for an unknown type, which would otherwise look like a successful empty batch.
       bindings.current(query.type)
+      if (query.problem !== undefined) return { actors: await addressesIn(query, api, after, limit) }
       const found = await service.list({ ...filterOf(query, now), after, limit })
       const actors = found.map(({ address }) => address)
       return format() >= CHECKING_FORMAT ? { actors } : actors
@@ -153,13 +155,22 @@ export function batchAccess({
         onlyIf ?? (format() >= CHECKING_FORMAT ? await startedWith(service, batch) : undefined)
       const filter = condition && filterOf(condition.query, condition.now)
       const caller = filter && (await callerOfBatch(service, batch, order))
+      const problem = condition?.query.problem
       const outcomes = await Promise.all(
         actors.map(async (address): Promise<Outcome> => {
           const behavior = bindings.current(idOf(address).type)
           try {
             const outcome = await (filter === undefined
               ? appliedUnchecked({ address, behavior, service }, api, order, id)
-              : api.applyIf({ address, id, order, onlyIf: filter, version: behavior.version, caller }))
+              : api.applyIf({
+                  address,
+                  id,
+                  order,
+                  onlyIf: filter,
+                  version: behavior.version,
+                  caller,
+                  ...defined({ problem }),
+                }))
             return countedAs(outcome, address, order, isRepeat)
           } catch (error) {
             if (signal.aborted || (!isLast && isTransient(error))) return { again: error }
@@ -172,8 +183,24 @@ export function batchAccess({
   }
 }
 
-function filterOf({ idleMs, status = 'active', ...query }: BatchQuery, now: number): ListFilter {
-  return { ...query, status, roots: true, ...(idleMs !== undefined && { idleSince: now - toMs(idleMs) }) }
+function filterOf(query: BatchQuery, now: number): ListFilter {
+  const { idleMs, olderThanMs, newerThanMs, problem: _, status = 'active', ...same } = withMs(query)
+  const idle = idleMs !== undefined && { idleSince: now - idleMs }
+  return { ...same, status, roots: true, ...idle, ...startBounds({ olderThanMs, newerThanMs }, now) }
+}
+
+/** @throws InvalidEventError for a problem of another type, since the right to start a batch may be for one type only */
+async function addressesIn(
+  { type, problem }: BatchQuery,
+  api: OwnClient['api'],
+  after: Address | undefined,
+  limit: number,
+): Promise<Address[]> {
+  const members = await api.problemMembers({ id: problem!, after, limit })
+  const addresses = [...new Set(members.map(({ address }) => address))]
+  const other = addresses.map(typeOf).find(found => found !== type)
+  if (other === undefined) return addresses
+  throw new InvalidEventError(problem!, `a problem of the type '${type}'`, `one of '${other}'`)
 }
 
 /** Operations are recorded under the name of whoever has started the batch; events only if that is known. */

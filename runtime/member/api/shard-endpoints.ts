@@ -14,12 +14,13 @@ import {
 import type { Limits } from '../../../actors/limits/limits.js'
 import { idOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { BLOBS_VERB, type ClusterClient } from '../../../cluster/index.js'
 import { type About, LiveApi, type LiveDeps } from '../../api/live-api.js'
 import { QUEUE_VERB } from '../../client/cluster/cluster-queues.js'
 import { END_MESSAGE, errorMessage, type FeedRequest } from '../../client/cluster/feed-messages.js'
-import { subjectTypeOf } from '../../client/cluster/shard-requests.js'
+import { isFiltered, subjectTypeOf } from '../../client/cluster/shard-requests.js'
 import type { HeldForCode } from '../../engine/commit/held-for-code.js'
 import type { QueueMessage } from '../../engine/shared/queues.js'
 import type { Bindings } from '../../engine/step/bindings.js'
@@ -158,6 +159,7 @@ class ShardVerbs {
       if (verb === 'unfollow') return this.#unfollow(Buffer.from(body).toString('latin1'))
       if (verb === 'follow') return await this.#follow(decode(body) as FeedRequest, requester)
       const result = await this.#result(verb, decode(body))
+      if (isFiltered(verb)) return encode({ ok: true, result, format: CURRENT_FORMAT })
       // An actor whose start is held has been acknowledged, so it is not reported as missing.
       const waits = verb === 'get' && result === undefined ? this.#waitError(body) : undefined
       return encode(waits === undefined ? { ok: true, result } : errorBody(waits))

@@ -47,7 +47,7 @@ test('pages have each match once and in order, with ties and unmaterialized comm
       const found: string[] = []
       for (let page = journal.list(query); page.length > 0; ) {
         found.push(...page.map(({ address }) => address))
-        page = journal.list({ ...query, after: positionOf(page.at(-1)!, orderBy) })
+        page = journal.list({ ...query, after: positionOf(page.at(-1)!, { orderBy }) })
       }
       assert.deepEqual(
         found,

@@ -1,0 +1,87 @@
+/** Responses of the verbs that summarize many actors: `problems`, `problemMembers`, `states` and `suggest`. */
+
+import { array, type Described, integer, number, object, oneOf, string, typed } from './schema.js'
+
+/** An actor or a dead letter that has a problem. */
+export const ProblemMember = object(
+  {
+    /** May be that of a child. */
+    address: string,
+    /** When it failed last, in ms since 1970. */
+    at: number,
+  },
+  {
+    /** Absent if it is not recorded. Only the example of a group has the stack. */
+    error: object({ name: string, message: string }, { code: string, stack: string }),
+    /** The entry that has the error. */
+    seq: integer,
+    /** Id of the dead letter. */
+    letter: string,
+    /** Of a retrying activity: the attempt that is running or will run next. */
+    attempt: integer,
+    /** When that attempt is due, if it waits; in ms since 1970. */
+    dueAt: number,
+  },
+)
+export type ProblemMember = Described<typeof ProblemMember>
+
+export const ProblemView = object(
+  {
+    id: string,
+    kind: oneOf('retrying', 'failed', 'deadLetter'),
+    type: string,
+    /** Name of the error. */
+    name: string,
+    /** Number of actors, or of dead letters. */
+    count: integer,
+    /** Milliseconds since 1970. For a retrying activity the first time is when it was invoked. */
+    firstAt: number,
+    lastAt: number,
+    /** The member that failed last. */
+    example: ProblemMember,
+  },
+  {
+    /** Name of the retrying activity, or type of the dead letters' event. */
+    activity: string,
+    /** The error's message with `*` for ids and numbers. Absent if the group has many different ones. */
+    message: string,
+  },
+)
+export type ProblemView = Described<typeof ProblemView>
+
+export const ProblemsReply = object(
+  {
+    /** Largest first. */
+    problems: array(ProblemView),
+    /** Number of smaller groups that are left out. */
+    more: integer,
+  },
+  {
+    /** A shard of a cluster has left out groups, so counts may be too low. Ask for one type. */
+    isPartial: typed<true>({ const: true }),
+  },
+)
+export type ProblemsReply = Described<typeof ProblemsReply>
+
+export const StateCount = object(
+  {
+    /** A path, `a.b`. An actor counts for each state that it is in, and for their ancestors. */
+    state: string,
+    /** Actors of any status. */
+    count: integer,
+    active: integer,
+  },
+  {
+    /** The earliest `enteredAt` of the active actors. */
+    oldestAt: number,
+  },
+)
+export type StateCount = Described<typeof StateCount>
+
+export const Suggestions = object({
+  attributes: array(string),
+  keys: array(string),
+  /** Dates as ISO 8601 strings. */
+  values: array(typed<string | number | boolean>()),
+})
+export type Suggestions = Described<typeof Suggestions>

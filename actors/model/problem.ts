@@ -1,0 +1,197 @@
+/**
+ * Problems: retrying activities, failed actors and dead letters, grouped by kind, type, activity, error name and message pattern.
+ *
+ * A group's id depends on nothing else, so all shards and journals agree on it. It is `<kind>-<family>-<message>`, the last two
+ * being hashes. The id without its last part names the family: all groups that differ only in their message. A family with too many
+ * messages is shown as one group, which bounds the number of groups.
+ */
+
+import { createHash } from 'node:crypto'
+import { type ErrorValue, InvalidEventError } from '../errors/errors.js'
+import { type Address, idOf } from './address.js'
+
+export type ProblemKind = 'retrying' | 'failed' | 'deadLetter'
+
+/** What the members of a group have in common. */
+export interface Cause {
+  readonly id: string
+  readonly kind: ProblemKind
+  readonly type: string
+  /** For a dead letter, the type of its event. Absent for a failed actor. */
+  readonly activity?: string
+  /** Name of the error. */
+  readonly name: string
+  /** Pattern of the message. Absent for a family. */
+  readonly message?: string
+}
+
+/** An actor or dead letter in a group. */
+export interface Occurrence {
+  readonly address: Address
+  /** Id of the dead letter; empty for an actor. */
+  readonly letter: string
+  readonly firstAt: number
+  readonly lastAt: number
+  /** The entry that has the error; 0 if that is not known. */
+  readonly seq: number
+}
+
+export interface CausedOccurrence extends Occurrence {
+  readonly cause: Cause
+}
+
+export interface ProblemGroup<Example = Occurrence> extends Cause {
+  readonly count: number
+  readonly firstAt: number
+  readonly lastAt: number
+  /** The member that failed last. */
+  readonly example: Example
+}
+
+export interface Problems<Example = Occurrence> {
+  /** Largest first. */
+  readonly problems: readonly ProblemGroup<Example>[]
+  /** Number of smaller groups that are left out. */
+  readonly more: number
+}
+
+/** Groups in a response. */
+export const PROBLEMS_MAX = 100
+/** Groups of one family. */
+export const FAMILY_MESSAGES_MAX = 25
+
+const PATTERN_CHARS_MAX = 200
+const NAME_CHARS_MAX = 100
+const HASH_CHARS = 12
+
+export function causeOf(
+  kind: ProblemKind,
+  address: Address,
+  activity: string | undefined,
+  error: Pick<ErrorValue, 'name' | 'message'>,
+): Cause {
+  const { type, key } = idOf(address)
+  const name = namePattern(error.name)
+  const named = activity === undefined ? {} : { activity: namePattern(activity) }
+  const message = messagePattern(error.message, key)
+  const id = `${kind}-${hashOf([type, named.activity, name])}-${hashOf([message])}`
+  return { id, kind, type, ...named, name, message }
+}
+
+function hashOf(parts: readonly unknown[]): string {
+  return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, HASH_CHARS)
+}
+
+/** A short number is part of a name, as in `S3Error`. */
+function namePattern(name: string): string {
+  return String(name)
+    .slice(0, NAME_CHARS_MAX)
+    .replace(/\d{4,}/g, '*')
+}
+
+const QUOTED = /(?<![\p{L}\p{N}])(?:'[^']*'|"[^"]*"|`[^`]*`|“[^”]*”)/gu
+const WORD = /[\p{L}\p{N}_%@/+-]+(?:[.:=?&#~][\p{L}\p{N}_%@/+-]+)*=*/gu
+/** Has a digit, is an address or a path, is hexadecimal, or is an id like `cus_NffrFeUf`. */
+const VARIABLE = /\p{N}|[@/]|^[a-f-]{8,}$|^[A-F-]{8,}$|^[a-z]+_(?=.*[a-z])(?=.*[A-Z])[A-Za-z]{8,}$/u
+
+/** The first line, with `*` for the actor's key, quoted text, numbers, ids and lists of those. */
+function messagePattern(message: string, key: string): string {
+  const line = String(message)
+    .slice(0, 10 * PATTERN_CHARS_MAX)
+    .trim()
+    .split('\n', 1)[0]!
+  return line
+    .replace(QUOTED, '*')
+    .replace(WORD, word => (VARIABLE.test(word) || (word === key && key.length > 1) ? '*' : word))
+    .replace(/\*(?:[\s,;]*\*)+/g, '*')
+    .slice(0, PATTERN_CHARS_MAX)
+    .trim()
+}
+
+const PROBLEM_ID = /^(retrying|failed|deadLetter)-[0-9a-f]{12}(?:-[0-9a-f]{12})?$/
+
+export const A_PROBLEM_ID = "the id of a problem, as printed by 'perdure problems'"
+
+export function isProblemId(id: unknown): id is string {
+  return typeof id === 'string' && PROBLEM_ID.test(id)
+}
+
+/** @throws InvalidEventError for a malformed id */
+export function kindOfProblem(id: string): ProblemKind {
+  if (!isProblemId(id)) throw new InvalidEventError("'id'", A_PROBLEM_ID, `'${id}'`)
+  return id.slice(0, id.indexOf('-')) as ProblemKind
+}
+
+/** Whether the cause belongs to the group or family with that id. */
+export function isInProblem({ id }: Cause, problem: string): boolean {
+  return id.startsWith(problem)
+}
+
+export function familyOf<Of extends Cause>(cause: Of): Of {
+  const { message, ...rest } = cause
+  return message === undefined ? cause : ({ ...rest, id: cause.id.slice(0, -HASH_CHARS - 1) } as Of)
+}
+
+/** Adds up parts of groups, and replaces groups by their families where there are too many. */
+export function joinedProblems<Example>(parts: Iterable<ProblemGroup<Example>>): Problems<Example> {
+  const families = new Map<string, ProblemGroup<Example>[]>()
+  for (const group of added(parts)) {
+    const { id } = familyOf(group)
+    if (!families.has(id)) families.set(id, [])
+    families.get(id)!.push(group)
+  }
+  const all = [...families.values()].sort((a, b) => b.length - a.length || compare(a[0]!.id, b[0]!.id))
+  let count = all.reduce((sum, { length }) => sum + length, 0)
+  const problems = all.flatMap(groups => {
+    const isOne =
+      count > PROBLEMS_MAX ||
+      groups.length > FAMILY_MESSAGES_MAX ||
+      groups.some(({ message }) => message === undefined)
+    if (!isOne) return groups
+    count -= groups.length - 1
+    return added(groups.map(familyOf))
+  })
+  problems.sort(bySize)
+  return { problems: problems.slice(0, PROBLEMS_MAX), more: Math.max(0, count - PROBLEMS_MAX) }
+}
+
+/** Largest first. */
+export function bySize(a: Pick<ProblemGroup, 'id' | 'count'>, b: Pick<ProblemGroup, 'id' | 'count'>): number {
+  return b.count - a.count || compare(a.id, b.id)
+}
+
+function added<Example>(parts: Iterable<ProblemGroup<Example>>): ProblemGroup<Example>[] {
+  const groups = new Map<string, ProblemGroup<Example>>()
+  for (const part of parts) {
+    const before = groups.get(part.id)
+    if (before === undefined) groups.set(part.id, part)
+    else {
+      const newer = part.lastAt > before.lastAt ? part : before
+      const firstAt = Math.min(before.firstAt, part.firstAt)
+      groups.set(part.id, { ...newer, firstAt, count: before.count + part.count })
+    }
+  }
+  return [...groups.values()]
+}
+
+type MemberPosition = { readonly address: Address; readonly letter?: string | undefined }
+
+/** Members are in the order of their addresses, and dead letters of one address in the order of their age. */
+export function byMember(a: MemberPosition, b: MemberPosition): number {
+  return compare(a.address, b.address) || compare(a.letter ?? '', b.letter ?? '')
+}
+
+/** The `after` of the page that follows this member. */
+export function memberPositionOf({ address, letter }: MemberPosition): string {
+  return letter ? `${address},${letter}` : address
+}
+
+/** An address alone is the position after all its dead letters. '~' follows all characters of their ids. */
+export function readMemberPosition(after = ''): Pick<Occurrence, 'address' | 'letter'> {
+  const [address = '', letter = '~'] = after.split(',', 2)
+  return { address, letter }
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : a > b ? 1 : 0
+}

@@ -1,0 +1,75 @@
+/** Joins parts of counts by state and of suggestions: those of a journal's rows and memtables, and those of a cluster's shards. */
+
+import { encodeToken } from './address.js'
+import { type Comparable, compareStrings } from './attributes.js'
+
+export interface StateTotal {
+  readonly state: string
+  readonly count: number
+  readonly active: number
+  /** The earliest `enteredAt` of the active actors. */
+  readonly oldestAt?: number
+}
+
+/** Sums counts by state. Negative ones take actors away. */
+export class StateTotals {
+  readonly #totals = new Map<string, { count: number; active: number; oldestAt: number }>()
+
+  add(states: readonly string[], part: Omit<StateTotal, 'state'>): void {
+    for (const state of states) {
+      const total = this.#totals.get(state) ?? { count: 0, active: 0, oldestAt: Number.POSITIVE_INFINITY }
+      total.count += part.count
+      total.active += part.active
+      total.oldestAt = Math.min(total.oldestAt, part.oldestAt ?? Number.POSITIVE_INFINITY)
+      this.#totals.set(state, total)
+    }
+  }
+
+  /** The states that have actors, in the order of their paths. */
+  list(): StateTotal[] {
+    return [...this.#totals]
+      .filter(([, { count }]) => count > 0)
+      .sort(([a], [b]) => compareStrings(a, b))
+      .map(([state, { oldestAt, ...counts }]) => ({
+        state,
+        ...counts,
+        ...(Number.isFinite(oldestAt) && { oldestAt }),
+      }))
+  }
+}
+
+export interface SuggestionQuery {
+  readonly type: string
+  /** Absent: attribute names and keys are wanted. */
+  readonly attribute?: string | undefined
+  readonly prefix: string
+  readonly limit: number
+}
+
+export interface Suggested {
+  readonly attributes: readonly string[]
+  readonly keys: readonly string[]
+  readonly values: readonly Comparable[]
+}
+
+export const SUGGESTIONS_DEFAULT = 20
+
+/** The first `limit` of each list, without duplicates, in the order of lists of actors. */
+export function joinedSuggestions(parts: readonly Partial<Suggested>[], limit: number): Suggested {
+  const first = <Item>(items: Item[], compare: (a: Item, b: Item) => number): Item[] =>
+    [...new Set(items)].sort(compare).slice(0, limit)
+  const keys = parts.flatMap(one => one.keys ?? [])
+  const values = parts.flatMap(one => one.values ?? [])
+  const attributes = parts.flatMap(one => one.attributes ?? [])
+  return {
+    attributes: first(attributes, compareStrings),
+    keys: first(keys, (a, b) => compareStrings(encodeToken(a), encodeToken(b))),
+    values: first(values, compareValues),
+  }
+}
+
+/** Numbers and booleans come before strings. */
+function compareValues(a: Comparable, b: Comparable): number {
+  if (typeof a === 'string') return typeof b === 'string' ? compareStrings(a, b) : 1
+  return typeof b === 'string' ? -1 : Number(a) - Number(b)
+}

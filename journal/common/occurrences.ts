@@ -1,0 +1,114 @@
+/** Finds the problems of an actor or dead letter. Needs no definition, so journals derive them from what they store. */
+
+import { commandAsEvent } from '../../actors/contract/command-as-event.js'
+import type { ErrorValue, TracedErrorValue } from '../../actors/errors/errors.js'
+import type { Address } from '../../actors/model/address.js'
+import type { JournalEntry } from '../../actors/model/commit.js'
+import { type Cause, type CausedOccurrence, causeOf, familyOf } from '../../actors/model/problem.js'
+import type { ActorRecord, Invocation, Task } from '../../actors/model/record.js'
+import type { StoredDeadLetter } from '../../actors/ports/journal.js'
+
+/** Where the failures of an actor are looked up, in this order. Entries are newest first. */
+export interface Past {
+  recent(): Iterable<JournalEntry>
+  /** Its problems before the recent entries. */
+  known(): readonly CausedOccurrence[]
+  older(): Iterable<JournalEntry>
+}
+
+export interface RetriedTask {
+  readonly cause: Cause
+  readonly invocation: Invocation
+  readonly index: number
+  readonly task: Task & { readonly error: ErrorValue }
+}
+
+type Work = Pick<ActorRecord, 'address' | 'at' | 'invocations' | 'quarantine'>
+
+const RETRIED: ReadonlySet<Task['state']> = new Set(['waiting', 'offered', 'ready', 'started', 'elsewhere'])
+
+/** Tasks whose last attempt has failed, and whose next one waits, is queued or runs. */
+export function retriedTasks({ address, invocations, quarantine }: Work): RetriedTask[] {
+  if (quarantine !== undefined) return []
+  return invocations.flatMap(invocation =>
+    invocation.tasks.flatMap((task, index) => {
+      const { error, state } = task
+      if (error === undefined || !RETRIED.has(state) || invocation.isStopping) return []
+      const cause = causeOf('retrying', address, invocation.src, error)
+      return { cause, invocation, index, task: { ...task, error } }
+    }),
+  )
+}
+
+/** An actor is one member of a family, with the message of its first task there. */
+export function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
+  const families = new Map<string, string>()
+  const byTask = new Map<string, string>()
+  const open = new Map<string, CausedOccurrence>()
+  for (const { cause, invocation, index } of retriedTasks(record)) {
+    const family = familyOf(cause).id
+    if (!families.has(family)) families.set(family, cause.id)
+    if (families.get(family) !== cause.id) continue
+    byTask.set(`${invocation.epoch}.${index}`, cause.id)
+    const firstAt = Math.min(invocation.startedAt, open.get(cause.id)?.firstAt ?? Number.POSITIVE_INFINITY)
+    // An attempt that was lost in a crash has no result.
+    open.set(cause.id, { cause, address: record.address, letter: '', firstAt, lastAt: record.at, seq: 0 })
+  }
+  const found: CausedOccurrence[] = []
+  const take = (id: string | undefined, lastAt: number, seq: number) => {
+    const occurrence = id === undefined ? undefined : open.get(id)
+    if (occurrence === undefined || lastAt < occurrence.firstAt) return
+    found.push({ ...occurrence, lastAt, seq })
+    open.delete(id!)
+  }
+  const search = (entries: () => Iterable<JournalEntry>) => {
+    if (open.size === 0) return
+    for (const { command, at, seq } of entries()) {
+      if (command.kind === 'result' && command.outcome.status === 'error')
+        take(byTask.get(`${command.token.epoch}.${command.token.task}`), at, seq)
+      if (open.size === 0) return
+    }
+  }
+  search(past.recent)
+  if (open.size > 0) for (const { cause, lastAt, seq } of past.known()) take(cause.id, lastAt, seq)
+  search(past.older)
+  return [...found, ...open.values()]
+}
+
+const NOT_RECORDED = { name: 'Error', message: 'the history does not record the error' }
+
+/** For a root with the status `error`. @param at of its last entry */
+export function failedOccurrence(address: Address, at: number, past: Past): CausedOccurrence {
+  const recent = endingEntry(past.recent())
+  const known = recent ? undefined : past.known().find(({ cause }) => cause.kind === 'failed')
+  if (known !== undefined) return known
+  const entry = recent ?? endingEntry(past.older())
+  const cause = causeOf('failed', address, undefined, (entry && errorOfEntry(entry)) ?? NOT_RECORDED)
+  const failedAt = entry?.at ?? at
+  return { cause, address, letter: '', firstAt: failedAt, lastAt: failedAt, seq: entry?.seq ?? 0 }
+}
+
+/** Before format 5 it has no error. Events after it are not handled. */
+function endingEntry(entries: Iterable<JournalEntry>): JournalEntry | undefined {
+  for (const entry of entries) {
+    const { outcome, error, command } = entry
+    if (outcome === 'failed' || outcome === 'held') continue
+    if (error !== undefined || command.kind === 'result') return entry
+    if (outcome === 'applied' && command.kind !== 'operator') return entry
+  }
+  return undefined
+}
+
+/** The error of the step, or else of the attempt whose result it took. */
+export function errorOfEntry({ error, command }: JournalEntry): TracedErrorValue | undefined {
+  if (error !== undefined || command.kind !== 'result' || command.outcome.status !== 'error') return error
+  return { ...command.outcome.error, stack: command.outcome.stack }
+}
+
+/** None for a command that waits for its code. */
+export function letterOccurrences({ id, at, command, error, heldFor }: StoredDeadLetter): CausedOccurrence[] {
+  if (heldFor !== undefined) return []
+  const address = command.target
+  const cause = causeOf('deadLetter', address, commandAsEvent(command).type, error)
+  return [{ cause, address, letter: id, firstAt: at, lastAt: at, seq: 0 }]
+}

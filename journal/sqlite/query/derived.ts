@@ -1,0 +1,175 @@
+/**
+ * Derives what the tables `actor_time` and `problem_member` hold about an actor: from its entries in memtables, and for rows of an
+ * earlier release from its stored history. The writer and the readers derive the same.
+ */
+
+import { crc32 } from 'node:zlib'
+import { type Address, parentOf } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { Cause, CausedOccurrence, Occurrence } from '../../../actors/model/problem.js'
+import type { ActorTimes } from '../../../actors/ports/journal.js'
+import { failedOccurrence, type Past, retryingOccurrences } from '../../common/occurrences.js'
+import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import { changesValue, entryTime, incarnationIn, recordWithError } from '../../segment/rows.js'
+import { entryAt, entryBytesAt } from '../../segment/segment.js'
+import type { EntryLocation, MemTableActor } from '../memtable/memtable.js'
+import type { SegmentTable } from '../tables/segment-table.js'
+
+/** Entries that are searched from the end of a stored history: for times in its pages, for an error in its segments. */
+const TIME_ENTRIES_MAX = 2_048
+const ERROR_ENTRIES_MAX = 64
+
+/** As history-json.ts writes it. */
+type PageEntry = readonly [
+  seq: number,
+  position: number,
+  at: number,
+  kind: string,
+  outcome: string,
+  event: { readonly type?: string } | null,
+  value: unknown,
+]
+
+export const OCCURRENCE_COLUMNS = 'address, letter, first_at AS firstAt, last_at AS lastAt, seq'
+
+/** The times that these entries of an actor set. */
+export function timesIn(actor: MemTableActor, entries: readonly EntryLocation[]): Partial<ActorTimes> {
+  const incarnation = incarnationIn(actor.storedBytes)
+  let enteredAt: number | undefined
+  for (let at = entries.length - 1; at >= 0; at--) {
+    const { segment, index, seq } = entries[at]!
+    if (seq === 1 || segment.first + index === incarnation) {
+      const startedAt = entryTime(entryBytesAt(segment.entries, index))
+      return { startedAt, enteredAt: enteredAt ?? startedAt }
+    }
+    if (enteredAt !== undefined) continue
+    const bytes = entryBytesAt(segment.entries, index)
+    if (changesValue(bytes)) enteredAt = entryTime(bytes)
+  }
+  return { enteredAt }
+}
+
+export class Derived {
+  readonly #prepare: (sql: string) => Statement
+  readonly #segments: SegmentTable
+  #isPartial = true
+
+  constructor(db: Connection, segments: SegmentTable) {
+    this.#prepare = statementCache(db)
+    this.#segments = segments
+  }
+
+  /** Whether the tables cover all rows. Once they do, they stay so. */
+  get isComplete(): boolean {
+    this.#isPartial &&= this.#prepare('SELECT 1 FROM summary_backfill').get() !== undefined
+    return !this.#isPartial
+  }
+
+  /** Where the history is pruned or very long, the times of the oldest entries that were seen. @param at of its last entry */
+  storedTimes(address: Address, at: number): ActorTimes & { readonly entriesRead: number } {
+    let [oldestAt, entriesRead] = [at, 0]
+    let enteredAt: number | undefined
+    for (const [, , entryAt, kind, outcome, event, value] of this.#pageEntries(address)) {
+      oldestAt = entryAt
+      if (value !== null) enteredAt ??= entryAt
+      const isStart = kind === 'start' || (kind === 'operator' && event?.type === '$fork')
+      if (isStart && outcome !== 'failed' && outcome !== 'held') break
+      if (++entriesRead < TIME_ENTRIES_MAX) continue
+      const first =
+        "SELECT entries ->> '$[0][2]' FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?)"
+      oldestAt = this.#prepare(`${first} ORDER BY seq LIMIT 1`).pluck().get(address) as number
+      break
+    }
+    return { startedAt: oldestAt, enteredAt: enteredAt ?? oldestAt, entriesRead }
+  }
+
+  /** @param isNew whether the rows at its address are those of a removed actor */
+  recentProblems(
+    actor: MemTableActor,
+    entries: () => readonly EntryLocation[],
+    isNew = false,
+  ): CausedOccurrence[] {
+    const { address, status, at, index } = actor
+    if (status !== 'error' && !index.owes) return []
+    const past: Past = {
+      *recent() {
+        for (const { segment, index } of entries().toReversed()) yield entryAt(segment.entries, index)
+      },
+      known: () => (isNew ? [] : this.known(address)),
+      older: () => (isNew ? [] : this.#storedEntries(address)),
+    }
+    return problemsOf({ address, status, at }, actor.storedBytes, past)
+  }
+
+  storedProblems(address: Address): CausedOccurrence[] {
+    const row = this.#prepare(
+      "SELECT address, status, at, checksum, record FROM actor WHERE address = ? AND (status = 'error' OR owes = 1)",
+    ).get(address) as (Head & { readonly checksum: number; readonly record: Buffer }) | undefined
+    if (row === undefined) return []
+    const past = {
+      recent: () => [],
+      known: () => this.known(address),
+      older: () => this.#storedEntries(address),
+    }
+    // A damaged record is reported when the actor is read.
+    return problemsOf(row, crc32(row.record) === row.checksum ? row.record : undefined, past)
+  }
+
+  /** The problems of an actor that the tables have. */
+  known(address: Address): CausedOccurrence[] {
+    const rows = this.#prepare(
+      `SELECT cause, ${OCCURRENCE_COLUMNS} FROM problem_member JOIN problem ON id = problem
+       WHERE address = ? AND letter = '' AND NOT is_family`,
+    ).all(address) as (Occurrence & { readonly cause: string })[]
+    return rows.map(row => ({ ...row, cause: JSON.parse(row.cause) as Cause }))
+  }
+
+  /** Newest first. Ends at a damaged page, which is reported when the history is read. */
+  *#pageEntries(address: Address): Generator<PageEntry> {
+    const before = this.#prepare(
+      `SELECT seq, entries FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?) AND seq < ?
+       ORDER BY seq DESC LIMIT 1`,
+    )
+    for (let seq = Number.MAX_SAFE_INTEGER; ; ) {
+      const page = before.get(address, seq) as { readonly seq: number; readonly entries: string } | undefined
+      const entries = page && unlessDamaged(() => (JSON.parse(page.entries) as PageEntry[]).reverse())
+      if (entries === undefined) return
+      yield* entries
+      seq = page!.seq
+    }
+  }
+
+  /** Newest first. */
+  *#storedEntries(address: Address): Generator<JournalEntry> {
+    let count = 0
+    for (const [, position] of this.#pageEntries(address)) {
+      const entry = unlessDamaged(() => {
+        const stub = this.#segments.at(position)!
+        return entryAt(this.#segments.entries(stub)!, position - stub.first)
+      })
+      if (entry === undefined || ++count > ERROR_ENTRIES_MAX) return
+      yield entry
+    }
+  }
+}
+
+type Head = Pick<MemTableActor, 'address' | 'status' | 'at'>
+
+/** The error of a child goes to its parent. */
+function problemsOf(
+  { address, status, at }: Head,
+  bytes: Buffer | undefined,
+  past: Past,
+): CausedOccurrence[] {
+  if (status === 'error') return parentOf(address) === undefined ? [failedOccurrence(address, at, past)] : []
+  const record = bytes && recordWithError(bytes)
+  return record === undefined ? [] : retryingOccurrences(record, past)
+}
+
+function unlessDamaged<Result>(read: () => Result): Result | undefined {
+  try {
+    return read()
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,201 @@
+/**
+ * Problems as of the last commit: the rows that no memtable shadows, and what the memtables add. The cost grows with the memtables
+ * and the number of groups. Until the backfill is complete, all actors and dead letters are read instead.
+ */
+
+import type { Address } from '../../../actors/model/address.js'
+import {
+  byMember,
+  bySize,
+  type Cause,
+  type CausedOccurrence,
+  FAMILY_MESSAGES_MAX,
+  familyOf,
+  isInProblem,
+  joinedProblems,
+  type Occurrence,
+  PROBLEMS_MAX,
+  type ProblemGroup,
+  type Problems,
+} from '../../../actors/model/problem.js'
+import type { MemberQuery, TimeSliced } from '../../../actors/ports/journal.js'
+import { letterOccurrences } from '../../common/occurrences.js'
+import { deadLetterLocation } from '../../common/query.js'
+import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import type { MemTableActor } from '../memtable/memtable.js'
+import type { MemTables } from '../memtable/memtables.js'
+import { inFamilies } from '../tables/actor-table.js'
+import type { Letters } from './dead-letters.js'
+import { type Derived, OCCURRENCE_COLUMNS } from './derived.js'
+
+/** What one time slice reads. */
+const SLICE_MEM_TABLE_ACTORS = 512
+const SLICE_ROWS = 1_024
+const SLICE_PROBLEMS = 32
+
+interface GroupRow {
+  readonly id: string
+  readonly cause: string
+  readonly count: number
+}
+
+export class ProblemIndex {
+  readonly #prepare: (sql: string) => Statement
+  readonly #derived: Derived
+  readonly #letters: Letters
+  readonly #memTables: () => MemTables
+  readonly #cache = new WeakMap<MemTableActor, { seq: number; problems: CausedOccurrence[] }>()
+
+  constructor(db: Connection, derived: Derived, letters: Letters, memTables: () => MemTables) {
+    this.#prepare = statementCache(db)
+    this.#derived = derived
+    this.#letters = letters
+    this.#memTables = memTables
+  }
+
+  *problems(type: string | undefined): TimeSliced<Problems> {
+    const isWanted = (cause: Cause) => (type ?? cause.type) === cause.type
+    const isIndexed = this.#derived.isComplete
+    const occurrences = isIndexed ? yield* this.#recent() : yield* this.#all()
+    const parts = groupsOf(occurrences.filter(({ cause }) => isWanted(cause)))
+    if (!isIndexed) return joinedProblems(parts)
+    const shadowed = this.#shadowedCounts()
+    const visible = (rows: unknown[]) =>
+      (rows as GroupRow[])
+        .map(({ id, cause, count }) => ({
+          ...(JSON.parse(cause) as Cause),
+          count: count - (shadowed.get(id) ?? 0),
+        }))
+        .filter(group => group.count > 0 && isWanted(group))
+    const families = visible(this.#prepare('SELECT id, cause, count FROM problem WHERE is_family').all())
+    const recent = new Set(parts.map(part => familyOf(part).id))
+    const wanted = families.sort(bySize).filter(({ id }, rank) => rank < PROBLEMS_MAX || recent.has(id))
+    const groupsIn = this.#prepare(
+      "SELECT id, cause, count FROM problem WHERE id > ? || '-' AND id < ? || '.' LIMIT ?",
+    )
+    for (const family of wanted) {
+      const groups = visible(groupsIn.all(family.id, family.id, FAMILY_MESSAGES_MAX + 1 + shadowed.size))
+      for (const group of groups.length > FAMILY_MESSAGES_MAX ? [family] : groups) {
+        const example = this.#members(group.id, 'ORDER BY last_at DESC', 1)[0]!
+        const { firstAt } = this.#members(group.id, 'ORDER BY first_at', 1)[0]!
+        parts.push({ ...group, firstAt, lastAt: example.lastAt, example })
+      }
+    }
+    const { problems, more } = joinedProblems(parts)
+    return { problems, more: more + families.length - wanted.length }
+  }
+
+  *members({ problem, after, limit }: MemberQuery): TimeSliced<Occurrence[]> {
+    const isIndexed = this.#derived.isComplete
+    const found = isIndexed ? yield* this.#recent() : yield* this.#all()
+    const members: Occurrence[] = found
+      .filter(one => isInProblem(one.cause, problem) && byMember(one, after) > 0)
+      .map(({ cause: _, ...occurrence }) => occurrence)
+    const order = 'AND (address, letter) > (?, ?) ORDER BY address, letter'
+    if (isIndexed) members.push(...this.#members(problem, order, limit, after.address, after.letter))
+    return members.sort(byMember).slice(0, limit)
+  }
+
+  /** The first visible rows of a group. */
+  #members(problem: string, order: string, limit: number, ...values: unknown[]): Occurrence[] {
+    const members: Occurrence[] = []
+    const rows = this.#prepare(`SELECT ${OCCURRENCE_COLUMNS} FROM problem_member WHERE problem = ? ${order}`)
+    for (const row of rows.iterate(problem, ...values) as Iterable<Occurrence>)
+      if (!this.#isShadowed(row) && members.push(row) >= limit) break
+    return members
+  }
+
+  #isShadowed({ address, letter }: Pick<Occurrence, 'address' | 'letter'>): boolean {
+    const memTables = this.#memTables()
+    if (letter === '') return memTables.has(address)
+    return memTables.isLetterRemoved(letter) || deadLetterLocation(letter)!.commit >= memTables.firstNumber
+  }
+
+  /** The number of shadowed rows in each group and family. */
+  #shadowedCounts(): Map<string, number> {
+    const memTables = this.#memTables()
+    if (this.#prepare('SELECT 1 FROM problem LIMIT 1').get() === undefined) return new Map()
+    const addresses = [...memTables.actors()].map(({ address }) => address)
+    const ids = new Set([...memTables.settledLetters(), ...memTables.deadLetters().map(({ id }) => id)])
+    const columns = 'problem, problem_member.address, letter'
+    const rows = this.#prepare(
+      `SELECT problem, count(*) FROM (
+         SELECT ${columns} FROM json_each(?) AS one CROSS JOIN problem_member ON address = one.value AND letter = ''
+         UNION SELECT ${columns} FROM ${inFamilies('problem_member')} WHERE letter = ''
+         UNION SELECT ${columns} FROM json_each(?) AS one
+           CROSS JOIN dead_letter ON segment = CAST(substr(one.value, 1, 12) AS INTEGER)
+             AND ordinal = CAST(substr(one.value, 14) AS INTEGER)
+           CROSS JOIN problem_member ON problem_member.address = dead_letter.address AND letter = one.value
+       ) GROUP BY problem`,
+    )
+    const lists = [addresses, memTables.removedRoots(), [...ids]].map(list => JSON.stringify(list))
+    return new Map(rows.raw().all(...lists) as [string, number][])
+  }
+
+  /** The problems in the memtables as they are in the last time slice. The slices before it fill the cache. */
+  *#recent(): TimeSliced<CausedOccurrence[]> {
+    let work = 0
+    for (const actor of [...this.#memTables().actors()]) {
+      if (this.#cache.get(actor)?.seq === actor.seq || this.#memTables().find(actor.address) !== actor)
+        continue
+      work += 1 + (SLICE_MEM_TABLE_ACTORS / SLICE_PROBLEMS) * this.#ofActor(actor).length
+      if (work < SLICE_MEM_TABLE_ACTORS) continue
+      work = 0
+      yield
+    }
+    const memTables = this.#memTables()
+    const letters = memTables.deadLetters().filter(({ id }) => !memTables.isLetterRemoved(id))
+    return [
+      ...[...memTables.actors()].flatMap(actor => this.#ofActor(actor)),
+      ...letters.flatMap(letterOccurrences),
+    ]
+  }
+
+  #ofActor(actor: MemTableActor): CausedOccurrence[] {
+    const { address, seq } = actor
+    const cached = this.#cache.get(actor)
+    if (cached?.seq === seq) return cached.problems
+    const memTables = this.#memTables()
+    const problems = this.#derived.recentProblems(
+      actor,
+      () => memTables.entriesOf(address),
+      memTables.isRemoved(address),
+    )
+    this.#cache.set(actor, { seq, problems })
+    return problems
+  }
+
+  /** All problems, without the index. */
+  *#all(): TimeSliced<CausedOccurrence[]> {
+    const addresses = new Set([...this.#memTables().actors()].map(({ address }) => address))
+    const end = this.#prepare('SELECT max(no) FROM actor').pluck().get() as number | null
+    const rows = this.#prepare(
+      "SELECT address FROM actor WHERE no > ? AND no <= ? AND (status = 'error' OR owes = 1)",
+    )
+    for (let no = 0; no < (end ?? 0); no += SLICE_ROWS) {
+      for (const address of rows.pluck().all(no, no + SLICE_ROWS) as Address[]) addresses.add(address)
+      yield
+    }
+    const found: CausedOccurrence[] = []
+    let count = 0
+    for (const address of addresses) {
+      const actor = this.#memTables().find(address)
+      if (actor !== undefined) found.push(...this.#ofActor(actor))
+      else if (!this.#memTables().isRemoved(address)) found.push(...this.#derived.storedProblems(address))
+      if (++count % SLICE_PROBLEMS === 0) yield
+    }
+    for (let after: string | undefined; ; yield) {
+      const page = this.#letters.page(after, SLICE_PROBLEMS)
+      if (page.length === 0) return found
+      found.push(...page.flatMap(letterOccurrences))
+      after = page.at(-1)!.id
+    }
+  }
+}
+
+function groupsOf(occurrences: readonly CausedOccurrence[]): ProblemGroup[] {
+  return occurrences.map(({ cause, ...example }) => {
+    const { firstAt, lastAt } = example
+    return { ...cause, count: 1, firstAt, lastAt, example }
+  })
+}

@@ -1,0 +1,121 @@
+/** Reads when root actors started and entered their states, and finds their rows by these times. */
+
+import type { Address } from '../../../actors/model/address.js'
+import type { SortKey, StartOrder } from '../../../actors/model/list.js'
+import type { ActorTimes, ListedActor, ListFilter } from '../../../actors/ports/journal.js'
+import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import type { MemTables } from '../memtable/memtables.js'
+import { type AddressSource, addressesIn } from './address-source.js'
+import { type Derived, timesIn } from './derived.js'
+
+/** Rows of the index that one time slice returns. */
+const SORTED_ROWS = 128
+
+/** Kinds (actor-index.ts) and bounds of the start time, both included. */
+export interface StartRange {
+  readonly kinds: readonly number[]
+  readonly from: number
+  readonly to: number
+}
+
+export function startRange(kinds: readonly number[], { startedFrom, startedUntil }: ListFilter): StartRange {
+  return {
+    kinds,
+    from: startedFrom ?? Number.NEGATIVE_INFINITY,
+    to: startedUntil ?? Number.POSITIVE_INFINITY,
+  }
+}
+
+const IN_RANGE = 'kind IN (SELECT value FROM json_each(?)) AND started_at BETWEEN ? AND ?'
+const OF_ADDRESS = 'no = (SELECT no FROM actor WHERE address = ?)'
+
+export class TimeIndex {
+  readonly #prepare: (sql: string) => Statement
+  readonly #derived: Derived
+  readonly #memTables: () => MemTables
+
+  constructor(db: Connection, derived: Derived, memTables: () => MemTables) {
+    this.#prepare = statementCache(db)
+    this.#derived = derived
+    this.#memTables = memTables
+  }
+
+  get isComplete(): boolean {
+    return this.#derived.isComplete
+  }
+
+  /** As of the last commit. */
+  of({ address, at }: Pick<ListedActor, 'address' | 'at'>): ActorTimes {
+    const actor = this.#memTables().find(address)
+    const { startedAt, enteredAt } = actor ? timesIn(actor, this.#memTables().entriesOf(address)) : NO_TIMES
+    if (startedAt !== undefined) return { startedAt, enteredAt: enteredAt! }
+    const sql = `SELECT started_at AS startedAt, entered_at AS enteredAt FROM actor_time WHERE ${OF_ADDRESS}`
+    const row =
+      (this.#prepare(sql).get(address) as ActorTimes | undefined) ?? this.#derived.storedTimes(address, at)
+    return { startedAt: row.startedAt, enteredAt: enteredAt ?? row.enteredAt }
+  }
+
+  /** The earliest time at which an active actor of a kind entered its state, without shadowed rows. */
+  oldest(kind: number): number | undefined {
+    return this.#prepare(
+      'SELECT entered_at FROM actor_time WHERE kind = ? AND is_active = 1 AND NOT hidden(address) ORDER BY entered_at LIMIT 1',
+    )
+      .pluck()
+      .get(kind) as number | undefined
+  }
+
+  /** Number of rows in the range, up to `max`; with shadowed ones. */
+  count({ kinds, from, to }: StartRange, max: number): number {
+    return this.#prepare(`SELECT count(*) FROM (SELECT 1 FROM actor_time WHERE ${IN_RANGE} LIMIT ?)`)
+      .pluck()
+      .get(JSON.stringify(kinds), from, to, Number.isFinite(max) ? Math.ceil(max) : -1) as number
+  }
+
+  /** Number of rows in the range that the memtables shadow. */
+  countShadowed({ kinds, from, to }: StartRange): number {
+    const memTables = this.#memTables()
+    const addresses = new Set(memTables.removedRoots())
+    for (const { address } of memTables.actors()) addresses.add(address)
+    const sql = `SELECT kind FROM actor_time WHERE ${OF_ADDRESS} AND started_at BETWEEN ? AND ?`
+    const [kindOf, wanted] = [this.#prepare(sql).pluck(), new Set<unknown>(kinds)]
+    return [...addresses].filter(address => wanted.has(kindOf.get(address, from, to))).length
+  }
+
+  /** Reads the whole range for each page. */
+  source({ kinds, from, to }: StartRange): AddressSource {
+    const sql = `SELECT address FROM actor_time WHERE ${IN_RANGE} AND address > ? ORDER BY address LIMIT ?`
+    const next = this.#prepare(sql).pluck()
+    return addressesIn((after, limit) => next.all(JSON.stringify(kinds), from, to, after, limit) as Address[])
+  }
+
+  /** The rows after the list's position, exactly in its order. @param range is asked for each time slice, since kinds are added */
+  *inOrder(range: () => StartRange, order: StartOrder): Generator<readonly SortKey[]> {
+    const [beyond, before, direction] = order.isDescending ? ['<', '>', 'DESC'] : ['>', '<', 'ASC']
+    const next = this.#prepare(
+      `SELECT started_at AS value, address FROM actor_time
+       WHERE kind = ? AND (started_at, address) ${beyond} (?, ?) AND (started_at, address) ${before} (?, ?)
+       ORDER BY started_at ${direction}, address ${direction} LIMIT ${SORTED_ROWS}`,
+    )
+    const { from, to } = range()
+    // Addresses are ASCII.
+    const bounds = [
+      { value: from, address: '' },
+      { value: to, address: '\x7f' },
+    ]
+    const [first, last] = (order.isDescending ? bounds.reverse() : bounds) as [SortKey, SortKey]
+    let cursor: SortKey | undefined = order.isAfterPosition(first) ? first : order.after
+    while (cursor !== undefined) {
+      let rows: SortKey[] = []
+      for (const kind of range().kinds) {
+        const end = rows[SORTED_ROWS - 1] ?? last
+        const found = next.all(kind, cursor.value, cursor.address, end.value, end.address) as SortKey[]
+        if (found.length > 0)
+          rows = [...rows, ...found].sort((a, b) => order.compare(a, b)).slice(0, SORTED_ROWS)
+      }
+      yield rows
+      cursor = rows[SORTED_ROWS - 1]
+    }
+  }
+}
+
+const NO_TIMES: Partial<ActorTimes> = {}

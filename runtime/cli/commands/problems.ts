@@ -1,0 +1,152 @@
+/** `perdure problems`: shows retrying activities, failed actors and dead letters by cause, and retries all of one cause. */
+
+import { Command } from 'commander'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { ProblemMember, ProblemView } from '../../../actors/contract/problems.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import { addressOf, typeOf } from '../../../actors/model/address.js'
+import { memberPositionOf } from '../../../actors/model/problem.js'
+import { BATCH_TYPE, type BatchInput } from '../../features/batches/batch-workflow.js'
+import { parseInteger } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { formatFields, printError, printJson, printLine, printTable, printText } from '../output/output.js'
+import { formatTime } from '../output/text.js'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { runBatch, withIdOption } from './batch.js'
+
+/** Default number of members. */
+const defaultRows = 20
+
+interface Flags extends SourceFlags {
+  readonly type?: string
+  readonly id?: string
+  readonly limit?: number
+  readonly json?: boolean
+}
+
+const KINDS = { retrying: 'retrying', failed: 'failed', deadLetter: 'dead letter' }
+
+export function problemsCommand(): Command {
+  const list = new Command('list')
+    .description('List the problems, largest first. Works on a stopped runtime too.')
+    .option('--type <type>', 'only problems of this type')
+    .action(listProblems)
+  const show = new Command('show')
+    .description("Show a problem with an example's stack, and its actors or dead letters.")
+    .argument('<problem>', "the problem's id")
+    .option('--limit <n>', `maximum number of members (${defaultRows}; with --json all)`, parseInteger)
+    .action(showProblem)
+  const retry = new Command('retry')
+    .summary('retry all actors or dead letters of a problem')
+    .description(
+      'Retry all members of a problem in a batch, which continues if this command is stopped. Activities begin their next ' +
+        'attempt, dead letters are applied again, and failed actors are reset to before their failure.',
+    )
+    .argument('<problem>', "the problem's id")
+    .action(retryProblem)
+  const id = 'retrying-3fa85f645717-9c1d22e07b4a'
+  const command = new Command('problems')
+    .summary('show and retry what fails, grouped by cause')
+    .description('Retrying activities, failed actors and dead letters, grouped by type, activity and cause.')
+    .addCommand(withHelp(withSourceOptions(list), ['problems list --type order']), { isDefault: true })
+    .addCommand(withHelp(withSourceOptions(show), [`problems show ${id}`]))
+    .addCommand(withHelp(withSourceOptions(withIdOption(retry)), [`problems retry ${id}`]))
+  return withHelp(command, ['problems', 'problems --json | jq -r .id', `problems retry ${id}`])
+}
+
+async function listProblems(flags: Flags): Promise<void> {
+  const { problems, more, isPartial } = await withApi(flags, api => api.problems({ type: flags.type }))
+  if (flags.json) for (const problem of problems) printJson(problem)
+  else if (problems.length === 0) printLine('no problems')
+  else
+    printTable(
+      ['problem', 'count', 'type', 'activity', 'last', 'cause'],
+      problems.map(one => [
+        one.id,
+        one.count,
+        one.type,
+        one.activity ?? '',
+        formatTime(one.lastAt),
+        causeText(one),
+      ]),
+      [1],
+    )
+  if (more > 0)
+    printError(
+      `${more} smaller problems are left out${isPartial ? ', and counts may be too low' : ''}: use --type`,
+    )
+}
+
+function causeText({ name, message = '(various messages)' }: ProblemView): string {
+  return `${name}: ${message}`
+}
+
+async function showProblem(id: string, flags: Flags): Promise<void> {
+  await withApi(flags, async api => {
+    const type = await typeOfProblem(api, id)
+    const members = (limit?: number) =>
+      pagesOf<ProblemMember>(
+        last => api.problemMembers({ id, after: last && memberPositionOf(last), limit }),
+        limit,
+      )
+    if (flags.json) {
+      for await (const member of members(flags.limit)) printJson(member)
+      return
+    }
+    const problem = (await api.problems({ type })).problems.find(one => one.id === id)
+    if (problem !== undefined) printText(`${problemText(problem)}\n`)
+    const limit = flags.limit ?? defaultRows
+    const rows: ProblemMember[] = []
+    for await (const member of members(limit + 1)) rows.push(member)
+    const hasLetters = rows[0]?.letter !== undefined
+    printTable(
+      ['actor', ...(hasLetters ? ['dead letter'] : []), 'last', 'error'],
+      rows
+        .slice(0, limit)
+        .map(one => [
+          one.address,
+          ...(hasLetters ? [one.letter] : []),
+          formatTime(one.at),
+          one.error?.message ?? '',
+        ]),
+    )
+    if (rows.length > limit) printError(`showing the first ${limit} members: use --limit for more`)
+  })
+}
+
+function problemText(problem: ProblemView): string {
+  const { kind, type, activity, count, firstAt, lastAt, example } = problem
+  return formatFields([
+    ['kind', KINDS[kind]],
+    ['type', type],
+    [kind === 'deadLetter' ? 'event' : 'activity', activity],
+    ['cause', causeText(problem)],
+    ['count', count],
+    ['first', formatTime(firstAt)],
+    ['last', formatTime(lastAt)],
+    ['example', example.address],
+    ['stack', example.error?.stack?.split('\n')],
+  ])
+}
+
+async function retryProblem(problem: string, flags: Flags): Promise<void> {
+  const type = await withApi(flags, async api => {
+    // A batch that is asked for again may have left the problem without members.
+    const [start] =
+      flags.id === undefined ? [] : await api.history({ address: addressOf(BATCH_TYPE, flags.id), limit: 1 })
+    return start?.command.kind === 'start'
+      ? (start.command.input as BatchInput).query.type
+      : typeOfProblem(api, problem)
+  })
+  await runBatch({ query: { type, problem }, order: { retry: true } }, flags)
+}
+
+/** @throws PerdureError `NotFound` */
+async function typeOfProblem(api: Api, id: string): Promise<string> {
+  const [member] = await api.problemMembers({ id, limit: 1 })
+  if (member !== undefined) return typeOf(member.address)
+  throw new PerdureError(
+    'NotFound',
+    `no actor or dead letter has the problem ${id}: 'perdure problems' lists the current ones`,
+  )
+}

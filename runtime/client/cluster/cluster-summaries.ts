@@ -1,0 +1,61 @@
+/** Merges the responses of all shards to the verbs that summarize many actors. */
+
+import type { Api } from '../../../actors/contract/contract.js'
+import type {
+  ProblemMember,
+  ProblemsReply,
+  StateCount,
+  Suggestions,
+} from '../../../actors/contract/problems.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { byMember, joinedProblems } from '../../../actors/model/problem.js'
+import { joinedSuggestions, StateTotals, SUGGESTIONS_DEFAULT } from '../../../actors/model/summaries.js'
+import type { ShardRequests } from './shard-requests.js'
+
+/** The id of a dead letter: its shard and its id in that shard's journal. */
+export function letterId(shard: number, id: string): string {
+  return `${shard}.${id}`
+}
+
+export function summariesOfAllShards(
+  requests: ShardRequests,
+  { pageRowsMax }: Limits,
+): Pick<Api, 'problems' | 'problemMembers' | 'states' | 'suggest'> {
+  return {
+    problems: async (request = {}) => {
+      const replies = await requests.ofAll<ProblemsReply>('problems', request)
+      const { problems, more } = joinedProblems(
+        replies.flatMap((reply, shard) =>
+          reply.problems.map(group => ({ ...group, example: inShard(shard, group.example) })),
+        ),
+      )
+      const leftOut = Math.max(...replies.map(reply => reply.more))
+      return leftOut === 0 ? { problems, more } : { problems, more: Math.max(more, leftOut), isPartial: true }
+    },
+    problemMembers: async ({ id, after, limit: wanted = pageRowsMax }) => {
+      const limit = Math.min(wanted, pageRowsMax)
+      // All dead letters of an address are in one shard.
+      const request = { id, limit, after: after?.replace(/,\d+\./, ',') }
+      const pages = await requests.ofAll<readonly ProblemMember[]>('problemMembers', request)
+      const members = pages.flatMap((page, shard) => page.map(member => inShard(shard, member)))
+      return members.sort(byMember).slice(0, limit)
+    },
+    states: async request => {
+      const totals = new StateTotals()
+      for (const { state, ...counts } of (
+        await requests.ofAll<readonly StateCount[]>('states', request)
+      ).flat())
+        totals.add([state], counts)
+      return totals.list()
+    },
+    suggest: async request =>
+      joinedSuggestions(
+        await requests.ofAll<Suggestions>('suggest', request),
+        Math.min(request.limit ?? SUGGESTIONS_DEFAULT, pageRowsMax),
+      ),
+  }
+}
+
+function inShard(shard: number, member: ProblemMember): ProblemMember {
+  return member.letter === undefined ? member : { ...member, letter: letterId(shard, member.letter) }
+}
