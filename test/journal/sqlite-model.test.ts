@@ -62,7 +62,7 @@ const applied: fc.Arbitrary<Applied> = fc
   })
   .map(({ status, size, edit, message, changesValue, ...rest }) => {
     const record = { status, state: edited(size, edit) }
-    const entry = changesValue ? { value: rest.index.value } : {}
+    const entry = changesValue ? { value: rest.index.value ?? 'b' } : {}
     const error = { name: 'Error', message: message ?? 'lost' }
     if (status === 'error') return { ...rest, record, entry: { ...entry, error } }
     if (status === 'done' || message === undefined) return { ...rest, record, entry }

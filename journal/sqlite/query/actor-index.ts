@@ -64,7 +64,9 @@ export class ActorIndex {
     this.#kinds = db.prepare('SELECT * FROM actor_kind WHERE count > 0')
     this.#kindOf = db.prepare('SELECT kind FROM actor WHERE address = ?').pluck()
     this.#addresses = db
-      .prepare('SELECT address FROM actor WHERE address >= max(? || ' ', ?) AND address < ? ORDER BY address LIMIT ?')
+      .prepare(
+        "SELECT address FROM actor WHERE address >= max(? || ' ', ?) AND address < ? ORDER BY address LIMIT ?",
+      )
       .pluck()
     this.#byKind = new SecondaryIndex(db, 'actor_by_kind', ['kind', 'minute'])
     this.#byAttribute = new SecondaryIndex(db, 'actor_by_attribute', ['name', 'value'])
@@ -98,7 +100,10 @@ export class ActorIndex {
   /** The rows of `actor_time` that can match, those of the largest kind first. */
   startRange(filter: ListFilter): StartRange {
     const kinds = this.#kindsOf(filter).sort((a, b) => b.count - a.count)
-    return startRange(kinds.map(({ id }) => id), filter)
+    return startRange(
+      kinds.map(({ id }) => id),
+      filter,
+    )
   }
 
   kindOf(address: Address): number | undefined {
@@ -118,7 +123,11 @@ export class ActorIndex {
     ]
     for (const path of paths) if (path.size < best.size) best = path
     // Rows with a prefix are in address order, so they are read only until the page is full.
-    if (filter.prefix !== undefined && best.size < sizeMax && this.#hasFewer(filter, best.size / INDEX_ENTRIES_PER_ROW))
+    if (
+      filter.prefix !== undefined &&
+      best.size < sizeMax &&
+      this.#hasFewer(filter, best.size / INDEX_ENTRIES_PER_ROW)
+    )
       return this.#all(filter)
     return best.source
   }
@@ -158,7 +167,9 @@ export class ActorIndex {
   #addressesAfter(starts: readonly string[], after: Address, limit: number): Address[] {
     let found: Address[] = []
     for (const start of starts)
-      found = found.concat(this.#addresses.all(after, start, `${start}\x7f`, limit - found.length) as Address[])
+      found = found.concat(
+        this.#addresses.all(after, start, `${start}\x7f`, limit - found.length) as Address[],
+      )
     return found
   }
 
