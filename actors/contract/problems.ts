@@ -41,7 +41,7 @@ export const ProblemView = object(
     example: ProblemMember,
   },
   {
-    /** Name of the retrying activity, or type of the dead letters' event. */
+    /** Name of the activity, or type of the dead letters' event. For failed actors the id of the invocation that failed, if one did. */
     activity: string,
     /** The error's message with `*` for ids and numbers. Absent if the group has many different ones. */
     message: string,

@@ -17,7 +17,7 @@ export interface Cause {
   readonly id: string
   readonly kind: ProblemKind
   readonly type: string
-  /** For a dead letter, the type of its event. Absent for a failed actor. */
+  /** For a dead letter, the type of its event. For a failed actor, the invocation whose failure ended it. */
   readonly activity?: string
   /** Name of the error. */
   readonly name: string

@@ -83,7 +83,12 @@ export function failedOccurrence(address: Address, at: number, past: Past): Caus
   const known = recent ? undefined : past.known().find(({ cause }) => cause.kind === 'failed')
   if (known !== undefined) return known
   const entry = recent ?? endingEntry(past.older())
-  const cause = causeOf('failed', address, undefined, (entry && errorOfEntry(entry)) ?? NOT_RECORDED)
+  const cause = causeOf(
+    'failed',
+    address,
+    entry && failedInvocation(entry),
+    (entry && errorOfEntry(entry)) ?? NOT_RECORDED,
+  )
   const failedAt = entry?.at ?? at
   return { cause, address, letter: '', firstAt: failedAt, lastAt: failedAt, seq: entry?.seq ?? 0 }
 }
@@ -97,6 +102,12 @@ function endingEntry(entries: Iterable<JournalEntry>): JournalEntry | undefined 
     if (outcome === 'applied' && command.kind !== 'operator') return entry
   }
   return undefined
+}
+
+/** Without the number that a workflow adds from the second use on, or that a machine puts before a state's id. */
+function failedInvocation({ command }: JournalEntry): string | undefined {
+  if (command.kind !== 'result' || command.outcome.status !== 'error') return undefined
+  return command.token.id.replace(/^\d+\.|\.\d+$/g, '')
 }
 
 /** The error of the step, or else of the attempt whose result it took. */

@@ -10,6 +10,7 @@ import type { Cause, CausedOccurrence, Occurrence } from '../../../actors/model/
 import type { ActorTimes } from '../../../actors/ports/journal.js'
 import { failedOccurrence, type Past, retryingOccurrences } from '../../common/occurrences.js'
 import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import { decompressed } from '../../segment/compression.js'
 import { changesValue, entryTime, incarnationIn, recordWithError } from '../../segment/rows.js'
 import { entryAt, entryBytesAt } from '../../segment/segment.js'
 import type { EntryLocation, MemTableActor } from '../memtable/memtable.js'
@@ -24,8 +25,8 @@ type PageEntry = readonly [
   seq: number,
   position: number,
   at: number,
-  kind: string,
-  outcome: string,
+  kind: unknown,
+  outcome: unknown,
   event: { readonly type?: string } | null,
   value: unknown,
 ]
@@ -71,7 +72,7 @@ export class Derived {
     let enteredAt: number | undefined
     for (const [, , entryAt, kind, outcome, event, value] of this.#pageEntries(address)) {
       oldestAt = entryAt
-      if (value !== null) enteredAt ??= entryAt
+      if (value !== null && value !== undefined) enteredAt ??= entryAt
       const isStart = kind === 'start' || (kind === 'operator' && event?.type === '$fork')
       if (isStart && outcome !== 'failed' && outcome !== 'held') break
       if (++entriesRead < TIME_ENTRIES_MAX) continue
@@ -112,7 +113,7 @@ export class Derived {
       older: () => this.#storedEntries(address),
     }
     // A damaged record is reported when the actor is read.
-    return problemsOf(row, crc32(row.record) === row.checksum ? row.record : undefined, past)
+    return problemsOf(row, crc32(row.record) === row.checksum ? decompressed(row.record) : undefined, past)
   }
 
   /** The problems of an actor that the tables have. */

@@ -72,7 +72,7 @@ export class ShardRequests {
     const { ok, result, format } = response as { ok: boolean; result: Result; format?: number }
     if (!ok) {
       const error = errorIn(response)
-      throw error.message.startsWith(`unknown verb '${verb}'`) ? olderOwner(shard, `'${verb}'`) : error
+      throw /^(no|unknown) verb '/.test(error.message) ? olderOwner(shard, `'${verb}'`) : error
     }
     const ignored = isFiltered(verb) && format === undefined ? newerFilterIn(input) : undefined
     if (ignored !== undefined) throw olderOwner(shard, `'${ignored}' in '${verb}'`)

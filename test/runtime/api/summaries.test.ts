@@ -133,7 +133,10 @@ suite('problems', () => {
     for (const key of ['d-1', 'd-2', 'late']) await world.runtime.actor(delivery, key).start(undefined)
     await world.runtime.advance(1_000)
     const [gateway, label] = await world.problems()
-    assert.deepEqual([gateway!.kind, gateway!.count, label!.name], ['failed', 2, 'SyntaxError'])
+    assert.deepEqual(
+      [gateway!.kind, gateway!.activity, gateway!.count, label!.name],
+      ['failed', 'charge', 2, 'SyntaxError'],
+    )
     assert.match(gateway!.example.error!.stack!, /chargeCard/)
     shop.isDown = false
     assert.equal((await world.retryAll(gateway!)).applied, 2)

@@ -173,6 +173,8 @@ it("another program's database is refused and left alone", () => {
 
 /** Removes what schemas 10 to 12 added. */
 const WITHOUT_LISTS = `
+  DROP TRIGGER actor_summaries_removed; DROP TRIGGER dead_letter_problem_removed;
+  DROP TABLE actor_time; DROP TABLE problem_member; DROP TABLE problem; DROP TABLE summary_backfill;
   DROP TRIGGER dead_letter_blobs_released; DROP TABLE blob_hold; DROP TABLE blob_chunk; DROP TABLE blob;
   DROP TABLE new_segment;
   DROP TRIGGER dead_letter_removed; DROP TABLE removed_entry; DROP TABLE segment_to_check; DROP TABLE history_base;
