@@ -6,6 +6,7 @@
 import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
+import type { Caller } from '../../../actors/model/caller.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { kindOfProblem, type Occurrence } from '../../../actors/model/problem.js'
 import { messageCommand, type Recipient } from '../../client/handle/sending.js'
@@ -18,6 +19,7 @@ interface Retry {
   /** The command id of the batch. */
   readonly id: string
   readonly address: Address
+  readonly caller?: Caller | undefined
 }
 
 /** @param recipient is not asked for dead letters, whose type may be unknown */
@@ -26,13 +28,20 @@ export async function retriedMember(
   service: ShardService,
   recipient: () => Recipient,
 ): Promise<BatchOutcome> {
-  const { problem, id, address } = retry
+  const { problem, id, address, caller } = retry
   const kind = kindOfProblem(problem)
   const members = await membersAt(retry, service)
   if (kind === 'failed') return resetBeforeFailure(retry, members[0], service, recipient())
   if (members.length === 0) return 'missing'
-  if (kind === 'deadLetter') await redrive(members, service)
-  else await service.submit({ kind: 'operator', commandId: id, target: address, order: { type: 'retry' } })
+  if (kind === 'deadLetter') await redrive(members, service, caller)
+  else
+    await service.submit({
+      kind: 'operator',
+      commandId: id,
+      target: address,
+      order: { type: 'retry' },
+      ...(caller && { caller }),
+    })
   return 'applied'
 }
 
@@ -51,11 +60,15 @@ async function membersAt({ problem, address }: Retry, service: ShardService): Pr
 }
 
 /** Oldest first. @throws the last refusal or failure, after all were tried */
-async function redrive(letters: readonly Occurrence[], service: ShardService): Promise<void> {
+async function redrive(
+  letters: readonly Occurrence[],
+  service: ShardService,
+  caller?: Caller,
+): Promise<void> {
   let failure: PerdureError | undefined
   for (const { letter } of letters)
     try {
-      await service.resolveDeadLetter({ type: 'redrive', letter })
+      await service.resolveDeadLetter({ type: 'redrive', letter }, caller)
     } catch (error) {
       if (!(error instanceof PerdureError) || error.retryable) throw error
       if (!(error instanceof DeadLetterNotFoundError)) failure = error
@@ -65,7 +78,7 @@ async function redrive(letters: readonly Occurrence[], service: ShardService): P
 
 /** Resets to the entry before the failure, so that the failed activity or timer runs again. An event is sent again. */
 async function resetBeforeFailure(
-  { id, address }: Retry,
+  { id, address, caller }: Retry,
   member: Occurrence | undefined,
   service: ShardService,
   to: Recipient,
@@ -79,11 +92,11 @@ async function resetBeforeFailure(
   if (done === undefined) {
     const why = whyNoReset(entry)
     if (why !== undefined) throw notRetried(address, why)
-    const request = { address, id, toSeq: seq - 1, rerun: true, reason: `retried by ${id}` }
+    const request = { address, id, caller, toSeq: seq - 1, rerun: true, reason: `retried by ${id}` }
     await service.revisions.reset(request, { status: 'error' })
   }
   if (entry?.command.kind === 'message')
-    await service.submit(await messageCommand(to, entry.command.event, { id: `${id}/event` }))
+    await service.submit(await messageCommand(to, entry.command.event, { id: `${id}/event`, caller }))
   return 'applied'
 }
 
