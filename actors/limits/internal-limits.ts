@@ -121,7 +121,7 @@ export const internalLimits = {
   /** Bytes of one commit with everything that is sent with it. */
   clusterCommitBytesMax: 64 * 1024 * 1024,
   /** Bytes that a reader of the log requests ahead, and how long it waits for a lagging replica. */
-  clusterReadAheadBytes: 8 * 1024 * 1024,
+  clusterReadAheadBytes: 2 * 1024 * 1024,
   clusterLagMsMax: 2_000,
   /** Commands of one client for one shard that are sent as one message. */
   clusterParcelCommandsMax: 256,

@@ -26,18 +26,18 @@ import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import { shardOf } from '../connection/names.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
+import { type SessionDeps, StreamSession } from '../streams/stream-session.js'
 import { commandBatchSubject, unpackCommands } from '../wire/command-message.js'
 import { headerFields } from '../wire/header.js'
 import { type ReadDeps, readCommand, type StoredMessage } from '../wire/read-command.js'
 import { encodeReply } from '../wire/reply.js'
-import { firstAfter, ReadPosition, readHeaders } from './read-position.js'
-import { type SessionDeps, StreamSession } from './stream-session.js'
+import { assertPosition, firstAfter, ReadPosition, readHeaders } from './read-position.js'
 
 export interface StreamInboxDeps {
   readonly kind: InboxPosition['inbox']
   readonly shard: number
   readonly connection: ClusterConnection
-  readonly layout: Pick<ClusterLayout, 'names' | 'shards' | 'commandsCreated' | 'maxPayload'>
+  readonly layout: Pick<ClusterLayout, 'names' | 'shards' | 'commandsCreated'>
   readonly clock: Clock
   readonly limits: Limits
   /**
@@ -50,9 +50,6 @@ export interface StreamInboxDeps {
   /** Called once when reading cannot continue: LogMismatchError, or the connection was closed. */
   failed(error: unknown): void
 }
-
-/** Bytes that a server counts for a message besides its body, at the most. */
-const OVERHEAD_BYTES = 64 * 1024
 
 export class StreamInbox implements Inbox {
   readonly #deps: StreamInboxDeps
@@ -159,7 +156,7 @@ export class StreamInbox implements Inbox {
     this.#isOpening = true
     try {
       const changes = this.#changes
-      const session = await StreamSession.open(this.#sessionDeps(), this.#last)
+      const session = await this.#sessionAfter(this.#last)
       if (!this.#isReading) return session.close()
       if (session.isOver || changes !== this.#changes) {
         session.close()
@@ -172,6 +169,20 @@ export class StreamInbox implements Inbox {
     this.#ask()
   }
 
+  /** @throws LogMismatchError when the stream does not hold that position; other errors as the servers report them. */
+  async #sessionAfter(after: InboxPosition | undefined): Promise<StreamSession> {
+    const session = await StreamSession.open(this.#sessionDeps(), after && firstAfter(after))
+    try {
+      // Checked after the consumer exists: the consumer ends with its stream, so it reads the stream that was checked.
+      if (after !== undefined)
+        await assertPosition(this.#deps.connection, this.#stream, this.#deps.shard, after)
+      return session
+    } catch (error) {
+      session.close()
+      throw error
+    }
+  }
+
   #sessionDeps(): SessionDeps {
     const { connection, clock, limits, shard, kind, layout } = this.#deps
     const { names } = layout
@@ -180,7 +191,6 @@ export class StreamInbox implements Inbox {
       clock,
       limits,
       stream: this.#stream,
-      shard,
       filter: kind === 'commands' ? names.shardCommands(shard) : names.sentTo(shard),
       onMessage: (message, sequence, waiting) => {
         this.#waiting = waiting
@@ -195,14 +205,13 @@ export class StreamInbox implements Inbox {
   #ask(): void {
     const session = this.#session
     if (session === undefined || session.isAsking) return
-    const { limits, layout } = this.#deps
+    const { limits } = this.#deps
     const half = Math.ceil(limits.clusterInboxCommandsMax / 2)
     const halfBytes = Math.ceil(limits.clusterInboxBytesMax / 2)
     if (this.#arrivals.held > half || this.#arrivals.bytes > halfBytes) return
     const messages = Math.ceil(half / this.#largestBatch)
     this.#largestBatch = 1
-    // The request must have space for the largest message, or that one would never arrive.
-    session.ask(messages, Math.max(halfBytes, layout.maxPayload + OVERHEAD_BYTES))
+    session.ask(messages, halfBytes)
   }
 
   #receive(message: Msg, sequence: number): void {

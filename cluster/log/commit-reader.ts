@@ -5,12 +5,12 @@
  * Invariants: at most one page of messages is read ahead; each commit is passed on once; a commit that does not follow the one
  * before ends the reading with an error.
  */
-import { AckPolicy, type Consumer, DeliverPolicy, ReplayPolicy } from '@nats-io/jetstream'
-import { nanos } from '@nats-io/transport-node'
+import type { Msg } from '@nats-io/transport-node'
 import { type LogMismatch, LogMismatchError } from '../../actors/errors/errors.js'
 import type { LoggedCommit } from '../../actors/model/commit.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
-import { messagesAtOnce } from '../connection/connection.js'
+import { Wakeup } from '../../actors/util/wakeup.js'
+import { StreamSession } from '../streams/stream-session.js'
 import type { CommitForm } from './commit-messages.js'
 import { positionOf, type StoredLogMessage, storedMessage } from './log-message.js'
 import { lastMessage } from './stream-reads.js'
@@ -32,10 +32,7 @@ export interface CommitReader {
   stop(): Promise<void>
 }
 
-/** Silence after which the consumer counts as lost; its heartbeats come three times as often. */
-const SILENCE_MS = 6_000
-/** After that long without a request the server removes the consumer; the next session makes another. */
-const IDLE_MS = 30_000
+const PAGE_MESSAGES_MAX = 256
 
 /**
  * @param after the last commit or claim that was read before; undefined: start with the very first; `anything`: start with
@@ -140,19 +137,15 @@ class LogCommitReader implements CommitReader {
     const end = (): void => session.abort()
     const offChange = this.#deps.connection.onChange(end)
     this.#stopped.signal.addEventListener('abort', end, { once: true })
-    let consumer: Consumer | undefined
     try {
       await this.#attach()
-      consumer = await this.#consumer()
-      while (!session.signal.aborted) await this.#page(consumer, session.signal)
+      await this.#read(session)
     } catch (error) {
       if (error instanceof ReadingError) throw error.cause
       if (error instanceof LogMismatchError) throw error
     } finally {
       offChange()
       this.#stopped.signal.removeEventListener('abort', end)
-      // Not awaited, since a takeover waits for the end of this session. The server removes idle consumers by itself.
-      if (this.#deps.connection.isConnected) consumer?.delete().catch(() => undefined)
     }
   }
 
@@ -165,44 +158,44 @@ class LogCommitReader implements CommitReader {
     this.#notifyWaiters()
   }
 
-  async #consumer(): Promise<Consumer> {
-    const { connection, layout } = this.#deps
-    const { name } = await connection.jsm.consumers.add(layout.names.journalStream, {
-      ack_policy: AckPolicy.None,
-      deliver_policy: DeliverPolicy.StartSequence,
-      opt_start_seq: this.#assembly.sequence + 1,
-      replay_policy: ReplayPolicy.Instant,
-      filter_subject: layout.names.commits(this.#shard),
-      inactive_threshold: nanos(IDLE_MS),
-      mem_storage: true,
-      num_replicas: 1,
-    })
-    return await connection.js.consumers.get(layout.names.journalStream, name)
-  }
-
-  async #page(consumer: Consumer, signal: AbortSignal): Promise<void> {
-    const { limits, layout } = this.#deps
-    const messages = await consumer.fetch({
-      max_messages: await messagesAtOnce(consumer, limits.clusterReadAheadBytes / layout.maxPayload),
-      expires: SILENCE_MS * 5,
-      idle_heartbeat: SILENCE_MS / 3,
-    })
-    const close = (): void => void messages.close()
-    // The session may have ended during the request.
-    if (signal.aborted) return close()
-    signal.addEventListener('abort', close, { once: true })
+  /** Requests the next page once the last one has been passed on. */
+  async #read(ending: AbortController): Promise<void> {
+    const { connection, clock, limits, layout } = this.#deps
+    const changed = new Wakeup()
+    const page: { readonly message: Msg; readonly sequence: number }[] = []
+    ending.signal.addEventListener('abort', changed.notify, { once: true })
+    const session = await StreamSession.open(
+      {
+        connection,
+        clock,
+        limits,
+        stream: layout.names.journalStream,
+        filter: layout.names.commits(this.#shard),
+        onMessage: (message, sequence) => {
+          page.push({ message, sequence })
+          changed.notify()
+        },
+        onIdle: changed.notify,
+        onLost: () => ending.abort(),
+        isAwaited: () => this.#waiters.size > 0,
+      },
+      this.#assembly.sequence + 1,
+    )
     try {
-      for await (const { subject, seq, headers, data } of messages) {
-        if (signal.aborted) return
-        const message = storedMessage({ subject, sequence: seq, headers, body: data })
-        if (message !== undefined) await this.#take(message)
+      while (!ending.signal.aborted) {
+        const next = page.shift()
+        if (next !== undefined) await this.#take(next.message, next.sequence)
+        else if (session.isAsking) await changed.wait()
+        else session.ask(PAGE_MESSAGES_MAX, limits.clusterReadAheadBytes)
       }
     } finally {
-      signal.removeEventListener('abort', close)
+      session.close()
     }
   }
 
-  async #take(message: StoredLogMessage): Promise<void> {
+  async #take({ subject, headers, data }: Msg, sequence: number): Promise<void> {
+    const message = storedMessage({ subject, sequence, headers, body: data })
+    if (message === undefined) return
     try {
       const read = this.#assembly.add(message)
       if (read === undefined) return

@@ -5,8 +5,8 @@
 import { headers } from '@nats-io/transport-node'
 import { limits } from '../../../actors/limits/limits.js'
 import { connectCluster } from '../../../cluster/connection/connection.js'
-import { StreamSession } from '../../../cluster/inbox/stream-session.js'
 import { prepareStreams } from '../../../cluster/streams/setup.js'
+import { StreamSession } from '../../../cluster/streams/stream-session.js'
 import { unpackCommands } from '../../../cluster/wire/command-message.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import {
@@ -68,7 +68,6 @@ async function serve(shard: number): Promise<void> {
       clock,
       limits,
       stream: names.commandsStream,
-      shard,
       filter: names.shardCommands(shard),
       onMessage: ({ data }) => {
         const isFirst = arrived.length === 0

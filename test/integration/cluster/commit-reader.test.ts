@@ -106,7 +106,7 @@ test('a slow reader is sent no more than a page ahead', async t => {
   for (let count = 0; count < 60; count++) await log.append(next())
   const reads = await memberFor(t, link.url, 'm2', {
     name: 'slow',
-    limits: { clusterReadAheadBytes: 4 * 1024 * 1024 },
+    limits: { clusterReadAheadBytes: 1024 * 1024 },
   })
   const held = deferred()
   let count = 0

@@ -330,6 +330,37 @@ test('an inbox loses nothing and repeats nothing when the server of its consumer
   assert.deepEqual(read.ids, numbers(600))
 })
 
+test('of idle inboxes one asks for frequent heartbeats, and all read anew when it loses its consumer', async t => {
+  const world = await inboxWorld(t)
+  const stream = world.layout.names.commandsStream
+  const heartbeatMs = new Map<string, number>()
+  world.connection.nc.subscribe(`$JS.API.CONSUMER.MSG.NEXT.${stream}.*`, {
+    callback: (_, request) => {
+      const consumer = request.subject.split('.').at(-1)!
+      heartbeatMs.set(consumer, request.json<{ idle_heartbeat: number }>().idle_heartbeat / 1e6)
+    },
+  })
+  const frequent = () => [...heartbeatMs.keys()].filter(consumer => heartbeatMs.get(consumer) === 500)
+  const reads = [0, 1, 2, 3].map(shard => world.read({ shard }))
+  for (const read of reads) await read.start()
+  await until(() => heartbeatMs.size === 4 || undefined)
+  assert.deepEqual([...heartbeatMs.values()], [500, 7_500, 7_500, 7_500])
+
+  await reads[0]!.stop()
+  const successor = await until(() => frequent()[1])
+  await world.send(eventsFor(1, 1)[0]!)
+  await reads[1]!.until(1)
+
+  await world.jsm.consumers.delete(stream, successor)
+  await until(() => heartbeatMs.size >= 7 || undefined)
+  for (const shard of [1, 2, 3]) await world.send(eventsFor(shard, 1, shard)[0]!)
+  await Promise.all([reads[1]!.until(2), reads[2]!.until(1), reads[3]!.until(1)])
+  assert.deepEqual(
+    reads.map(read => read.ids),
+    [[], ['0', '1'], ['2'], ['3']],
+  )
+})
+
 suite('an inbox of commands from other shards', () => {
   test('delivers the commands of a message in order, and can resume inside a message', async t => {
     const world = await inboxWorld(t)

@@ -1,0 +1,289 @@
+/**
+ * Reads messages of one stream on some subjects, in order, through one consumer. The session ends, once, when a message may
+ * have been missed: the consumer or a delivery is lost, or the server is silent. The caller then opens another.
+ *
+ * A member has two sessions for each shard, and most are idle. So of the idle sessions whose consumers are on the same server, only
+ * one asks for frequent heartbeats. When any session is lost, those with rare heartbeats end with it.
+ *
+ * Invariant: only what was requested is delivered, and requests are bounded in messages and bytes.
+ */
+import { AckPolicy, type ConsumerInfo, DeliverPolicy } from '@nats-io/jetstream'
+import { createInbox, type Msg, nanos, type Subscription } from '@nats-io/transport-node'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { type ClusterConnection, domainOf } from '../connection/connection.js'
+
+export interface SessionDeps {
+  readonly connection: ClusterConnection
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly stream: string
+  readonly filter: string
+  /** `waiting`: how many more messages the stream has for the shard. */
+  readonly onMessage: (message: Msg, sequence: number, waiting: number) => void
+  /** The last request is complete or has expired: another may be made. */
+  readonly onIdle: () => void
+  readonly onLost: (why: string) => void
+  /** Whether a message is known to be in the stream and has not arrived. Then silence must be noticed soon. */
+  readonly isAwaited?: () => boolean
+}
+
+/** The server's limits on one request; 0 or absent: none. */
+type RequestBounds = Pick<ConsumerInfo['config'], 'max_batch' | 'max_bytes' | 'max_expires'>
+
+const HEARTBEAT = 100
+const TIMED_OUT = 408
+const ENDED = 409
+/** Descriptions of status 409 that end only the request; any other ends the consumer. */
+const ONLY_THE_REQUEST = /^(Batch Completed|Message Size Exceeds MaxBytes)/i
+/** These count intervals of `clusterInboxHeartbeatMs`: between two heartbeats, and until a request expires. */
+const FREQUENT = { heartbeat: 1, expires: 30 }
+const RARE = { heartbeat: 15, expires: 60 }
+/** How late a heartbeat may be before the session is given up. */
+const LATE_INTERVALS_MAX = 2
+/** How long the server keeps a consumer without requests. */
+const CONSUMER_INTERVALS = 120
+
+/** Bytes that a server counts for a message besides its body, at the most. */
+const OVERHEAD_BYTES = 64 * 1024
+
+export class StreamSession {
+  readonly #deps: SessionDeps
+  readonly #consumer: string
+  readonly #bounds: RequestBounds
+  readonly #group: SessionGroup
+  #inbox = createInbox()
+  #subscription: Subscription
+  #delivered = 0
+  /** The last request. Each is answered on a subject with its number. */
+  #request = { number: 0, bytes: 0, pace: RARE, deliveredBefore: 0 }
+  /** Messages of the current request that are still to come; 0: there is no request. */
+  #due = 0
+  #isOver = false
+  /** Whether anything came from the server since the last check. */
+  #hasReceived = true
+  #silentIntervals = 0
+
+  /**
+   * Nothing is delivered before `ask`.
+   * @param first the sequence to begin with; undefined: whatever is first in the stream.
+   * @throws errors as the servers report them.
+   */
+  static async open(deps: SessionDeps, first: number | undefined): Promise<StreamSession> {
+    const { connection, limits, stream, filter } = deps
+    const info = await connection.jsm.consumers.add(stream, {
+      ack_policy: AckPolicy.None,
+      mem_storage: true,
+      num_replicas: 1,
+      inactive_threshold: nanos(CONSUMER_INTERVALS * limits.clusterInboxHeartbeatMs),
+      filter_subject: filter,
+      ...(first === undefined
+        ? { deliver_policy: DeliverPolicy.All }
+        : { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: first }),
+    })
+    return new StreamSession(deps, info)
+  }
+
+  private constructor(deps: SessionDeps, { name, config, cluster }: ConsumerInfo) {
+    this.#deps = deps
+    this.#bounds = config
+    this.#consumer = name
+    this.#subscription = this.#subscribe()
+    // If a cluster does not name the consumer's server, the session shares nothing.
+    this.#group = SessionGroup.of(deps, cluster === undefined ? '' : cluster.leader || name)
+    this.#group.add(this)
+  }
+
+  get isAsking(): boolean {
+    return this.#due > 0
+  }
+
+  /** Whether it would soon notice that the server is silent. */
+  get isWatchful(): boolean {
+    return this.isAsking && this.#request.pace === FREQUENT
+  }
+
+  get isOver(): boolean {
+    return this.#isOver
+  }
+
+  /** Requests the next messages, within the server's limits. Only one request at a time. */
+  ask(messages: number, bytes: number): void {
+    const isBusy = this.#delivered > this.#request.deliveredBefore
+    // The request must have space for the largest message, or that one would never arrive.
+    const bytesMax = Math.max(bytes, this.#deps.connection.maxPayload + OVERHEAD_BYTES)
+    this.#send(messages, bytesMax, isBusy || !this.#group.isWatched ? FREQUENT : RARE)
+  }
+
+  #send(wanted: number, bytes: number, pace: typeof RARE): void {
+    const { connection, limits, stream } = this.#deps
+    const interval = nanos(limits.clusterInboxHeartbeatMs)
+    const { max_batch: batchMax, max_bytes: bytesMax, max_expires: expiresMax } = this.#bounds
+    const messages = Math.min(wanted, batchMax || wanted)
+    const expires = Math.min(pace.expires * interval, expiresMax || Number.POSITIVE_INFINITY)
+    const request = {
+      batch: messages,
+      max_bytes: Math.min(bytes, bytesMax || bytes),
+      expires,
+      idle_heartbeat: Math.min(pace.heartbeat * interval, Math.floor(expires / 2)),
+    }
+    const subject = `${domainOf(connection.nc).apiPrefix}.CONSUMER.MSG.NEXT.${stream}.${this.#consumer}`
+    this.#due = messages
+    this.#request = { number: this.#request.number + 1, bytes, pace, deliveredBefore: this.#delivered }
+    this.#hasReceived = true
+    this.#silentIntervals = 0
+    if (connection.nc.isClosed()) return this.#lose('the connection is closed')
+    connection.nc.publish(subject, JSON.stringify(request), { reply: this.#replySubject })
+  }
+
+  /**
+   * Replaces the open request by one with frequent heartbeats. The server drops a request whose subject has no subscriber. A
+   * message that was on its way is missed, which the next delivery or heartbeat shows.
+   */
+  becomeWatchful(): void {
+    if (this.#deps.connection.nc.isClosed() || this.#deps.connection.nc.isDraining()) return
+    this.#subscription.unsubscribe()
+    this.#inbox = createInbox()
+    this.#subscription = this.#subscribe()
+    this.#send(this.#due, this.#request.bytes, FREQUENT)
+  }
+
+  #subscribe(): Subscription {
+    return this.#deps.connection.nc.subscribe(`${this.#inbox}.*`, {
+      callback: (error, message) => {
+        if (error !== null) this.#lose(error.message)
+        else this.#take(message)
+      },
+    })
+  }
+
+  get #replySubject(): string {
+    return `${this.#inbox}.${this.#request.number}`
+  }
+
+  /** Ends the session without calling `onLost`. */
+  close(): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    this.#group.delete(this)
+    this.#subscription.unsubscribe()
+    const { connection, stream } = this.#deps
+    // If this is not sent, the server removes the consumer after a while.
+    if (connection.isConnected) connection.jsm.consumers.delete(stream, this.#consumer).catch(() => {})
+  }
+
+  /** Ends the session and calls `onLost`. */
+  abandon(why: string): void {
+    if (this.#isOver) return
+    this.close()
+    this.#deps.onLost(why)
+  }
+
+  /** To be called once in each interval. A long turn of this process does not count as silence. */
+  checkSilence(): void {
+    const { pace } = this.#request
+    const silent = this.#hasReceived || !this.isAsking ? 0 : this.#silentIntervals + 1
+    this.#silentIntervals = silent
+    this.#hasReceived = false
+    if (silent >= pace.heartbeat + LATE_INTERVALS_MAX) this.#lose('heartbeats missed')
+    else if (silent > 0 && pace === RARE && this.#deps.isAwaited?.() === true) this.becomeWatchful()
+  }
+
+  #take(message: Msg): void {
+    this.#hasReceived = true
+    if (this.#isOver) return
+    if (message.subject.startsWith(this.#inbox)) return this.#takeStatus(message)
+    const { delivery, sequence, waiting } = numbersOf(message.reply ?? '')
+    if (delivery !== this.#delivered + 1)
+      return this.#lose(`expected delivery ${this.#delivered + 1}, found ${delivery}`)
+    this.#delivered = delivery
+    this.#due--
+    this.#deps.onMessage(message, sequence, waiting)
+    // Not every server reports a complete request.
+    if (this.#due === 0) this.#deps.onIdle()
+  }
+
+  #takeStatus({ subject, headers }: Msg): void {
+    if (this.#due === 0 || subject !== this.#replySubject) return
+    const code = headers?.code
+    const description = headers?.description ?? ''
+    if (code === HEARTBEAT) {
+      const last = Number(headers?.get('Nats-Last-Consumer') || this.#delivered)
+      if (last !== this.#delivered) this.#lose(`expected delivery ${this.#delivered} last, found ${last}`)
+      return
+    }
+    if (code !== TIMED_OUT && !(code === ENDED && ONLY_THE_REQUEST.test(description)))
+      return this.#lose(`${code} ${description}`.trim())
+    this.#due = 0
+    this.#deps.onIdle()
+  }
+
+  #lose(why: string): void {
+    if (this.#isOver) return
+    const others = this.#group.unwatchful()
+    for (const session of [this, ...others]) session.abandon(why)
+  }
+}
+
+/** The sessions of one connection on one stream, whose consumers are on the same server. They share a timer. */
+class SessionGroup {
+  static readonly #all = new WeakMap<ClusterConnection, Map<string, SessionGroup>>()
+  readonly #sessions = new Set<StreamSession>()
+  readonly #deps: Pick<SessionDeps, 'clock' | 'limits'>
+  readonly #onEmpty: () => void
+  #cancelTimer = () => {}
+
+  static of({ connection, stream, clock, limits }: SessionDeps, server: string): SessionGroup {
+    const groups = SessionGroup.#all.get(connection) ?? new Map<string, SessionGroup>()
+    const key = `${stream} ${server}`
+    const group = groups.get(key) ?? new SessionGroup({ clock, limits }, () => groups.delete(key))
+    SessionGroup.#all.set(connection, groups.set(key, group))
+    return group
+  }
+
+  private constructor(deps: Pick<SessionDeps, 'clock' | 'limits'>, onEmpty: () => void) {
+    this.#deps = deps
+    this.#onEmpty = onEmpty
+    this.#checkLater()
+  }
+
+  get isWatched(): boolean {
+    for (const session of this.#sessions) if (session.isWatchful) return true
+    return false
+  }
+
+  /** The sessions that rely on others to notice that the server is gone. */
+  unwatchful(): StreamSession[] {
+    return [...this.#sessions].filter(session => session.isAsking && !session.isWatchful)
+  }
+
+  add(session: StreamSession): void {
+    this.#sessions.add(session)
+  }
+
+  delete(session: StreamSession): void {
+    this.#sessions.delete(session)
+    if (this.#sessions.size > 0) return
+    this.#cancelTimer()
+    this.#onEmpty()
+  }
+
+  #checkLater(): void {
+    this.#cancelTimer = this.#deps.clock.after(this.#deps.limits.clusterInboxHeartbeatMs, () => {
+      this.#checkLater()
+      for (const session of this.#sessions) session.checkSilence()
+      if (!this.isWatched) this.unwatchful()[0]?.becomeWatchful()
+    })
+  }
+}
+
+/** From `$JS.ACK.[<domain>.<account>.]<stream>.<consumer>.<tries>.<sequence>.<delivery>.<time>.<pending>[.…]`. */
+function numbersOf(reply: string): Record<'sequence' | 'delivery' | 'waiting', number> {
+  const tokens = reply.split('.')
+  const at = tokens.length > 9 ? 7 : 5
+  return {
+    sequence: Number(tokens[at]),
+    delivery: Number(tokens[at + 1]),
+    waiting: Number(tokens[at + 3]),
+  }
+}
