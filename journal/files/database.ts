@@ -31,6 +31,8 @@ export interface ConnectionOptions {
   readonly durability: Durability
   /** Maximum size of the database, excluding the write-ahead log. */
   readonly bytesMax: number | undefined
+  /** Whether statements are compiled at their first use. They take half of the memory of a journal that is idle. */
+  readonly preparesLazily?: boolean
 }
 
 /** @throws SetupError if the file cannot be opened or is not a database. */
@@ -47,6 +49,7 @@ export function connect(file: string, options: ConnectionOptions): Connection {
       db.pragma(`cache_size = -${CACHE_KIB}`)
       db.pragma('temp_store = MEMORY')
       if (!options.readOnly) makeWritable(db, options)
+      if (options.preparesLazily === true) prepareLazily(db)
       if (inode === undefined || inode === inodeOf(file)) return db
     } catch (error) {
       db.close()
@@ -56,6 +59,34 @@ export function connect(file: string, options: ConnectionOptions): Connection {
     db.close()
     return connect(file, options)
   })
+}
+
+/** Methods that only configure a statement, and return it. */
+const MODES: readonly (string | symbol)[] = ['pluck', 'raw', 'expand', 'safeIntegers']
+
+function prepareLazily(db: Connection): void {
+  const prepare = db.prepare.bind(db)
+  db.prepare = ((sql: string) => {
+    let compile = () => prepare(sql) as Statement
+    let compiled: Statement | undefined
+    const lazy: object = new Proxy({} as Record<string | symbol, unknown>, {
+      get(bound, name) {
+        if (compiled === undefined && MODES.includes(name))
+          return (...toggle: [boolean?]) => {
+            const before = compile
+            compile = () => before()[name as 'pluck'](...toggle)
+            return lazy
+          }
+        if (Object.hasOwn(bound, name)) return bound[name]
+        compiled ??= compile()
+        const found: unknown = Reflect.get(compiled, name)
+        if (typeof found !== 'function') return found
+        bound[name] = found.bind(compiled)
+        return bound[name]
+      },
+    })
+    return lazy
+  }) as Connection['prepare']
 }
 
 function inodeOf(file: string): number | undefined {

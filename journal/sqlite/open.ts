@@ -115,8 +115,9 @@ function openFiles(
   if (lock !== undefined) cleanup.add(() => lock.release(cleanup.isOpened))
   // Read before the database: a later mark could belong to a commit made in between.
   const mark = readHighWater(files.highWater)
+  const { bytesMax, sharedThread } = readOnly ? ({} as Partial<WriterOptions>) : options
   const open = () =>
-    connect(files.journal, { readOnly, durability, bytesMax: readOnly ? undefined : options.bytesMax })
+    connect(files.journal, { readOnly, durability, bytesMax, preparesLazily: sharedThread !== undefined })
   const allowsDowngrade = readOnly ? undefined : options.allowsDowngrade
   const isProvisional = allowsDowngrade?.() === true
   if (isProvisional) cleanup.add(() => cleanup.isOpened && settleSchema(open, allowsDowngrade!()))
@@ -137,6 +138,7 @@ function openFiles(
     if (!hasThread) return new DirectWriter({ ...files, ...deps, db, notify })
     // The writer thread has its own connection.
     db.pragma('query_only = ON')
+    db.pragma('shrink_memory')
     return new ThreadWriter({ ...deps, files, bytesMax: options.bytesMax }, notify, options.sharedThread)
   }
   return {

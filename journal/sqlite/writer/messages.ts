@@ -13,6 +13,7 @@ export interface ThreadSetup {
   readonly files: JournalFiles
   readonly durability: Durability
   readonly bytesMax: number | undefined
+  readonly preparesLazily: boolean
   readonly limits: JournalLimits
   readonly port: import('node:worker_threads').MessagePort
   /** A counter that is incremented with each reply, for `Atomics.wait`. */

@@ -50,7 +50,7 @@ export class ThreadWriter implements JournalWriter {
 
   /** @param shared a thread shared with other journals; if absent, a dedicated one is started. */
   constructor(
-    setup: Omit<ThreadSetup, 'port' | 'signal'>,
+    setup: Omit<ThreadSetup, 'port' | 'signal' | 'preparesLazily'>,
     notify: (report: Report) => void,
     shared?: JournalThread,
   ) {
@@ -58,7 +58,8 @@ export class ThreadWriter implements JournalWriter {
     this.#replyMsMax = WRITER_TIMEOUT_MS
     this.#notify = notify
     this.#thread = shared ?? new JournalThread()
-    this.#channel = this.#thread.open({ ...setup, signal: this.#signal }, reason =>
+    const preparesLazily = shared !== undefined
+    this.#channel = this.#thread.open({ ...setup, preparesLazily, signal: this.#signal }, reason =>
       this.#fail(this.#lost(reason)),
     )
     this.#port = this.#channel.port
@@ -254,6 +255,7 @@ class CommitBuffer {
   #ms: number
   #timer: NodeJS.Timeout | undefined
   #isHastened = false
+  #takenAt = Number.NEGATIVE_INFINITY
 
   /**
    * @param turn the number of journals opened earlier on the same thread
@@ -283,9 +285,10 @@ class CommitBuffer {
     this.#ms = this.#limits.copyHeldMs
   }
 
-  /** Shortens the wait when the journal is idle. */
+  /** Shortens the wait when the journal is idle, unless it was written recently: a shard with little load has many pauses. */
   hasten(): void {
-    if (this.#isHastened || this.isEmpty) return
+    if (this.#isHastened || this.isEmpty || performance.now() - this.#takenAt < this.#limits.copyHeldMs)
+      return
     this.#isHastened = true
     this.#wait(IDLE_FLUSH_MS)
   }
@@ -295,6 +298,7 @@ class CommitBuffer {
     clearTimeout(this.#timer)
     this.#timer = undefined
     this.#isHastened = false
+    this.#takenAt = performance.now()
     const request = commitRequest(this.#segments, this.#metadata, { mayWait: true, asRows })
     this.#segments = []
     this.#metadata = undefined

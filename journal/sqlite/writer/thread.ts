@@ -50,8 +50,8 @@ class WrittenJournal {
   }
 
   #connect(): Connection {
-    const { files, durability, bytesMax } = this.#setup
-    return connect(files.journal, { readOnly: false, durability, bytesMax })
+    const { files, durability, bytesMax, preparesLazily } = this.#setup
+    return connect(files.journal, { readOnly: false, durability, bytesMax, preparesLazily })
   }
 
   #newWriter(): Writer {
