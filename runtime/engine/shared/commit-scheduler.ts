@@ -2,7 +2,7 @@
  * Group commit across the shards of a member. The cost of a commit hardly depends on its size, so busy shards wait for
  * each other. A group of commits is sent once the previous group has completed and the batches have nearly stopped
  * growing. The other shards follow in turn and keep filling their batches meanwhile. A shard whose last commit was very
- * small commits immediately.
+ * small commits immediately, unless a group is forming or in flight.
  *
  * This adapts to load: the busier the log and the process, the larger the commits. When both are idle, a group is sent
  * without delay.
@@ -55,6 +55,10 @@ export class CommitScheduler {
 
   slot(waitingCommit: WaitingCommit): CommitSlot {
     return new CommitSlot(this, waitingCommit)
+  }
+
+  get isIdle(): boolean {
+    return !this.#isDue && this.#group === undefined
   }
 
   wait(commitSlot: CommitSlot): void {
@@ -138,7 +142,8 @@ export class CommitSlot {
 
   /** Whether the shard may commit now. If not, it is queued for a group. */
   ask(): boolean {
-    if (this.#called !== undefined || this.#lastCommitSize <= IMMEDIATE_COMMIT_COMMANDS_MAX) return true
+    if (this.#called !== undefined) return true
+    if (this.#lastCommitSize <= IMMEDIATE_COMMIT_COMMANDS_MAX && this.#commitScheduler.isIdle) return true
     if (!this.#isWaiting) {
       this.#isWaiting = true
       this.#commitScheduler.wait(this)

@@ -125,30 +125,28 @@ suite('commits of a member with busy shards', () => {
     const others = Array.from({ length: bounds }, () => new Shard(clock, commitScheduler))
     for (const one of others) one.send(10)
     await turns()
-    for (const one of others) {
-      one.send(5)
-      await one.land()
-    }
     await a.land()
-    const left = [b, ...others].filter(one => one.carried.length === 2)
+    const left = [b, ...others].filter(one => one.carried.length === (one === b ? 2 : 1))
     assert.equal(left.length, bounds)
     for (const one of left) await one.land()
     assert.deepEqual(
       others.map(one => one.carried),
-      others.map(() => [10, 5]),
+      others.map(() => [10]),
     )
   })
 
-  test('are sent at once if the previous commit of the shard was very small', async () => {
-    const { clock, commitScheduler, b } = await busy()
-    const c = new Shard(clock, commitScheduler)
-    for (let n = 0; n < 3; n++) {
-      c.send(1)
-      await turns()
-      assert.equal(c.carried.length, n + 1)
-      await c.land()
-    }
-    assert.deepEqual(b.carried, [10])
+  test('are sent at once after a very small commit, unless a group is in flight', async () => {
+    const { clock, commitScheduler, a, b } = await busy()
+    const [c, d] = [new Shard(clock, commitScheduler), new Shard(clock, commitScheduler)]
+    c.send(1)
+    await turns()
+    assert.deepEqual(c.carried, [])
+    for (const shard of [a, b, c]) await shard.land()
+    c.send(1)
+    await turns()
+    d.send(1)
+    await turns()
+    assert.deepEqual([c.carried, d.carried], [[1, 1], [1]])
   })
 
   test('wait for growing batches, but at most departGatherMsMax', async () => {
