@@ -56,6 +56,7 @@
  *    `ActorRecord.cancelled`; `worker` of the operation `claim` and of a failure. Older members ignore it in polls and grants.
  *    `Command.caller` and `Commit.audit` (audit.ts), and the request `audit` between members. Older members ignore the header `Perdure-Caller`
  *    and `caller` in requests, so those are sent at once.
+ *    `isForEnd` in the request `follow`, which older members ignore.
  *    Baggage in trace contexts (trace-context.ts).
  *    `DeadLetter.heldFor`, `Command.callerVersion` and `Command.heldAs`. Older members ignore the header `Perdure-Version` and the `previous`
  *    of a heartbeat, so those are sent at once.

@@ -213,7 +213,7 @@ export class Owners {
     }
     const leave = () => {
       if (feed !== undefined && connection.isConnected)
-        connection.nc.publish(layout.names.owner(shard, 'unfollow'), feed.subject)
+        this.#deps.requests.publish(layout.names.owner(shard, 'unfollow'), Buffer.from(feed.subject))
       end()
     }
     const forget = this.#onNewOwner(shard, () => {

@@ -1,6 +1,6 @@
 /**
  * Requests and replies over core NATS. A reply may be larger than a message: then it is sent in parts. A request may also have
- * several replies (a feed).
+ * several replies (a feed). A member is also a client of its own shards: those requests and replies stay in the process.
  *
  * Invariants: a reply is delivered complete or not at all; every request ends with a reply or a typed error in its time;
  * nothing is retried here, since only the caller knows whether that is safe.
@@ -50,6 +50,9 @@ export interface Requester {
 
 export type Handler = (lastToken: string, body: Uint8Array, requester: Requester) => Promise<Uint8Array>
 
+/** Handles a request as its subscription would. */
+type Receiver = (subject: string, body: Uint8Array, replyTo: string) => void
+
 export class Requests {
   readonly #deps: RequestsDeps
   /** By the number a token begins with. A map with that many changes leaves garbage that lives long (see `ListenerList`). */
@@ -57,6 +60,8 @@ export class Requests {
   readonly #freeSlots: number[] = []
   readonly #subscription: Subscription
   readonly #outgoing: OutgoingReplies
+  /** By the subject that they serve. */
+  readonly #local = new Map<string, { readonly receive: Receiver; isSole(): boolean }>()
   #token = 0
   #inProgress = 0
   /** Open requests that are feeds. Their number is limited by whoever opens them. */
@@ -67,7 +72,10 @@ export class Requests {
   constructor(deps: RequestsDeps) {
     this.#deps = deps
     const { nc, replyPrefix, clock } = deps
-    this.#outgoing = new OutgoingReplies(nc, clock)
+    this.#outgoing = new OutgoingReplies(nc, clock, {
+      prefix: replyPrefix,
+      take: reply => this.#takeOwn(reply),
+    })
     this.#subscription = nc.subscribe(`${replyPrefix}.*`, {
       callback: (error, message) => {
         if (error === null) this.#receive(message)
@@ -118,13 +126,38 @@ export class Requests {
   #ask(subject: string, body: Uint8Array, feed: PendingRequest): void {
     feed.sentTo = subject
     try {
-      this.#deps.nc.publish(subject, body, { reply: feed.subject })
+      this.publish(subject, body, feed.subject)
     } catch (error) {
       feed.end()
-      const bytesMax = this.#deps.nc.info?.max_payload ?? Number.POSITIVE_INFINITY
+      const bytesMax = this.#bytesMax
       if (body.length > bytesMax) throw new TooLargeError(feed.what, 'the request', body.length, bytesMax)
       throw lost(feed.what, error)
     }
+  }
+
+  /** Sends a request without waiting for a reply. @throws what publishing throws */
+  publish(subject: string, body: Uint8Array, reply?: string): void {
+    const local = this.#local.size === 0 ? undefined : this.#localFor(subject)
+    const { nc } = this.#deps
+    const options = reply === undefined ? undefined : { reply }
+    if (local?.isSole() !== true || body.length > this.#bytesMax) return nc.publish(subject, body, options)
+    // Later, since the caller may be in the middle of a turn of the shard that it asks.
+    this.#deps.clock.soon(() => {
+      if (this.#localFor(subject) === local) local.receive(subject, body, reply ?? '')
+      else if (!nc.isClosed() && !nc.isDraining()) nc.publish(subject, body, options)
+    })
+  }
+
+  /** For a subject that is served with one or two wildcards at its end. */
+  #localFor(subject: string) {
+    const parent = subject.slice(0, subject.lastIndexOf('.'))
+    return (
+      this.#local.get(`${parent}.*`) ?? this.#local.get(`${parent.slice(0, parent.lastIndexOf('.'))}.*.*`)
+    )
+  }
+
+  get #bytesMax(): number {
+    return this.#deps.nc.info?.max_payload ?? Number.POSITIVE_INFINITY
   }
 
   #wait(what: string, timeoutMs: number | undefined, listener: FeedListener): PendingRequest {
@@ -157,31 +190,36 @@ export class Requests {
 
   /**
    * Handles requests on a subject whose last token is passed to the handler. Returns a function that ends it. The handler must not
-   * throw. Of several subscribers with the same queue one answers.
+   * throw.
+   * @param isSole whether no other process may serve the subject now. Then this object's own requests skip the servers.
    */
-  serve(subject: string, handler: Handler, queue?: string): () => void {
+  serve(subject: string, handler: Handler, isSole?: () => boolean): () => void {
     const { nc, limits } = this.#deps
+    const receive: Receiver = (sentTo, request, to) => {
+      const lastToken = sentTo.slice(sentTo.lastIndexOf('.') + 1)
+      const weight = lastToken === FEED_TOKEN ? 0 : 1
+      // An ignored request is repeated by its sender after a timeout.
+      if (this.#inProgress + weight > limits.remoteRequestsMax) return
+      this.#inProgress += weight
+      const reply = (body: Uint8Array) => {
+        if (to !== '') this.sendReply(to, body)
+      }
+      void handler(lastToken, request, { subject: to, sentTo, reply })
+        .then(reply)
+        .finally(() => {
+          this.#inProgress -= weight
+        })
+    }
     const subscription = nc.subscribe(subject, {
-      queue,
       callback: (error, message) => {
-        if (error !== null) return
-        const lastToken = message.subject.slice(message.subject.lastIndexOf('.') + 1)
-        const weight = lastToken === FEED_TOKEN ? 0 : 1
-        // An ignored request is repeated by its sender after a timeout.
-        if (this.#inProgress + weight > limits.remoteRequestsMax) return
-        this.#inProgress += weight
-        const to = message.reply ?? ''
-        const reply = (body: Uint8Array) => {
-          if (to !== '') this.sendReply(to, body)
-        }
-        void handler(lastToken, message.data, { subject: to, sentTo: message.subject, reply })
-          .then(reply)
-          .finally(() => {
-            this.#inProgress -= weight
-          })
+        if (error === null) receive(message.subject, message.data, message.reply ?? '')
       },
     })
-    return () => subscription.unsubscribe()
+    if (isSole !== undefined) this.#local.set(subject, { receive, isSole })
+    return () => {
+      subscription.unsubscribe()
+      if (this.#local.get(subject)?.receive === receive) this.#local.delete(subject)
+    }
   }
 
   /** Sends a reply, in parts if necessary. Without effect when the client is gone. */
@@ -216,6 +254,13 @@ export class Requests {
     if (token === BATCH_TOKEN) return unpackReplies(data, (one, body) => this.#waitingFor(one)?.take(body))
     const waiting = this.#waitingFor(token)
     if (waiting !== undefined) this.#take(waiting, message)
+  }
+
+  #takeOwn({ token, body }: BatchedReply): void {
+    const { remoteReplyBytesMax: bytesMax } = this.#deps.limits
+    const waiting = this.#waitingFor(token)
+    if (body.length > bytesMax) waiting?.lose(new TooLargeError('', 'the reply', body.length, bytesMax))
+    else waiting?.take(body)
   }
 
   /** Undefined when nobody waits for it any more. */
@@ -268,6 +313,12 @@ const HEADROOM_BYTES = 4_096
 /** Larger replies gain nothing from being sent together. */
 const SMALL_BYTES_MAX = 16 * 1024
 
+/** Takes the replies that a process sends to itself. */
+interface OwnReplies {
+  readonly prefix: string
+  take(reply: BatchedReply): void
+}
+
 interface ReplyBatch {
   readonly replies: BatchedReply[]
   bytes: number
@@ -285,9 +336,12 @@ class OutgoingReplies {
   readonly #partBytes: number
   /** By subject without the token. */
   readonly #batches = new Map<string, ReplyBatch>()
+  readonly #own: OwnReplies
+  #toOwn: BatchedReply[] = []
   #isDue = false
 
-  constructor(nc: NatsConnection, clock: Clock) {
+  constructor(nc: NatsConnection, clock: Clock, own: OwnReplies) {
+    this.#own = own
     this.#nc = nc
     this.#clock = clock
     this.#partBytes = (nc.info?.max_payload ?? 1024 * 1024) - HEADROOM_BYTES
@@ -299,6 +353,10 @@ class OutgoingReplies {
     const dot = subject.lastIndexOf('.')
     if (subject[dot + 1] !== BATCH_TOKEN) return this.#sendAlone(subject, body)
     const to = subject.slice(0, dot)
+    if (to === this.#own.prefix) {
+      this.#toOwn.push({ token: subject.slice(dot + 1), body })
+      return this.#flushSoon()
+    }
     if (body.length > SMALL_BYTES_MAX) {
       this.#flush(to)
       return this.#sendAlone(subject, body)
@@ -319,11 +377,18 @@ class OutgoingReplies {
     }
     batch.replies.push(reply)
     batch.bytes += bytes
+    this.#flushSoon()
+  }
+
+  #flushSoon(): void {
     if (this.#isDue) return
     this.#isDue = true
     this.#clock.soon(() => {
       this.#isDue = false
       for (const client of [...this.#batches.keys()]) this.#flush(client)
+      const own = this.#toOwn
+      this.#toOwn = []
+      for (const reply of own) this.#own.take(reply)
     })
   }
 

@@ -286,7 +286,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
       memberSession: () => membership.memberSession,
       isGone: at => membership.isGone(at),
       queueNetwork: queueNetwork(number, rest.client, rest.limits),
-      hosts: () => this.owned.length,
+      hosts: () => this.actors.shards,
       detachedAttempts: this.#detachedAttempts,
       poisonLock: this.#poisonLock,
       suspectsLock: this.#suspectsLock,

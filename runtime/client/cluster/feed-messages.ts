@@ -67,4 +67,6 @@ export interface FeedRequest {
   readonly after?: number
   /** Whether to send only value, tags and status besides the encoded state. */
   readonly isBare?: boolean
+  /** Whether the subscriber only waits for the actor's end, so that states before it may be left out. Older owners send them all. */
+  readonly isForEnd?: boolean
 }

@@ -186,6 +186,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     return {
       toSnapshot: this.#toSnapshot,
       matches: matches as Predicate<L>,
+      isEnd: until === hasEnded,
       never: neverFor(this.id, path, isRoot ? behavior : undefined),
       began: this.#service.clock.elapsed(),
     }
@@ -213,7 +214,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     // A workflow may take years; for others the timeout is that of every wait.
     const { behavior, service } = this.#to
     const { timeoutMs = behavior.kind === 'workflow' ? TIMEOUT_MS_MAX : undefined, signal } = options
-    const ended = await this.waitFor(snapshot => statusOf(snapshot) !== 'active', { timeoutMs, signal })
+    const ended = await this.waitFor(hasEnded, { timeoutMs, signal })
     const { status, output, error } = ended as unknown as {
       status: string
       output: OutputFrom<L>
@@ -384,8 +385,8 @@ function startsWithoutInput({ address, behavior }: Recipient): boolean {
   return behavior.readsInput !== true && behavior.create === undefined && parentOf(address) === undefined
 }
 
-function statusOf(snapshot: unknown): string {
-  return (snapshot as { status: string }).status
+function hasEnded(snapshot: unknown): boolean {
+  return (snapshot as { status: string }).status !== 'active'
 }
 
 /** A child's state, decoded with the child's own definition; the service may know only that of the root. */

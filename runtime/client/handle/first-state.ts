@@ -22,6 +22,8 @@ import type { ActorService, CommittedState } from './service.js'
 export interface StateCondition<Found> {
   toSnapshot(committed: CommittedState): Found
   matches(found: Found): boolean
+  /** Whether it matches exactly when the actor has ended. */
+  readonly isEnd?: boolean
   /** Called for a state that does not match: the error if no later state can match; undefined if one may. */
   never(committed: CommittedState, commandId: string | undefined): PerdureError | undefined
 }
@@ -78,7 +80,8 @@ export function firstFromNow<Found>(
       cancelAlarm()
       listener(committed)
     }
-    const { now, stop } = service.watch(address, next, error => {
+    const watch = (condition.isEnd === true && service.watchForEnd) || service.watch
+    const { now, stop } = watch.call(service, address, next, error => {
       if (error !== undefined) fail(error)
       else if (presence === 'present') fail(new RemovedError(address))
     })

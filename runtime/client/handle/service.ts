@@ -98,6 +98,8 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   follow(address: Address, listener: (committed: CommittedState) => void, onLost?: OnLost): () => void
   /** `follow`, together with the actor as last committed, after which the listener's states begin. */
   watch(address: Address, listener: (committed: CommittedState) => void, onLost?: OnLost): Watch
+  /** `watch` for a wait for the actor's end: states before it may be left out. Absent: that would save nothing. */
+  watchForEnd?(address: Address, listener: (committed: CommittedState) => void, onLost?: OnLost): Watch
   /** Calls the listener for each event that the actor publishes, and that its running activities emit. */
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void
   /** Calls the listener once when the runtime has ended, or the client is closed. Returns a function that removes it. */

@@ -99,6 +99,8 @@ export class RemoteService implements ActorService {
   readonly #readBarrier: SubscriptionBarrier
   readonly #perActorLimiter: PerActorLimiter
   readonly #subscriptions = new Map<Address, SharedSubscription>()
+  /** Those that may skip the states before the actor's end. */
+  readonly #endSubscriptions = new Map<Address, SharedSubscription>()
   readonly #eventSubscriptions = new Set<EventSubscription>()
   /** Listeners for the end of the runtime; each wait adds one. */
   readonly #ends = new ListenerList<(error: PerdureError) => void>()
@@ -308,13 +310,24 @@ export class RemoteService implements ActorService {
 
   /** @throws OverloadedError as `follow` does. */
   watch(address: Address, listener: (committed: CommittedState) => void, onLost?: OnLost): Watch {
-    const subscription = this.#subscriptions.get(address) ?? this.#subscribe(address)
-    const watch = subscription.add(listener, onLost)
+    const subscription = this.#subscriptions.get(address) ?? this.#subscribe(address, this.#subscriptions)
+    return this.#held(address, subscription.add(listener, onLost))
+  }
+
+  watchForEnd(address: Address, listener: (committed: CommittedState) => void, onLost?: OnLost): Watch {
+    if (this.#deps.api.isCluster !== true || this.#subscriptions.has(address))
+      return this.watch(address, listener, onLost)
+    const subscription =
+      this.#endSubscriptions.get(address) ?? this.#subscribe(address, this.#endSubscriptions)
+    return this.#held(address, subscription.add(listener, onLost))
+  }
+
+  #held(address: Address, watch: Watch): Watch {
     this.#subscriptionBarrier.hold(address, watch.now)
     return watch
   }
 
-  #subscribe(address: Address): SharedSubscription {
+  #subscribe(address: Address, into: Map<Address, SharedSubscription>): SharedSubscription {
     this.#assertCapacity()
     const subscription: SharedSubscription = new SharedSubscription(
       {
@@ -322,15 +335,15 @@ export class RemoteService implements ActorService {
           const get = async () => (isWanted() ? this.#deps.api.get({ address }) : undefined)
           return this.#optionalState(await this.#reconnecting.retry(get, undefined, this.#endless(address)))
         },
-        watch: listener => this.#watch(address, listener),
+        watch: listener => this.#watch(address, listener, into === this.#endSubscriptions),
         onFailed: error => this.#logFailed(address, error),
         logger: this.#deps.logger,
       },
       () => {
-        if (this.#subscriptions.get(address) === subscription) this.#subscriptions.delete(address)
+        if (into.get(address) === subscription) into.delete(address)
       },
     )
-    this.#subscriptions.set(address, subscription)
+    into.set(address, subscription)
     return subscription
   }
 
@@ -378,7 +391,7 @@ export class RemoteService implements ActorService {
   #assertCapacity(): void {
     const { remoteStreamsMax, clusterSubscriptionsMax } = this.limits
     const max = Math.max(remoteStreamsMax, this.#deps.api.isCluster === true ? clusterSubscriptionsMax : 0)
-    if (this.#subscriptions.size + this.#eventSubscriptions.size >= max)
+    if (this.#subscriptions.size + this.#endSubscriptions.size + this.#eventSubscriptions.size >= max)
       throw new OverloadedError('the subscriptions of this client', max)
   }
 
@@ -431,11 +444,12 @@ export class RemoteService implements ActorService {
   }
 
   /** The current state and each one after it, without gaps, over restarts of the runtime. */
-  #watch(address: Address, listener: WatchListener): () => void {
-    return watchThroughRestarts(this.#deps.api, address, this.#endless(address), {
-      next: view => listener.next(view && this.#stateOf(view)),
-      failed: error => listener.failed(error),
-    })
+  #watch(address: Address, listener: WatchListener, isForEnd: boolean): () => void {
+    const decoding = {
+      next: (view: StateView | undefined) => listener.next(view && this.#stateOf(view)),
+      failed: (error: unknown) => listener.failed(error),
+    }
+    return watchThroughRestarts(this.#deps.api, address, this.#endless(address), decoding, isForEnd)
   }
 
   async *entries(address: Address, after: number): AsyncGenerator<JournalEntry> {
@@ -492,10 +506,10 @@ export class RemoteService implements ActorService {
   end(error: PerdureError): void {
     this.#removeBlobSource()
     this.#reconnecting.end(error)
-    for (const subscription of [...this.#subscriptions.values(), ...this.#eventSubscriptions])
-      subscription.end()
-    this.#subscriptions.clear()
-    this.#eventSubscriptions.clear()
+    for (const subscriptions of [this.#subscriptions, this.#endSubscriptions, this.#eventSubscriptions]) {
+      for (const subscription of [...subscriptions.values()]) subscription.end()
+      subscriptions.clear()
+    }
     for (const listener of this.#ends.all()) listener(error)
   }
 

@@ -40,9 +40,10 @@ export interface RemoteApi extends Api {
   /**
    * Delivers the current state, undefined if the actor does not exist, and then each one after it; with `after`, only states after that
    * entry, or undefined first if the actor that had it was removed. Returns a function that ends it. Absent: the state is read with `get` and followed with `changes`.
+   * With `isForEnd`, states of an active actor may be left out.
    */
   watch?(
-    request: { readonly address: Address; readonly after?: number },
+    request: { readonly address: Address; readonly after?: number; readonly isForEnd?: boolean },
     listener: StatesListener,
   ): () => void
 }
@@ -60,6 +61,7 @@ export function watchThroughRestarts(
   address: Address,
   outage: Outage,
   listener: RestartListener,
+  isForEnd = false,
 ): () => void {
   let after: number | undefined
   let stop = () => {}
@@ -67,7 +69,8 @@ export function watchThroughRestarts(
   const subscribe = () => {
     if (isOver) return
     try {
-      stop = api.watch?.({ address, after }, resuming) ?? watchByChanges(api, address, after, resuming)
+      stop =
+        api.watch?.({ address, after, isForEnd }, resuming) ?? watchByChanges(api, address, after, resuming)
     } catch (error) {
       resuming.lost(error)
     }

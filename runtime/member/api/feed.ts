@@ -27,6 +27,10 @@ export class Feed {
   readonly #deps: FeedDeps
   readonly #request: FeedRequest
   #left: number
+  /** Whether the subscriber knows that the actor exists. */
+  #isKnown: boolean
+  /** The newest state, if it was left out. It is sent at the end, so that the next feed need not read the history. */
+  #skipped: CommittedState | undefined
   #isOver = false
   readonly #stops: (() => void)[] = []
   #resolve: () => void = () => {}
@@ -35,6 +39,7 @@ export class Feed {
   constructor(request: FeedRequest, deps: FeedDeps) {
     this.#request = request
     this.#deps = deps
+    this.#isKnown = (request.after ?? 0) > 0
     this.#left = deps.limits.readAheadEntriesMax
   }
 
@@ -52,6 +57,7 @@ export class Feed {
   }
 
   end(): void {
+    if (this.#skipped !== undefined && !this.#isOver) this.#sendState(this.#skipped)
     this.#over(this.#resolve)
   }
 
@@ -84,12 +90,19 @@ export class Feed {
   }
 
   #push(state: CommittedState): undefined {
+    const maySkip = this.#request.isForEnd === true && this.#isKnown
+    if (maySkip && state.snapshot.status === 'active' && state.failure === undefined) {
+      this.#skipped = state
+      return
+    }
     this.#sendState(state)
     if (--this.#left <= 0) this.end()
   }
 
   #sendState(state: CommittedState | undefined): void {
     const { address, isBare = false } = this.#request
+    this.#isKnown = state !== undefined
+    this.#skipped = undefined
     this.#deps.send(state === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, state, isBare))
   }
 

@@ -23,6 +23,11 @@ export class MemberActors implements InspectSource {
     this.#shardOf = shardOf
   }
 
+  /** The number of shards. */
+  get shards(): number {
+    return this.#shards.size
+  }
+
   add(number: number, shard: Shard): void {
     this.#shards.set(number, shard)
     this.#follow(number, shard)

@@ -85,11 +85,15 @@ export class ShardEndpoints {
       limits,
       logger,
     })
-    const stop = client.requests.serve(verbsOf(number), (verb, body, requester) =>
-      verbs.handle(verb, body, requester),
+    const stop = client.requests.serve(
+      verbsOf(number),
+      (verb, body, requester) => verbs.handle(verb, body, requester),
+      isStillOwned,
     )
-    const stopTyped = client.requests.serve(`${verbsOf(number)}.*`, (verb, body, requester) =>
-      verbs.handle(verb, body, requester, requester.sentTo.split('.').at(-2)),
+    const stopTyped = client.requests.serve(
+      `${verbsOf(number)}.*`,
+      (verb, body, requester) => verbs.handle(verb, body, requester, requester.sentTo.split('.').at(-2)),
+      isStillOwned,
     )
     this.#verbs.set(number, () => {
       stop()

@@ -74,6 +74,20 @@ suite('a feed of an actor', () => {
     assert.deepEqual(quiet.told, [10])
   })
 
+  test('for a wait for the end leaves out the states between the start and the end, except its last', async () => {
+    await using rt = await engineWorld([counter])
+    const c = rt.actor(counter, 'c')
+    const first = feedOf(rt, { isForEnd: true })
+    for (let n = 0; n < 3; n++) await c.send({ type: 'ADD', n: 1 })
+    assert.deepEqual(first.told, ['nobody', 1])
+    first.feed.end()
+    assert.deepEqual(first.told, ['nobody', 1, 4])
+    const second = feedOf(rt, { isForEnd: true, after: 4 })
+    await c.send({ type: 'ADD', n: 1 })
+    await c.terminate('a test')
+    assert.deepEqual(second.told, [6])
+  })
+
   test('rejects when the runtime stops', async () => {
     const rt = await engineWorld([counter])
     const { ended } = feedOf(rt, {})
