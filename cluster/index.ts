@@ -73,6 +73,6 @@ export {
   missingStreamsMessage,
   streamInfo,
 } from './streams/check-streams.js'
-export { type ClusterShape, DEFAULT_SHARDS, prepareStreams } from './streams/setup.js'
+export { type ClusterShape, DEFAULT_SHARDS, FORMER_DEFAULT_SHARDS, prepareStreams } from './streams/setup.js'
 export type { ClusterLayout } from './streams/stream-plans.js'
 export { packFrame, readFrame } from './wire/reply.js'

@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto'
 import type { ClusterConnection } from '../connection/connection.js'
 import { namesOf } from '../connection/names.js'
 import { streamInfo } from '../streams/check-streams.js'
+import { DEFAULT_SHARDS } from '../streams/setup.js'
 import { type ClusterLayout, shardsOf } from '../streams/stream-plans.js'
 import { ClusterNotes } from './buckets.js'
 import { isBeingRestored } from './reservations.js'
@@ -21,6 +22,8 @@ export interface StoredCluster {
   readonly remains: readonly string[]
   readonly id: string | undefined
   readonly shards: number | undefined
+  /** While the stream of commands is missing: whether the others show more shards than the default. Undefined if they show none. */
+  readonly exceedsDefault: boolean | undefined
   readonly isBeingRestored: boolean
 }
 
@@ -47,7 +50,16 @@ export async function readStoredCluster(
   const existing = others.filter((_, index) => later[index] !== undefined)
   const notes = existing.includes(shardsBucket) ? new ClusterNotes(connection, names) : undefined
   const note = await notes?.get<IdentityNote>(KEY)
+  const wasOwned = async (shard: number) => {
+    const last = { last_by_subj: names.commits(shard) }
+    if (log !== undefined && (await connection.jsm.streams.getMessage(names.journalStream, last)) !== null)
+      return true
+    return (await notes?.get(String(shard))) !== undefined
+  }
+  const [hasFirst, hasMore] =
+    commands === undefined ? await Promise.all([0, DEFAULT_SHARDS].map(wasOwned)) : []
   return {
+    exceedsDefault: hasFirst || hasMore ? hasMore : undefined,
     name: names.name,
     logStream: names.journalStream,
     log: log && { created: log.created, isUnused: log.state.last_seq === 0 },

@@ -40,6 +40,8 @@ import {
 
 /** Settings of a cluster. What is absent is taken from existing streams, or else is the default. */
 export interface ClusterShape extends Partial<StreamShape> {
+  /** Replaces `DEFAULT_SHARDS`. */
+  readonly defaultShards?: number
   /** Refuse missing streams instead of creating them, for clients. */
   readonly mustExist?: boolean
   /**
@@ -51,7 +53,10 @@ export interface ClusterShape extends Partial<StreamShape> {
   readonly reserve?: () => Promise<void>
 }
 
-export const DEFAULT_SHARDS = 64
+/** Each busy shard makes commits of its own, so more shards cost more for the same load; fewer spread unevenly over members. */
+export const DEFAULT_SHARDS = 16
+/** The default of releases before format 5. */
+export const FORMER_DEFAULT_SHARDS = 64
 
 const DEFAULTS: StreamShape = {
   shards: DEFAULT_SHARDS,
@@ -104,8 +109,16 @@ export async function prepareStreams(
     await ensure(jsm, bucketPlan(names.shardsBucket, wanted), false)
     await shape.reserve()
   }
-  for (const plan of streamPlans(names, wanted))
-    infos.set(plan.config.name, await ensure(jsm, plan, shape.mustExist === true))
+  try {
+    for (const plan of streamPlans(names, wanted))
+      infos.set(plan.config.name, await ensure(jsm, plan, shape.mustExist === true))
+  } catch (error) {
+    // A member with another number of shards was faster, and this one has asked for none.
+    const mayAdopt = existing === undefined && shape.shards === undefined && shape.reserve === undefined
+    if (!mayAdopt || !(error instanceof SetupError) || error.details.field !== 'subject_transform')
+      throw error
+    return await prepareStreams(connection, clusterName, shape, limits)
+  }
   const [commands, journal, events] = [names.commandsStream, names.journalStream, names.eventsStream].map(
     stream => infos.get(stream)!,
   ) as [StreamInfo, StreamInfo, StreamInfo]
@@ -138,10 +151,10 @@ function wantedShape(
   existing: StreamInfo | undefined,
   capacity: AccountCapacity,
 ): StreamShape {
-  const { mustExist, recreatedAbove, reserve, ...asked } = shape
+  const { mustExist, recreatedAbove, reserve, defaultShards = DEFAULT_SHARDS, ...asked } = shape
   const given = defined(asked)
   const made = existing === undefined ? undefined : shardsOf(existing)
-  const shards = shape.shards ?? made ?? shardsWithin(capacity, DEFAULTS.shards)
+  const shards = shape.shards ?? made ?? shardsWithin(capacity, defaultShards)
   for (const [name, value] of Object.entries({ ...given, shards }))
     if (!Number.isInteger(value) || value < 1)
       throw new SetupError('InvalidDefinition', `${name}: expected a positive integer, found ${value}`)

@@ -13,6 +13,7 @@ import {
   type ClusterLayout,
   ClusterNotes,
   DEFAULT_SHARDS,
+  FORMER_DEFAULT_SHARDS,
   identityFromLog,
   readStoredCluster,
   restoreIncomplete,
@@ -71,8 +72,10 @@ export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirec
   const found: Found = { ...deps, file, stored, copies }
   assertLogExists(found)
   if (stored.id !== undefined) assertIdentity(found, stored.id)
+  const defaultShards = defaultShardsFor(found)
   const shape = {
-    shards: shardsFor(found),
+    shards: shardsFor(found, defaultShards),
+    defaultShards,
     replicas: cluster.replicas,
     recreatedAbove: cluster.acceptLogLoss === true ? highestIncarnation(copies()) : undefined,
   }
@@ -140,14 +143,25 @@ function assertIdentity(found: Found, id: string): void {
     throw anotherCluster(found, id)
 }
 
+/** A cluster of an earlier release that has lost its stream of commands keeps that release's default. Its directories name no number. */
+function defaultShardsFor(found: Found): number {
+  const { file, stored, cluster, path } = found
+  if ((cluster.shards ?? stored.shards ?? file?.shards) !== undefined) return DEFAULT_SHARDS
+  const copies = shardsIn(path)
+  const isFormer =
+    copies.some(shard => shard >= DEFAULT_SHARDS) ||
+    (stored.exceedsDefault ?? (copies.length > 0 && fitsShards(found, FORMER_DEFAULT_SHARDS)))
+  return isFormer ? FORMER_DEFAULT_SHARDS : DEFAULT_SHARDS
+}
+
 /** Another number of shards would look for actors in journals that do not hold them. */
-function shardsFor(found: Found): number | undefined {
+function shardsFor(found: Found, defaultShards: number): number | undefined {
   const { file, stored, cluster, path } = found
   const asked = cluster.shards ?? stored.shards
   // Refused with the settings of the streams.
   if (stored.shards !== undefined && asked !== stored.shards) return asked
   const isConsistent =
-    file === undefined ? fitsShards(found, asked ?? DEFAULT_SHARDS) : (asked ?? file.shards) === file.shards
+    file === undefined ? fitsShards(found, asked ?? defaultShards) : (asked ?? file.shards) === file.shards
   if (isConsistent) return asked ?? file?.shards
   const expected = file?.shards ?? 'another number of'
   const advice =
@@ -157,8 +171,8 @@ function shardsFor(found: Found): number | undefined {
         'start with --accept-log-loss and the --shards that the cluster was created with'
   throw new SetupError(
     'StreamMismatch',
-    `${resolve(path)} belongs to a cluster with ${expected} shards, not ${asked ?? DEFAULT_SHARDS}: ${advice}`,
-    { stream: stored.logStream, field: 'shards', expected: file?.shards, found: asked ?? DEFAULT_SHARDS },
+    `${resolve(path)} belongs to a cluster with ${expected} shards, not ${asked ?? defaultShards}: ${advice}`,
+    { stream: stored.logStream, field: 'shards', expected: file?.shards, found: asked ?? defaultShards },
   )
 }
 

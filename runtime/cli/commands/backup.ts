@@ -74,7 +74,7 @@ export function restoreCommand(): Command {
     .addOption(clusterNameOption())
     .option(
       '--shards <n>',
-      'shards of the new cluster; default: as in the backup, or 64',
+      'shards of the new cluster; default: as in the backup, or 16',
       parsePositiveInteger,
     )
     .option('--replicas <n>', 'number of servers that store each message (1)', parsePositiveInteger)

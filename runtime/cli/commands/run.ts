@@ -64,7 +64,7 @@ export function runCommand(): Command {
       .option('--member <id>', "the member's name; default: made from host and process", nonEmpty)
       .option(
         '--shards <n>',
-        'for a new cluster: number of shards, which only a restore can change (64)',
+        'for a new cluster: number of shards, which only a restore can change (16)',
         parseInteger,
       )
       .option(

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { shardOf } from '../../../cluster/index.js'
 import { assign } from '../../../cluster/members/assignment.js'
+import { shardsOf } from '../../../cluster/streams/stream-plans.js'
 import { createRuntime } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { strict } from '../../support/http-world.js'
@@ -19,7 +20,7 @@ const noWait = { logRemadeWaitMs: 1 }
 const two = { shards: 2 }
 
 const keyIn = (shard: number, shards: number) =>
-  Array.from({ length: 99 }, (_, n) => `s-${n}`).find(
+  Array.from({ length: 999 }, (_, n) => `s-${n}`).find(
     key => shardOf(`${strict.type}/${key}`, shards) === shard,
   )!
 
@@ -252,6 +253,25 @@ test('journals do not continue with another number of shards', async t => {
       message: /shards, not 1: start with the --shards/,
     })
   assert.deepEqual(await streams(), [])
+})
+
+test('a cluster with the former default of shards keeps it when its streams are lost', async t => {
+  const { world, lose, jsm, forgetIdentity } = await open(t)
+  const unsaid = { ...accepting, shards: undefined }
+  const first = await world.start('old', { shards: 64 })
+  await add(first, keyIn(20, 64), 1)
+  await world.stop('old')
+  await forgetIdentity('old')
+  // The other streams show the number to a new member; a directory shows it when all are lost.
+  for (const [id, lost] of [
+    ['new', /_COMMANDS/],
+    ['old', /./],
+  ] as const) {
+    await lose(lost)
+    await world.start(id, unsaid)
+    await world.stop(id)
+    assert.equal(shardsOf(await jsm.streams.info('PERDURE_COMMANDS')), 64)
+  }
 })
 
 test('adding or removing `cluster` is refused on a directory with actors, and only there', async t => {
