@@ -37,8 +37,8 @@ export const internalLimits = {
   retryMaxMs: 60_000,
   /** Commits that may wait to be materialized; beyond that, a commit materializes first. */
   unsettledSegmentsMax: 256,
-  /** Entries materialized at a time, which a new commit may have to wait for. */
-  settleSliceEntriesMax: 512,
+  /** Entries materialized before a slice looks whether a commit waits. */
+  settleSliceEntriesMax: 128,
   /** Idle time after which commits are materialized. */
   settleAfterMs: 50,
   /** Size at which the write-ahead log is emptied during a pause between commits. */

@@ -98,7 +98,7 @@ export const documentedLimits = {
    * from patches.
    */
   unsettledSharedBytesMax: 64 * 1024 * 1024,
-  /** Size of the write-ahead log at which a commit empties it. Under load its file is reused. */
+  /** Size of the write-ahead log at which it is copied into the journal's file. Under load the log's file is reused. */
   walBytesMax: 4 * 1024 * 1024,
   /** How often expired actors and old entries are searched for. */
   retentionSweepMs: 60_000,

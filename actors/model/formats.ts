@@ -51,8 +51,8 @@
  *    `fetchesHistories`, `isFetching` and the lists of shards in a member's replies to `shards` and `drain`, which older members ignore.
  *    `end` in the note of the longest journal, and the hash at the start of a recreated log (runtime/member/shards/replicated-log.ts), which older
  *    members ignore.
- *    Commits in the table `new_segment`, and compressed segments and records (journal/sqlite/tables/segment-table.ts): only in journals
- *    and checkpoints of schema 12.
+ *    Commits in the table `new_segment`, compressed segments and records (journal/sqlite/tables/segment-table.ts), and the short form
+ *    of history pages: only in journals and checkpoints of schema 12.
  *    `ActorRecord.cancelled`; `worker` of the operation `claim` and of a failure. Older members ignore it in polls and grants.
  *    `Command.caller` and `Commit.audit` (audit.ts), and the request `audit` between members. Older members ignore the header `Perdure-Caller`
  *    and `caller` in requests, so those are sent at once.

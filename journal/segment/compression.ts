@@ -26,7 +26,7 @@ export function compressed(bytes: Buffer): Buffer {
   const stream = brotliCompressSync(bytes, {
     chunkSize: Math.min(bytes.length, CHUNK_BYTES_MAX),
     params: {
-      [constants.BROTLI_PARAM_QUALITY]: bytes.length < SMALL_BYTES ? 2 : 0,
+      [constants.BROTLI_PARAM_QUALITY]: bytes.length < SMALL_BYTES ? 2 : 1,
       [constants.BROTLI_PARAM_LGWIN]: WINDOW_BITS,
     },
   })

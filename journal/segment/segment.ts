@@ -124,6 +124,8 @@ export interface PackedSegment {
   readonly at: number
   readonly entries: Buffer
   readonly records: Buffer
+  /** Whether it adds or removes dead letters, if that is known. To find out, all its events have to be decoded. */
+  readonly hasLetters?: boolean
 }
 
 export type Segment = SegmentStub & PackedSegment
@@ -171,7 +173,8 @@ export const chainStart = Buffer.alloc(32)
 export function packSegment(number: number, commit: Commit, statesBefore?: StatesBefore): PackedSegment {
   const last = commit.first + commit.entries.length - 1
   const { entries, records } = packed.get(commit) ?? packCommit(commit, statesBefore)
-  return { number, first: commit.first, last, at: commit.at, entries, records }
+  const hasLetters = commit.deadLetters.length + commit.settledLetters.length > 0
+  return { number, first: commit.first, last, at: commit.at, entries, records, hasLetters }
 }
 
 type PackedCommit = Pick<PackedSegment, 'entries' | 'records'>
@@ -382,8 +385,9 @@ export function recordsIn(records: Buffer): SegmentRecord[] {
   }))
 }
 
-export function contentsOf({ entries, records }: PackedSegment): SegmentContents {
-  const { deadLetters, settledLetters } = tailOf(entries)
+export function contentsOf({ entries, records, hasLetters }: PackedSegment): SegmentContents {
+  const { deadLetters, settledLetters } =
+    hasLetters === false ? { deadLetters: [], settledLetters: [] } : tailOf(entries)
   const stored = recordsIn(records)
   const heads: EntryHead[] = []
   for (let at = 0, count = entryCount(entries); at < count; at++) heads.push(entryHead(frameAt(entries, at)))

@@ -10,8 +10,8 @@ import { type TaskResult, unwrapResult } from './result.js'
 
 /** A thread's `workerData`. */
 export interface ThreadData {
-  /** `write` writes journals, `checkpoint` packs and unpacks checkpoints, `copy` copies a journal. */
-  readonly job: 'write' | 'checkpoint' | 'copy'
+  /** `write` writes journals, `wal` copies a write-ahead log, `checkpoint` packs and unpacks checkpoints, `copy` copies a journal. */
+  readonly job: 'write' | 'wal' | 'checkpoint' | 'copy'
   readonly task?: unknown
 }
 

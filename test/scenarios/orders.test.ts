@@ -81,6 +81,7 @@ describe('the real orders', { skip: !existsSync(realOrders) && `no ${realOrders}
         [run.kills, run.orders, run.commands, run.agreement?.agreeing],
         [kills, 2_000, 9_389, 2_000],
       )
+      assert.ok(run.journal.bytes / run.orders <= 10_240, `${run.journal.bytes / run.orders} bytes an order`)
       digests.add(run.journal.digest)
     }
     assert.equal(digests.size, 1)

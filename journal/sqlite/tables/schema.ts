@@ -445,6 +445,26 @@ const withoutSummaries = `
   CREATE TEMP TABLE summary_backfill AS SELECT 0 AS actor, NULL AS letter;
 `
 
+/** Expands the short form of entries (writer/history-json.ts). It reads the long one too, so it stays for the previous release. */
+const shortEntries = `
+  DROP VIEW history;
+  CREATE VIEW history AS
+    SELECT actor.address AS address,
+      json_extract(entry.value, '$[0]') AS seq,
+      json_extract(entry.value, '$[1]') AS position,
+      ${iso("json_extract(entry.value, '$[2]')")} AS at,
+      CASE entry.value ->> '$[3]' WHEN 0 THEN 'message' WHEN 1 THEN 'result' ELSE entry.value ->> '$[3]' END AS kind,
+      iif(entry.value ->> '$[3]' IN (0, 1), 'applied', entry.value ->> '$[4]') AS outcome,
+      CASE entry.value ->> '$[3]'
+        WHEN 1 THEN json_object('type', '$result', 'id', entry.value -> '$[4][0]', 'attempt', entry.value -> '$[4][1]',
+          'status', 'done', 'output', entry.value -> '$[5]')
+        ELSE entry.value -> '$[5]'
+      END AS event,
+      nullif(entry.value -> '$[6]', 'null') AS value,
+      nullif(entry.value -> '$[7]', 'null') AS error
+    FROM actor JOIN page ON page.actor = actor.no, json_each(page.entries) AS entry;
+`
+
 const dropBlobs = `
   DROP TABLE audit;
   DROP TABLE new_segment;
@@ -493,7 +513,7 @@ const migrations: readonly string[] = [
   losses,
   lists,
   removals,
-  blobs + newSegments + audit + summaries,
+  blobs + newSegments + audit + summaries + shortEntries,
 ]
 
 /** The schema this code reads and writes. */

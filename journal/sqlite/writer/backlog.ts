@@ -11,8 +11,8 @@ import { MemTable, type MemTableActor, type StatesBefore } from '../memtable/mem
 import { ACTORS_AT_ONCE, type Materializer } from './materializer.js'
 import type { RemovalStep } from './row-removal.js'
 
-/** Bytes of commits that may wait to be materialized; beyond that, a commit materializes first. */
-export const BACKLOG_BYTES_MAX = 8 * 1024 * 1024
+/** Bytes of commits that may wait to be materialized; beyond that, a commit materializes first. The file keeps their space. */
+export const BACKLOG_BYTES_MAX = 6 * 1024 * 1024
 
 export type JournalLimits = Pick<
   Limits,
@@ -43,6 +43,9 @@ export type BacklogLimits = Pick<
  */
 const REMOVED_DUE = 512
 const REMOVED_MAX = 16_384
+
+/** The longest slice, in multiples of `settleSliceEntriesMax`. */
+const SLICE_PARTS_MAX = 16
 
 /** An actor's columns and index entries, besides its record. */
 const ACTOR_ROW_BYTES = 512
@@ -133,8 +136,11 @@ export class Backlog {
 
   /** Whether materialization lags the pace at which it ends when the active memtable is half full. */
   get isBehind(): boolean {
-    if (this.#materializing === undefined) return false
-    const { actors, steps, cursor } = this.#materializing
+    return this.#materializing !== undefined && this.#isBehindAt(this.#materializing.cursor)
+  }
+
+  #isBehindAt(cursor: Cursor): boolean {
+    const { actors, steps } = this.#materializing!
     return cursor.actor + cursor.step < (actors.length + steps.length) * 2 * this.#fill
   }
 
@@ -151,8 +157,12 @@ export class Backlog {
   }
 
   /** Writes rows for about `entriesMax` entries. Call it in a transaction, and `materialized` after that. */
-  materialize(materializer: Materializer, entriesMax = this.#limits.settleSliceEntriesMax): Progress {
-    const { memTable, actors, steps, stepsBefore, cursor } = this.#materializing!
+  materialize(
+    materializer: Materializer,
+    entriesMax: number,
+    cursor = this.#materializing!.cursor,
+  ): Progress {
+    const { memTable, actors, steps, stepsBefore } = this.#materializing!
     let { step, actor: at, entry, numbers } = cursor
     let budget = entriesMax
     const stepUpTo = (end: number) => {
@@ -181,6 +191,20 @@ export class Backlog {
     if (step < steps.length) return { step, actor: at, entry, numbers }
     materializer.finish(memTable)
     return 'finished'
+  }
+
+  /**
+   * As `materialize`, but goes on while it is behind or nobody waits. Each transaction writes the pages that it changed,
+   * and many rows share pages of the indexes.
+   */
+  materializeLong(materializer: Materializer, isAwaited: () => boolean): Progress {
+    const entriesMax = this.#limits.settleSliceEntriesMax
+    let progress = this.materialize(materializer, entriesMax)
+    for (let parts = 1; parts < SLICE_PARTS_MAX && progress !== 'finished'; parts++) {
+      if (isAwaited() && !this.#isBehindAt(progress)) break
+      progress = this.materialize(materializer, entriesMax, progress)
+    }
+    return progress
   }
 
   /** Records a committed slice. If it was the last, returns the number of the last materialized commit. */

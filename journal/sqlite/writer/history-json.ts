@@ -16,9 +16,20 @@ const ERROR_AT = entryFields.indexOf('error')
 const BODY_AT = TARGET_AT + 1
 const TOKEN = { id: tokenFields.indexOf('id'), attempt: tokenFields.indexOf('attempt') }
 
-/** Output: an array with `[seq, position, at, kind, outcome, event, value, error]` for each entry. */
+/**
+ * Output: an array with `[seq, position, at, kind, outcome, event, value, error]` for each entry. In the short form, which
+ * the view `history` expands, a missing error is left out, and the most frequent entries have in place of kind, outcome
+ * and event:
+ * - `0, 0, event` for a message that was applied;
+ * - `1, [id, attempt], output` for a successful result that was applied.
+ */
 export class HistoryJson {
   readonly #to = new JsonWriter()
+  readonly #isShort: boolean
+
+  constructor({ isShort = false } = {}) {
+    this.#isShort = isShort
+  }
 
   /**
    * Renders one or more encoded entries. Returns a view that is valid until the next call.
@@ -62,21 +73,35 @@ export class HistoryJson {
     to.seek(commandAt)
     const commandLength = to.list()
     const initial = to.initial
-    if (commandLength <= BODY_AT || !to.value()) return false
-    to.literal(',')
+    const kindAt = to.offset
+    // Skip the command's kind, id and target.
+    if (commandLength <= BODY_AT || !to.skip(BODY_AT)) return false
     const bodyAt = to.offset
     to.seek(outcomeAt)
-    if (!to.value()) return false
+    const isApplied = to.initial === APPLIED
+    if (!to.skip(1)) return false
     const valueAt = to.offset
-    to.literal(',')
+    const isShort = this.#isShort && isApplied && (initial === KINDS.message || initial === KINDS.result)
+    if (!isShort && !(this.#itemAt(kindAt) && this.#itemAt(outcomeAt))) return false
     to.seek(bodyAt)
-    // Skip the command's id and target.
-    if (!to.skip(TARGET_AT) || !this.#event(initial)) return false
+    if (!(isShort ? this.#shortEvent(initial) : this.#event(initial))) return false
     to.seek(valueAt)
-    return (
-      this.#fieldOrNull(length > OUTCOME_AT + 1) && this.#fieldOrNull(length > ERROR_AT) && this.#put(']')
-    )
+    if (!this.#fieldOrNull(length > OUTCOME_AT + 1)) return false
+    const hasError = length > ERROR_AT && !to.isUndefined
+    return ((this.#isShort && !hasError) || this.#fieldOrNull(hasError)) && this.#put(']')
   }
+
+  /** Writes the value at an offset, and a comma. */
+  #itemAt(offset: number): boolean {
+    this.#to.seek(offset)
+    return this.#to.value() && this.#put(',')
+  }
+
+  #shortEvent(initial: number): boolean {
+    if (initial === KINDS.message) return this.#put('0,0,') && this.#to.value()
+    return this.#result('1,[', ',', '],')
+  }
+
   /** Writes the command as `commandAsEvent` would. The read position must be at its body. */
   #event(initial: number): boolean {
     const to = this.#to
@@ -90,24 +115,27 @@ export class HistoryJson {
         to.literal('{"type":"$timer","timer":')
         return to.value() && this.#put('}')
       case KINDS.result:
-        return this.#result()
+        return (
+          this.#result('{"type":"$result","id":', ',"attempt":', ',"status":"done","output":') &&
+          this.#put('}')
+        )
       default:
         return false
     }
   }
 
-  #result(): boolean {
+  #result(beforeId: string, beforeAttempt: string, beforeOutput: string): boolean {
     const to = this.#to
     const length = to.list()
     if (length <= TOKEN.attempt || !to.skip(TOKEN.id)) return false
-    to.literal('{"type":"$result","id":')
+    to.literal(beforeId)
     if (!to.value() || !to.skip(TOKEN.attempt - TOKEN.id - 1)) return false
-    to.literal(',"attempt":')
+    to.literal(beforeAttempt)
     if (!to.value() || !to.skip(length - TOKEN.attempt - 1)) return false
     // A successful outcome is stored as `[output]`.
     if (to.list() !== 1) return false
-    to.literal(',"status":"done","output":')
-    return to.value() && this.#put('}')
+    to.literal(beforeOutput)
+    return to.value()
   }
 
   #fieldOrNull(isPresent: boolean): boolean {
@@ -127,6 +155,9 @@ export class HistoryJson {
 const KINDS = Object.fromEntries(
   Object.keys(commandFields).map(kind => [kind, kind.charCodeAt(0)]),
 ) as Record<Command['kind'], number>
+
+/** No other outcome begins with this letter. */
+const APPLIED = ('applied' satisfies JournalEntry['outcome']).charCodeAt(0)
 
 function entryJson(entry: JournalEntry, position = entry.position): string {
   const { seq, at, command, outcome, value, error } = entry

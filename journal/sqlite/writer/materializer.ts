@@ -56,7 +56,7 @@ export class Materializer {
   readonly #auditRetainMs: number
   readonly #writeFact: Statement
   readonly #removalMark: () => number
-  readonly #json = new HistoryJson()
+  readonly #json: HistoryJson
   #columnsByValue = new Map<string, ValueColumns>()
 
   constructor(
@@ -90,6 +90,7 @@ export class Materializer {
     )
     this.#segments = segments
     this.#mayCompress = hasCurrentSchema(db)
+    this.#json = new HistoryJson({ isShort: this.#mayCompress })
     this.#writeFact = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
     this.#removalMark = () => readRemovalMark(db)
   }
@@ -211,12 +212,13 @@ export class Materializer {
 
   /** Cached, because many actors share a few state values. */
   #valueColumns(value: unknown): ValueColumns {
-    if (typeof value !== 'string') return valueColumnsOf(value)
-    let columns = this.#columnsByValue.get(value)
+    const json = value === undefined ? undefined : JSON.stringify(value)
+    if (json === undefined || json.length > CACHED_VALUE_CHARS_MAX) return valueColumnsOf(value)
+    let columns = this.#columnsByValue.get(json)
     if (columns === undefined) {
       columns = valueColumnsOf(value)
       if (this.#columnsByValue.size >= CACHED_VALUES_MAX) this.#columnsByValue.clear()
-      this.#columnsByValue.set(value, columns)
+      this.#columnsByValue.set(json, columns)
     }
     return columns
   }
@@ -272,6 +274,7 @@ const NO_RECORD = Buffer.alloc(0)
 const NO_CHECKSUM = -1
 
 const CACHED_VALUES_MAX = 1_000
+const CACHED_VALUE_CHARS_MAX = 1_000
 
 interface ValueColumns {
   readonly value: string | null

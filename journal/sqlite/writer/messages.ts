@@ -7,6 +7,7 @@ import type { JournalFiles } from '../../files/directory.js'
 import type { PackedSegment } from '../../segment/segment.js'
 import type { JournalLimits } from './backlog.js'
 import type { MaintenanceTask, Report } from './journal-writer.js'
+import type { CopierTask } from './wal-copier.js'
 
 /** Sent to the thread to open a journal. */
 export interface ThreadSetup {
@@ -18,6 +19,8 @@ export interface ThreadSetup {
   readonly port: import('node:worker_threads').MessagePort
   /** A counter that is incremented with each reply, for `Atomics.wait`. */
   readonly signal: Int32Array
+  /** The number of requests that were sent and not yet taken, which the thread reads during its work. */
+  readonly requests: Int32Array
 }
 
 /** The sizes of a segment's entries and records, which follow each other in the request's `bytes`. */
@@ -48,6 +51,7 @@ export type WriterRequest =
 export type Message =
   | Exclude<Report, { error: unknown }>
   | { readonly kind: 'refused' | 'failed' | 'stalled'; readonly failure: Failure }
+  | { readonly kind: 'start-copier'; readonly task: CopierTask }
   /** The end of the oldest `run-async`. */
   | { readonly kind: 'done'; readonly failure?: Failure }
   | { readonly kind: 'reply'; readonly value: number }

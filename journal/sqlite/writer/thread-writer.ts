@@ -9,6 +9,7 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { JournalMetadata } from '../../common/journal-metadata.js'
 import type { PackedSegment } from '../../segment/segment.js'
+import { startThread } from '../../threads/start-thread.js'
 import { JournalThread, type ThreadChannel } from './journal-thread.js'
 import type { JournalWriter, MaintenanceTask, Report } from './journal-writer.js'
 import {
@@ -18,6 +19,7 @@ import {
   type ThreadSetup,
   type WriterRequest,
 } from './messages.js'
+import type { CopierTask } from './wal-copier.js'
 
 /** Timeout for the writer thread when pruning, erasing and closing. */
 const WRITER_TIMEOUT_MS = 120_000
@@ -33,6 +35,7 @@ export class ThreadWriter implements JournalWriter {
   readonly #channel: ThreadChannel
   readonly #port: MessagePort
   readonly #signal = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
+  readonly #requests = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
   readonly #notify: (report: Report) => void
   #reply: Extract<Message, { kind: 'reply' }> | undefined
   #failure: Error | undefined
@@ -50,7 +53,7 @@ export class ThreadWriter implements JournalWriter {
 
   /** @param shared a thread shared with other journals; if absent, a dedicated one is started. */
   constructor(
-    setup: Omit<ThreadSetup, 'port' | 'signal' | 'preparesLazily'>,
+    setup: Omit<ThreadSetup, 'port' | 'signal' | 'requests' | 'preparesLazily'>,
     notify: (report: Report) => void,
     shared?: JournalThread,
   ) {
@@ -59,8 +62,9 @@ export class ThreadWriter implements JournalWriter {
     this.#notify = notify
     this.#thread = shared ?? new JournalThread()
     const preparesLazily = shared !== undefined
-    this.#channel = this.#thread.open({ ...setup, preparesLazily, signal: this.#signal }, reason =>
-      this.#fail(this.#lost(reason)),
+    this.#channel = this.#thread.open(
+      { ...setup, preparesLazily, signal: this.#signal, requests: this.#requests },
+      reason => this.#fail(this.#lost(reason)),
     )
     this.#port = this.#channel.port
     this.#buffer = new CommitBuffer(setup.limits, this.#channel.turn, () => this.write())
@@ -170,10 +174,12 @@ export class ThreadWriter implements JournalWriter {
   }
 
   #sendCommits(request: CommitRequest): void {
+    Atomics.add(this.#requests, 0, 1)
     this.#port.postMessage(request, [request.bytes.buffer as ArrayBuffer])
   }
 
   #send(request: Exclude<WriterRequest, CommitRequest>): void {
+    Atomics.add(this.#requests, 0, 1)
     this.#port.postMessage(request)
   }
 
@@ -190,6 +196,8 @@ export class ThreadWriter implements JournalWriter {
       case 'reply':
         this.#reply = message
         return
+      case 'start-copier':
+        return startCopier(message.task)
       case 'done': {
         const task = this.#tasks.shift()
         if (this.#lastCompleted === this.#sent) this.#allowExit()
@@ -233,6 +241,15 @@ export class ThreadWriter implements JournalWriter {
       { directory: this.#directory, reason },
     )
   }
+}
+
+/** If the thread cannot start, the writer goes on copying the log itself. */
+function startCopier(task: CopierTask): void {
+  try {
+    startThread({ job: 'wal', task })
+      .on('error', () => {})
+      .unref()
+  } catch {}
 }
 
 type BufferLimits = Pick<Limits, 'copyHeldCommitsMax' | 'copyHeldBytesMax' | 'copyHeldMs'>

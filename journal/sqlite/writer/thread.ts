@@ -17,6 +17,7 @@ import {
   type ThreadSetup,
   type WriterRequest,
 } from './messages.js'
+import type { CopierTask } from './wal-copier.js'
 import { Writer } from './writer.js'
 
 /**
@@ -55,9 +56,20 @@ class WrittenJournal {
   }
 
   #newWriter(): Writer {
-    const { files, durability, limits } = this.#setup
-    const notify = (report: Report) => this.#notify(report)
-    return new Writer({ ...files, db: this.#db, durability, limits, notify, journals: () => journals })
+    const { files, durability, limits, requests } = this.#setup
+    const startCopier = (task: CopierTask) =>
+      this.#port.postMessage({ kind: 'start-copier', task } satisfies Message)
+    return new Writer({
+      ...files,
+      db: this.#db,
+      durability,
+      limits,
+      notify: report => this.#notify(report),
+      journals: () => journals,
+      isAwaited: () => journals > 1 || Atomics.load(requests, 0) > 0,
+      // Nobody waits for the commits of a copy.
+      ...(durability === 'full' && { startCopier }),
+    })
   }
 
   /** Materializes one slice. Returns whether there is more to do. */
@@ -80,6 +92,7 @@ class WrittenJournal {
   }
 
   #handle(request: WriterRequest): void {
+    Atomics.sub(this.#setup.requests, 0, 1)
     switch (request.kind) {
       case 'commit':
         return this.#commit(request)

@@ -2,12 +2,14 @@
  * Checkpoints the write-ahead log: when it is long, or at a lower threshold when the writer is idle.
  *
  * A busy writer reuses the file, since overwriting and syncing blocks costs less than allocating them. A file that has
- * grown during a long read, such as a backup, shrinks in steps, since freeing it at once would hold up commits.
+ * grown during a long read, such as a backup, shrinks in steps, since freeing it at once would hold up commits. Under
+ * load another thread does most of the copying (wal-copier.ts).
  */
 import { isJournalFull } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Connection, checkpoint, type Statement, translated } from '../../files/database.js'
 import { fileBytes } from '../../files/directory.js'
+import type { WalCopier } from './wal-copier.js'
 
 const SHRINK_BYTES = 4 * 1024 * 1024
 
@@ -17,12 +19,19 @@ export class WriteAheadLog {
   readonly #db: Connection
   readonly #file: string
   readonly #limits: Pick<Limits, 'walBytesMax' | 'walPauseBytesMax'>
+  readonly #copier: WalCopier | undefined
   readonly #frames: Statement
   readonly #pageBytes: number
   /** Length of the log after the last checkpoint. */
   #leftBytes = 0
 
-  constructor(db: Connection, journal: string, limits: Pick<Limits, 'walBytesMax' | 'walPauseBytesMax'>) {
+  constructor(
+    db: Connection,
+    journal: string,
+    limits: Pick<Limits, 'walBytesMax' | 'walPauseBytesMax'>,
+    copier?: WalCopier,
+  ) {
+    this.#copier = copier
     this.#db = db
     this.#file = `${journal}-wal`
     this.#limits = limits
@@ -34,7 +43,16 @@ export class WriteAheadLog {
     const used = this.#usedBytes()
     // SQLite restarts a checkpointed log by itself once the readers are gone.
     if (used < this.#leftBytes) this.#leftBytes = 0
-    return used - this.#leftBytes >= this.#limits.walBytesMax
+    if (used - this.#leftBytes >= this.#limits.walBytesMax) return true
+    this.#copier?.forget()
+    return false
+  }
+
+  /** For a long log: asks another thread to copy it. Returns true while that runs, unless the log has outgrown it. */
+  isLeftToCopier(): boolean {
+    return (
+      this.#copier?.copies() === true && this.#usedBytes() - this.#leftBytes < 4 * this.#limits.walBytesMax
+    )
   }
 
   /** Whether a checkpoint would take several times as long as usual. */
@@ -54,11 +72,13 @@ export class WriteAheadLog {
 
   /** Checkpoints the log and truncates its file. Returns false if a reader or a full disk prevented that. */
   empty(): boolean {
+    this.#copier?.finish()
     return this.#tried(checkpoint(this.#db))
   }
 
   /** As `empty`, but keeps the file for the next commits. */
   restart(): boolean {
+    this.#copier?.finish()
     if (!checkpoint(this.#db, 'RESTART')) return this.#tried(false)
     const keptBytes = Math.max(2 * this.#limits.walBytesMax, fileBytes(this.#file) - SHRINK_BYTES)
     this.#db.pragma(`journal_size_limit = ${keptBytes}`)

@@ -26,6 +26,7 @@ import { KindBackfill, KindRows } from './kind-rows.js'
 import { AttributeRows, Materializer } from './materializer.js'
 import { LetterRows } from './row-removal.js'
 import { SegmentCleaner } from './segment-cleaner.js'
+import { type CopierTask, WalCopier } from './wal-copier.js'
 import { WriteAheadLog } from './write-ahead-log.js'
 
 /** Segments loaded into the backlog per step after opening: a few milliseconds of work. */
@@ -43,6 +44,10 @@ export interface WriterDeps {
   readonly notify: (report: Report) => void
   /** The number of journals currently open for writing in the process. Default: 1. */
   readonly journals?: () => number
+  /** Whether a request waits for this thread. Until then a slice goes on. Default: one always does. */
+  readonly isAwaited?: () => boolean
+  /** Starts a thread that copies the WAL. Default: checkpoints do all the work. */
+  readonly startCopier?: (task: CopierTask) => void
 }
 
 export class Writer {
@@ -57,6 +62,7 @@ export class Writer {
   readonly #kindBackfill: KindBackfill
   readonly #backlog: Backlog
   readonly #wal: WriteAheadLog
+  readonly #copier: WalCopier | undefined
   readonly #mark: HighWaterFile
   readonly #insert: (segments: readonly Segment[], metadata: JournalMetadata | undefined) => void
   readonly #insertMaterialized: (
@@ -101,7 +107,8 @@ export class Writer {
     this.#materializer = new Materializer(db, this.#segments, letters, kinds, limits.auditRetainMs)
     const states = new MaterializedStates(db)
     this.#backlog = new Backlog(limits, address => states.find(address), deps.journals ?? (() => 1))
-    this.#wal = new WriteAheadLog(db, journal, limits)
+    this.#copier = deps.startCopier && new WalCopier(journal, deps.startCopier)
+    this.#wal = new WriteAheadLog(db, journal, limits, this.#copier)
     const metadataRow = new MetadataRow(db)
     this.#insert = db.transaction((segments: readonly Segment[], metadata: JournalMetadata | undefined) => {
       for (const segment of segments) this.#segments.insert(segment, this.#patches)
@@ -117,7 +124,9 @@ export class Writer {
       },
     ).immediate
     this.#materializeSlice = db.transaction(() =>
-      this.#backlog.materialize(this.#materializer, this.#isShortOfSpace ? SHORT_SLICE_ENTRIES : undefined),
+      this.#isShortOfSpace
+        ? this.#backlog.materialize(this.#materializer, SHORT_SLICE_ENTRIES)
+        : this.#backlog.materializeLong(this.#materializer, deps.isAwaited ?? (() => true)),
     ).immediate
     this.#synchronous = durability
     this.#unread = unmaterializedSegments(db, this.#segments)
@@ -278,6 +287,7 @@ export class Writer {
 
   /** Ends without materializing, because another writer continues. */
   release(): void {
+    this.#copier?.stop()
     this.#mark.close()
   }
 
@@ -288,7 +298,7 @@ export class Writer {
       this.#ignoringDiskFull(() => this.#materializeAll())
       this.#checkpoint()
     } finally {
-      this.#mark.close()
+      this.release()
     }
   }
 
@@ -405,6 +415,7 @@ export class Writer {
 
   #vacuum(upTo: number): number {
     const { db } = this.#deps
+    this.#copier?.finish()
     db.exec('VACUUM')
     if (!this.#wal.empty()) return 0
     // A log whose truncation is lost in a power failure would bring the bytes back.
@@ -462,6 +473,7 @@ export class Writer {
     if (!this.#wal.isLong) return
     // What has accumulated during a compaction's copy is checkpointed by the thread that copies.
     if (this.#materializer.keepsRecords && this.#wal.isFarBehind) return
+    if (!this.#materializer.keepsRecords && !this.#isShortOfSpace && this.#wal.isLeftToCopier()) return
     this.#setSynchronous('normal')
     if (this.#wal.restart()) this.#markEnd()
   }

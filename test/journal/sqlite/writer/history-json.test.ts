@@ -1,15 +1,19 @@
 /** History JSON that is written directly from encoded entries equals the JSON of their decoded values. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { plainWriter, toJson } from '../../../../actors/codec/codec.js'
 import { commandAsEvent } from '../../../../actors/contract/command-as-event.js'
 import type { Command } from '../../../../actors/model/command.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
+import { connect } from '../../../../journal/files/database.js'
 import { unpackEntry, writeEntry } from '../../../../journal/segment/rows.js'
+import { migrate } from '../../../../journal/sqlite/tables/schema.js'
 import { HistoryJson } from '../../../../journal/sqlite/writer/history-json.js'
 import { anyCharacter, anyValue } from '../../../support/any-value.js'
 import { runs } from '../../../support/effort.js'
+import { temporaryDirectory } from '../../../support/journal-files.js'
 
 const target = 'order/a'
 
@@ -147,4 +151,33 @@ suite('a page of history is the JSON of its entries, each on a line', () => {
     assert.equal(json.page([bytes]).toString(), `[${shown(bytes)}]`)
     assert.equal(json.page([bytes.subarray(0)]).toString(), `[${shown(bytes)}]`)
   })
+})
+
+test('the view of histories shows the short form as it shows the long one', t => {
+  const { path, remove } = temporaryDirectory()
+  const db = connect(join(path, 'journal.db'), { readOnly: false, durability: 'normal', bytesMax: undefined })
+  t.after(() => {
+    db.close()
+    remove()
+  })
+  migrate(db, db.name, false)
+  db.exec(`INSERT INTO actor (no, address, status, version, seq, position, at, states, tags, owes, checksum, record, kind)
+    VALUES (1, '${target}', 'active', '1', 1, 1, 1, '', '[]', 0, 0, x'', 1)`)
+  const write = db.prepare('INSERT OR REPLACE INTO page VALUES (1, 1, 1, CAST(? AS TEXT))')
+  const read = db.prepare('SELECT * FROM history')
+  const short = new HistoryJson({ isShort: true })
+  let saved = 0
+  fc.assert(
+    fc.property(fc.array(anyEntry(plainValue), { minLength: 1, maxLength: 4 }), entries => {
+      const [expected, found] = [json, short].map(form => {
+        const page = form.page(entries.map(stored))
+        write.run(page)
+        return { rows: read.all(), bytes: page.length }
+      })
+      assert.deepEqual(found!.rows, expected!.rows)
+      saved += expected!.bytes - found!.bytes
+    }),
+    { numRuns: runs(800) },
+  )
+  assert.ok(saved > 0)
 })

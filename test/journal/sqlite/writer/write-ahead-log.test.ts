@@ -1,11 +1,15 @@
 /** A write-ahead log that is reused: its size, and what is left when its end is lost. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { type Connection, connect } from '../../../../journal/files/database.js'
+import { WalCopier } from '../../../../journal/sqlite/writer/wal-copier.js'
 import { WriteAheadLog } from '../../../../journal/sqlite/writer/write-ahead-log.js'
+import { startThread } from '../../../../journal/threads/start-thread.js'
+import { until } from '../../../support/until.js'
 
 const MB = 2 ** 20
 
@@ -57,4 +61,28 @@ test('a long log that another connection has checkpointed is not freed by the ne
   open(db.name).pragma('wal_checkpoint(PASSIVE)')
   write(10)
   assert.ok(walBytes() >= 16 * MB)
+})
+
+test('another thread copies a log that is often long, and ends with the writer', async t => {
+  const { db, write } = opened(t)
+  const exits: Promise<unknown>[] = []
+  const copier = new WalCopier(db.name, task => exits.push(once(startThread({ job: 'wal', task }), 'exit')))
+  const wal = new WriteAheadLog(db, db.name, { walBytesMax: MB, walPauseBytesMax: 0 }, copier)
+  const uncopied = () => {
+    const [, frames, copied] = db.prepare('PRAGMA wal_checkpoint(NOOP)').raw().get() as number[]
+    return frames! - copied!
+  }
+  for (const round of [1, 2]) {
+    write(MB)
+    assert.ok(wal.isLong && uncopied() > 100)
+    await until(() => wal.isLeftToCopier() || undefined)
+    await until(() => !wal.isLeftToCopier() || undefined)
+    assert.equal(uncopied(), 0, `round ${round}`)
+    // SQLite begins the log again by itself.
+    write(10)
+    assert.equal(wal.isLong, false)
+  }
+  copier.stop()
+  assert.deepEqual(await Promise.all(exits), [[0]])
+  assert.equal(db.prepare('SELECT count(*) FROM item').pluck().get(), 4)
 })

@@ -1,0 +1,106 @@
+/**
+ * Copies the write-ahead log into the database in a thread of its own, while commits continue. The writer's checkpoint
+ * then covers only what was written meanwhile. That checkpoint is still what makes the log reusable, so a copier that is
+ * slow or absent costs only time.
+ *
+ * The two threads share one number, the state. The copier has a connection only while the state is `COPYING`.
+ */
+import { isJournalFull } from '../../../actors/errors/errors.js'
+import { type Connection, openDatabase, translated } from '../../files/database.js'
+
+const [ABSENT, STARTING, READY, COPYING, COPIED, FAILED] = [0, 1, 2, 3, 4, 5]
+
+/** The thread is started once checkpoints follow each other within this time, and ends when it has had no work for `IDLE_MS`. */
+const BUSY_MS = 1_000
+const IDLE_MS = 10_000
+const COPY_MS_MAX = 60_000
+/**
+ * SQLite syncs the database only in a pass during which nothing is committed. Each pass covers what was committed during
+ * the one before, so the later ones are short enough for that.
+ */
+const PASSES = 4
+
+export interface CopierTask {
+  readonly journal: string
+  readonly state: Int32Array
+}
+
+/** The writer's side. */
+export class WalCopier {
+  readonly #task: CopierTask
+  readonly #start: (task: CopierTask) => void
+  #checkpointedAt = Number.NEGATIVE_INFINITY
+
+  /** @param start runs `copyWhenAsked` in a new thread. */
+  constructor(journal: string, start: (task: CopierTask) => void) {
+    this.#task = { journal, state: new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)) }
+    this.#start = start
+  }
+
+  /** For a log that is long. Returns whether the thread is copying it, so that the checkpoint should wait. */
+  copies(): boolean {
+    const { state } = this.#task
+    const before = Atomics.compareExchange(state, 0, READY, COPYING)
+    if (before === READY) Atomics.notify(state, 0)
+    if (before === READY || before === COPYING) return true
+    const now = performance.now()
+    if (before === ABSENT && now - this.#checkpointedAt < BUSY_MS) {
+      Atomics.store(state, 0, STARTING)
+      this.#start(this.#task)
+    }
+    this.#checkpointedAt = now
+    return false
+  }
+
+  /** Waits until the thread has closed its connection. @throws if the disk has failed: the log must then be kept. */
+  finish(): void {
+    const { state, journal } = this.#task
+    Atomics.wait(state, 0, COPYING, COPY_MS_MAX)
+    this.forget()
+    if (Atomics.load(state, 0) === FAILED)
+      throw new Error(`cannot copy the write-ahead log into ${journal}: disk I/O error`)
+  }
+
+  /** The log that was copied is gone, so the next long one needs a new copy. */
+  forget(): void {
+    const { state } = this.#task
+    if (Atomics.compareExchange(state, 0, COPIED, READY) === COPIED) Atomics.notify(state, 0)
+  }
+
+  /** Ends the thread. */
+  stop(): void {
+    const { state } = this.#task
+    Atomics.wait(state, 0, COPYING, COPY_MS_MAX)
+    Atomics.store(state, 0, ABSENT)
+    Atomics.notify(state, 0)
+  }
+}
+
+/** The thread's program. */
+export function copyWhenAsked({ journal, state }: CopierTask): void {
+  Atomics.compareExchange(state, 0, STARTING, READY)
+  for (let now = Atomics.load(state, 0); now !== ABSENT && now !== FAILED; now = Atomics.load(state, 0)) {
+    if (now === COPYING) {
+      Atomics.compareExchange(state, 0, COPYING, copy(journal) ? COPIED : FAILED)
+      Atomics.notify(state, 0)
+    } else if (Atomics.wait(state, 0, now, IDLE_MS) === 'timed-out') {
+      if (Atomics.compareExchange(state, 0, now, ABSENT) === now) return
+    }
+  }
+}
+
+/** Returns false after an I/O error, which the system may report only once. The writer meets any other error itself. */
+function copy(journal: string): boolean {
+  let db: Connection | undefined
+  try {
+    db = openDatabase(journal, { fileMustExist: true })
+    db.pragma('synchronous = full')
+    for (let pass = 0; pass < PASSES; pass++) db.pragma('wal_checkpoint(PASSIVE)')
+    return true
+  } catch (error) {
+    const isOfDisk = /^SQLITE_IOERR/.test(String((error as { code?: unknown }).code))
+    return !isOfDisk || isJournalFull(translated(error, journal))
+  } finally {
+    db?.close()
+  }
+}
