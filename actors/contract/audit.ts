@@ -1,7 +1,7 @@
-/** The input and the response of the verb `audit`. */
+/** The input and the response of the verb `audit`, and the response of the route `/caller`. */
 
 import { CALLER_CHANNELS } from '../model/caller.js'
-import { type Described, described, integer, number, object, oneOf, string } from './schema.js'
+import { type Described, described, integer, number, object, oneOf, type Role, string } from './schema.js'
 
 export const auditFilter = {
   type: described(string, 'Only operations on actors of this type.'),
@@ -30,3 +30,9 @@ export const AuditView = object(
   },
 )
 export type AuditView = Described<typeof AuditView>
+
+export interface CallerView {
+  /** Absent without the hook `authorize`. */
+  readonly caller?: string
+  readonly roles: readonly Role[]
+}

@@ -80,7 +80,7 @@ export interface Client extends AsyncDisposable {
   readonly fetch: (request: Request, context?: { readonly basePath: string } | object) => Promise<Response>
   /**
    * The console, under any path: `app.use('/console', login, runtime.console)`, or `runtime.console.fetch` for web requests. Like `handler`,
-   * it has no login of its own.
+   * without the option `authorize` it allows every request.
    */
   readonly console: Client['handler'] & {
     readonly fetch: (request: Request, context?: object) => Promise<Response>

@@ -42,7 +42,11 @@ const planted = () => ({
   wallet: new Wallet(card),
   body: JSON.stringify({ card }),
 })
-const declined = () => Object.assign(new Error('declined'), { details: planted() })
+const declined = () =>
+  Object.assign(
+    new Error(`declined: ${JSON.stringify({ amount: 3, card, body: JSON.stringify({ card }) })}`),
+    { details: planted() },
+  )
 
 export const payment = defineActor({
   version: '1',

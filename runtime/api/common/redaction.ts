@@ -136,14 +136,22 @@ function isHidden(name: unknown, names: Names): boolean {
   return names.has(name as string) || name === 'inputTextDelta'
 }
 
-/** JSON in a string, such as the body of a response in an error. */
+/** A field of JSON, with its value unless that is an object or an array. The text may be cut off, or escaped inside other JSON. */
+const JSON_FIELD = /"([^"\\]{1,256})(\\*)"\s*:\s*(?=("(?:[^"\\]|\\.)*"|[\w.+-]+)?)/g
+
+/** JSON in a string, such as the body of a response in the message of an error. */
 function inText(text: string, names: Names): string {
-  if (!/^\s*[[{]/.test(text) || ![...names].some(name => text.includes(JSON.stringify(name)))) return text
-  try {
-    return JSON.stringify(redacted(JSON.parse(text), names))
-  } catch {
-    return REDACTED
+  let shown = ''
+  let end = 0
+  for (const { 0: field, 1: name, 2: escapes, 3: value, index } of text.includes('"')
+    ? text.matchAll(JSON_FIELD)
+    : []) {
+    if (index < end || !names.has(name!)) continue
+    shown += `${text.slice(end, index + field.length)}"${REDACTED}"`
+    if (value === undefined || escapes !== '') return shown
+    end = index + field.length + value.length
   }
+  return shown + text.slice(end)
 }
 
 function mapFields(value: Fields, map: (name: string, field: unknown) => unknown): Fields {

@@ -2,6 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { CallerView } from '../../../actors/contract/audit.js'
 import type { Api, VerbName } from '../../../actors/contract/contract.js'
 import { refuseOption } from '../../../actors/contract/queues.js'
 import { ROLES, type Role } from '../../../actors/contract/schema.js'
@@ -35,13 +36,6 @@ export function accessOf({ authorize, redact }: AccessOptions): AccessOptions {
   if (redact !== undefined && !(Array.isArray(redact) && redact.every(name => typeof name === 'string')))
     refuseOption('redact', 'an array of field names', redact)
   return { authorize, redact }
-}
-
-/** The response of the route `/caller`. */
-export interface CallerView {
-  /** Absent without the hook. */
-  readonly caller?: string
-  readonly roles: readonly Role[]
 }
 
 interface GuardDeps {

@@ -1,4 +1,5 @@
 /** `perdure console`: serves the console for a data directory or a cluster, until it is stopped. */
+
 import { spawn } from 'node:child_process'
 import { Command } from 'commander'
 import { type Api, type VerbName, verbOf } from '../../../actors/contract/contract.js'
@@ -7,20 +8,25 @@ import { limits } from '../../../actors/limits/limits.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { forwardingApi } from '../../api/common/forwarding-api.js'
+import { redactingApi } from '../../api/common/redaction.js'
 import { NotRunningError } from '../../api/control/connection.js'
 import { controlApi } from '../../api/control/control-api.js'
 import { SystemClock } from '../../util/system-clock.js'
-import { port } from '../input/arguments.js'
+import { each, port } from '../input/arguments.js'
 import { formatServers } from '../input/cluster-flags.js'
+import { type AccessFlags, type Listening, listeningOf, withAccessOptions } from '../input/tokens.js'
 import { withHelp } from '../input/with-help.js'
 import { CONSOLE_PORT, serveConsole } from '../output/local-server.js'
 import { printError, printLine } from '../output/output.js'
 import { actorsOption, dataDirectory, type SourceFlags, withSource } from '../sources/source.js'
 
-interface Flags extends SourceFlags {
+interface Flags extends SourceFlags, AccessFlags {
+  readonly redact?: readonly string[]
   readonly port?: number
   readonly open?: boolean
 }
+
+const DESCRIBED_MS = 1_000
 
 export function consoleCommand(): Command {
   const command = new Command('console')
@@ -31,16 +37,23 @@ export function consoleCommand(): Command {
     )
     .option('--port <port>', `0 for any free port (${CONSOLE_PORT}, or the next free one)`, port)
     .option('--open', 'open it in a browser')
+    .option(
+      '--redact <field>',
+      'a field whose values are hidden, besides those that the runtime hides; repeatable',
+      each(String),
+    )
     .addOption(actorsOption())
     .action(run)
-  return withHelp(withSource(command), [
+  return withHelp(withSource(withAccessOptions(command)), [
     'console --open',
     'console --path ./data --actors ./orders.ts',
     'console --nats nats://nats-1:4222',
+    'console --host 0.0.0.0 --tokens ./tokens.txt',
   ])
 }
 
 async function run(flags: Flags): Promise<void> {
+  const listening = listeningOf(flags)
   const stopped = new Promise(resolve => {
     for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, resolve)
   })
@@ -48,7 +61,7 @@ async function run(flags: Flags): Promise<void> {
   if (servers !== undefined) {
     const { withCluster } = await import('../sources/cluster.js')
     return withCluster(flags, ({ api, clock }) =>
-      serve({ name: servers, api, blobs: api.blobs, clock }, flags, stopped),
+      serve({ name: servers, api, blobs: api.blobs, clock, listening }, flags, stopped),
     )
   }
   const path = dataDirectory(flags.path)
@@ -58,7 +71,7 @@ async function run(flags: Flags): Promise<void> {
     const api = liveOrAtRest(live, path, flags.actors, clock)
     // A wrong directory or module is reported here, not in the page.
     await api.describe()
-    await serve({ name: path, api, blobs: live.blobs, clock }, flags, stopped)
+    await serve({ name: path, api, blobs: live.blobs, clock, listening }, flags, stopped)
   } finally {
     live.close()
   }
@@ -69,33 +82,57 @@ interface Served {
   readonly api: Api
   readonly blobs: BlobStore
   readonly clock: Clock
+  readonly listening: Listening
 }
 
 async function serve(
-  { name, api, blobs, clock }: Served,
+  { name, api, blobs, clock, listening }: Served,
   flags: Flags,
   stopped: Promise<unknown>,
 ): Promise<void> {
   const { consoleHandler } = await import('../../console/console-handler.js')
   const { httpHandler } = await import('../../api/http/handler.js')
   const { quietLogger } = await import('../../util/default-logger.js')
-  const handler = httpHandler(api, {
+  const handler = httpHandler(redactedAsDescribed(api, new Set(flags.redact), clock), {
+    access: { authorize: listening.authorize },
+    via: 'console',
     clock,
     limits,
     logger: quietLogger(),
     onEnd: () => () => {},
     blobs: () => blobs,
   })
-  const server = await serveConsole(consoleHandler(handler), '--port', flags.port)
+  const server = await serveConsole(consoleHandler(handler), '--port', flags.port, listening)
   printLine(`the console of ${name} is at ${server.url}`)
   if (flags.open) openInBrowser(server.url)
   await stopped
   await server.close()
 }
 
+/** Also hides what the runtime hides, which may become more with each deploy. */
+function redactedAsDescribed(api: Api, hidden: Set<string>, clock: Clock): Api {
+  let checked = { at: Number.NEGATIVE_INFINITY, api }
+  const current = async () => {
+    if (clock.elapsed() - checked.at > DESCRIBED_MS) {
+      for (const name of (await api.describe()).redact ?? []) hidden.add(name)
+      checked = { at: clock.elapsed(), api: redactingApi(api, hidden) }
+    }
+    return checked.api
+  }
+  async function* stream(name: VerbName, input: object) {
+    yield* callOn(await current(), name, input) as AsyncIterable<unknown>
+  }
+  return forwardingApi((name, input) =>
+    verbOf(name).stream === undefined ? current().then(one => callOn(one, name, input)) : stream(name, input),
+  )
+}
+
+function callOn(api: Api, name: VerbName, input: object): unknown {
+  return (api[name] as (input: object) => unknown)(input)
+}
+
 /** Decides for each request, since runtimes start and stop while the console runs. The journal is never kept open. */
 function liveOrAtRest(live: Api, path: string, actors: string | undefined, clock: Clock): Api {
-  const callOn = (api: Api, name: VerbName, input: object) => (api[name] as (input: object) => unknown)(input)
   const request = async (name: VerbName, input: object) => {
     try {
       return await callOn(live, name, input)

@@ -18,13 +18,14 @@ import { packageVersion } from '../../util/package-version.js'
 import { duration, each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
 import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
 import { definitionsOf, exportedHooks } from '../input/definitions.js'
+import { type AccessFlags, type Listening, listeningOf, withAccessOptions } from '../input/tokens.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { CONSOLE_PORT, type HttpServer, serveConsole, serveLocally } from '../output/local-server.js'
 import { printError, printLine } from '../output/output.js'
 import { dataDirectory, pathOption } from '../sources/source.js'
 
-interface Flags extends ClusterFlags {
+interface Flags extends ClusterFlags, AccessFlags {
   readonly path: string
   readonly member?: string
   readonly shards?: number
@@ -93,7 +94,7 @@ export function runCommand(): Command {
 
 /** Options of both `run` and `dev`. */
 export function withRuntimeOptions(command: Command): Command {
-  return command
+  command
     .argument('<module>', 'a JavaScript or TypeScript module that exports actor definitions')
     .addOption(pathOption())
     .option('--http <port>', 'serve the HTTP API on 127.0.0.1; 0 for a free port', port)
@@ -119,14 +120,16 @@ export function withRuntimeOptions(command: Command): Command {
         .argParser(each(inspectedActors))
         .implies({ stately: true }),
     )
-    .addOption(
-      new Option('--redact <field>', 'a field whose values --stately hides, wherever it is; repeatable')
-        .argParser(each(String))
-        .implies({ stately: true }),
+    .option(
+      '--redact <field>',
+      'a field whose values the console, HTTP, --stately and exports hide; repeatable',
+      each(String),
     )
+  return withAccessOptions(command)
 }
 
 async function run(module: string, flags: Flags): Promise<void> {
+  const listening = listeningOf(flags)
   const stopping = untilStopped(flags)
   const { createRuntime } = await import('../../compose.js')
   const definitions = await definitionsOf(module)
@@ -146,7 +149,9 @@ async function run(module: string, flags: Flags): Promise<void> {
       queues: flags.queues,
       ...hooks,
       onFailed: error => failed(error),
-      ...inspectOptions(flags, actors),
+      authorize: listening.authorize,
+      redact: flags.redact,
+      ...inspectOptions(flags, listening, actors),
     })
     return { runtime, actors }
   }
@@ -157,10 +162,11 @@ async function run(module: string, flags: Flags): Promise<void> {
   // Keeps the process running when neither a control socket nor a port does; only a signal ends it.
   const held = setInterval(() => {}, 60_000)
   try {
-    if (flags.http !== undefined) server = await startHttpServer(runtime, flags.http, flags.metrics === true)
+    if (flags.http !== undefined)
+      server = await startHttpServer(runtime, flags.http, flags.metrics === true, listening)
     const wanted = flags.console ?? flags.dev ?? false
     if (wanted !== false)
-      page = await serveConsole(runtime.console, '--console', wanted === true ? undefined : wanted)
+      page = await serveConsole(runtime.console, '--console', wanted === true ? undefined : wanted, listening)
     const addresses = {
       cluster: formatServers(flags),
       HTTP: server?.url,
@@ -215,16 +221,18 @@ async function memberClusterOptions(flags: Flags, path: string) {
 
 /** The requested actors, or some of every type. */
 function inspectOptions(
-  { stately, inspect, redact }: Flags,
+  { stately, inspect, redact, console }: Flags,
+  { authorize }: Listening,
   definitions: readonly Definition[],
 ): { inspect?: InspectOptions } {
-  if (stately === undefined) return {}
+  // `--redact` alone starts the inspector, but never beside tokens, which the inspector does not check.
+  const isImplied = redact !== undefined && console === undefined && authorize === undefined
+  if (stately === undefined && !isImplied) return {}
   const actors = inspect ?? definitions.map(({ type }) => ({ type }))
   return {
     inspect: {
       actors,
-      redact,
-      ...(stately === true ? {} : { port: stately }),
+      ...(typeof stately === 'number' && { port: stately }),
     },
   }
 }
@@ -302,12 +310,18 @@ function isChanged({ [behavior]: { type, version, fingerprint } }: Definition, e
 }
 
 /**
- * Serves the HTTP API on a local port, without authentication.
+ * Serves the HTTP API.
  * @throws SetupError `PortTaken` when the port cannot be opened.
  */
-export function startHttpServer(runtime: Runtime, port: number, withMetrics: boolean): Promise<HttpServer> {
+export function startHttpServer(
+  runtime: Runtime,
+  port: number,
+  withMetrics: boolean,
+  listening: Listening = {},
+): Promise<HttpServer> {
   const listener: RequestListener = (request, response) => {
-    if (!withMetrics || request.url !== '/metrics') return runtime.handler(request, response)
+    if (!withMetrics || listening.authorize !== undefined || request.url !== '/metrics')
+      return runtime.handler(request, response)
     runtime.metrics().then(
       text =>
         response.writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }).end(text),
@@ -315,5 +329,5 @@ export function startHttpServer(runtime: Runtime, port: number, withMetrics: boo
         response.writeHead(503, { 'content-type': 'text/plain' }).end(`${toErrorValue(error).message}\n`),
     )
   }
-  return serveLocally(listener, '--http', port)
+  return serveLocally(listener, '--http', port, listening)
 }

@@ -7,6 +7,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { HttpRefusal, replyError } from '../../api/http/replies.js'
 import { http } from '../../util/node-http.js'
+import type { Listening } from '../input/tokens.js'
 
 const HOST = '127.0.0.1'
 /** Names of this machine in a `Host` or `Origin` header. */
@@ -30,19 +31,20 @@ export interface HttpServer {
 export async function serveConsole(
   listener: RequestListener,
   flag: string,
-  port?: number,
+  port: number | undefined,
+  listening: Listening,
 ): Promise<HttpServer> {
-  if (port !== undefined) return serveLocally(listener, flag, port)
+  if (port !== undefined) return serveLocally(listener, flag, port, listening)
   for (let tried = 0; tried < CONSOLE_PORTS_TRIED; tried++) {
-    const server = await serveLocally(listener, flag, CONSOLE_PORT + tried).catch(() => undefined)
+    const server = await serveLocally(listener, flag, CONSOLE_PORT + tried, listening).catch(() => undefined)
     if (server !== undefined) return server
   }
-  return serveLocally(listener, flag, 0)
+  return serveLocally(listener, flag, 0, listening)
 }
 
 /**
  * Serves on a local port. Web pages can also send requests to 127.0.0.1, directly or through a host name that resolves to it,
- * so requests with another host or origin are refused.
+ * so without tokens, requests with another host or origin are refused.
  * @param flag the option that names the port
  * @throws SetupError `PortTaken` when the port cannot be opened.
  */
@@ -50,21 +52,26 @@ export async function serveLocally(
   listener: RequestListener,
   flag: string,
   port: number,
+  { host = HOST, authorize }: Listening,
 ): Promise<HttpServer> {
   const server = http.createServer((request, response) => {
-    if (isLocalRequest(request)) return listener(request, response)
+    if (authorize !== undefined || isLocalRequest(request, host)) return listener(request, response)
     const refusal = new HttpRefusal(403, `expected a Host and an Origin of ${LOCAL_HOSTS.join(', ')}`, {
       hosts: LOCAL_HOSTS,
     })
     replyError(request, response, refusal, () => {})
   })
-  server.listen(port, HOST)
+  server.listen(port, host)
   try {
     await once(server, 'listening')
   } catch (error) {
+    const isOfHost = /^(EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN)$/.test(String(toErrorValue(error).code))
+    const advice = isOfHost
+      ? '--host must be an address of this machine'
+      : 'use another port, or 0 for a free one'
     throw new SetupError(
       'PortTaken',
-      `${flag}: cannot listen on ${HOST}:${port} (${toErrorValue(error).code}); use another port, or 0 for a free one`,
+      `${flag}: cannot listen on ${host}:${port} (${toErrorValue(error).code}); ${advice}`,
       { port },
       error,
     )
@@ -73,7 +80,7 @@ export async function serveLocally(
   const closed = once(server, 'close')
   const stopAccepting = () => void server.close().closeIdleConnections()
   return {
-    url: `http://${HOST}:${given}`,
+    url: `http://${host.includes(':') ? `[${host}]` : host}:${given}`,
     stopAccepting,
     close: async () => {
       if (server.listening) stopAccepting()
@@ -83,10 +90,10 @@ export async function serveLocally(
   }
 }
 
-function isLocalRequest({ headers: { host = '', origin } }: IncomingMessage): boolean {
-  return isLocalOrigin(`http://${host}`) && (origin === undefined || isLocalOrigin(origin))
+function isLocalRequest({ headers: { host = '', origin } }: IncomingMessage, own: string): boolean {
+  return isLocalOrigin(`http://${host}`, own) && (origin === undefined || isLocalOrigin(origin, own))
 }
 
-function isLocalOrigin(origin: string): boolean {
-  return URL.canParse(origin) && LOCAL_HOSTS.includes(new URL(origin).hostname)
+function isLocalOrigin(origin: string, own: string): boolean {
+  return URL.canParse(origin) && [...LOCAL_HOSTS, own].includes(new URL(origin).hostname)
 }

@@ -109,7 +109,7 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
         lastSeq: async () => (await ofOwner.get({ address: request.address }))?.seq ?? 0,
         page: (after, limit) => ofOwner.history({ address: request.address, after, limit }),
       }),
-    audit: (request = {}) => auditOfAll(request, requests, limits),
+    audit: (request = {}) => auditOfAll(request, requests, wire.shards, limits),
     ...workerVerbs(wire, requests, limits),
     changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
     events: request => events(wire, limits, request, ofOwner.published),
@@ -293,10 +293,19 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
 async function auditOfAll(
   request: Input<'audit'>,
   requests: ShardRequests,
+  shards: number,
   { pageRowsMax }: Limits,
 ): Promise<AuditView[]> {
   const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
-  const pages = await requests.ofAll<readonly AuditView[]>('audit', { ...request, limit })
+  const pages = await Promise.all(
+    Array.from({ length: shards }, (_, shard) =>
+      requests.of<readonly AuditView[]>(shard, 'audit', { ...request, limit }).catch(error => {
+        // Nothing is recorded while a member of an earlier release runs.
+        if (/^(no|unknown) verb /.test(error.message)) return []
+        throw error
+      }),
+    ),
+  )
   return pages
     .flat()
     .sort((a, b) => (a.id < b.id ? 1 : -1))

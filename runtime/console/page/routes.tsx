@@ -8,6 +8,7 @@ import { View } from './ui/view.js'
 
 const Actor = lazy(async () => (await import('./views/actor/actor.js')).ActorView)
 const Problems = lazy(async () => (await import('./views/problems/problems.js')).ProblemsView)
+const Audit = lazy(async () => (await import('./views/audit/audit.js')).AuditView)
 
 export function Routes() {
   return (
@@ -20,7 +21,7 @@ export function Routes() {
 
         {/* Types: /types, /types/:type (decodeURIComponent it), /system */}
 
-        {/* Audit: /audit */}
+        <Route path="/audit" component={Audit} />
 
         <Route>
           <View title="Not found">

@@ -2,10 +2,12 @@
  * The console in Chromium. All views share one browser and one running shop; each has its tasks in a module beside this
  * file. `PERDURE_CONSOLE=problems,cluster` runs only the parts of those names, and `cluster` only if it is named.
  */
+
 import { after, type TestContext, test } from 'node:test'
 import { launchBrowser } from '../../support/console/tab.js'
 import { startWorld, type World } from '../../support/console/world.js'
 import { actorTasks } from './actor.js'
+import { auditTasks } from './audit.js'
 import { problemTasks } from './problems.js'
 import { servingTasks } from './serving.js'
 
@@ -18,7 +20,7 @@ const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
 
   // types, system
 
-  // audit
+  audit: auditTasks,
 }
 
 const only = process.env.PERDURE_CONSOLE?.split(',')

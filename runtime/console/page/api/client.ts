@@ -1,7 +1,9 @@
 /** Calls the verbs of the contract over HTTP. Special values in responses stay in their JSON form, such as `{ $date }`. */
+import type { CallerView } from '../../../../actors/contract/audit.js'
 import { type Api, type Input, type VerbName, verbOf } from '../../../../actors/contract/contract.js'
 import { writeRequest } from '../../../api/http/write-request.js'
 import { apiUrl } from '../urls.js'
+import { token } from './session.js'
 
 /** The verbs that are not streams. */
 export type Callable = {
@@ -33,14 +35,31 @@ export class ApiError extends Error {
   }
 }
 
-/** Sends every request of the page. @throws ApiError if the server is not reached */
+/** @throws ApiError if the server is not reached */
 export async function send(name: VerbName, input: object, signal?: AbortSignal): Promise<Response> {
   const { method, target, body } = writeRequest(name, input as Record<string, unknown>)
-  return await fetch(apiUrl(target.replace('encoding=msgpack', 'encoding=json')), {
+  return request(target.replace('encoding=msgpack', 'encoding=json'), {
     method,
     signal,
-    headers: { accept: 'application/json', ...(method !== 'GET' && { 'content-type': 'application/json' }) },
     body: JSON.stringify(body),
+  })
+}
+
+/** Sends every request of the page, with the user's token. @throws ApiError if the server is not reached */
+export function request(
+  target: string,
+  { method = 'GET', signal, body }: RequestInit = {},
+  secret = token.peek(),
+): Promise<Response> {
+  return fetch(apiUrl(target), {
+    method,
+    signal,
+    headers: {
+      accept: 'application/json',
+      ...(method !== 'GET' && { 'content-type': 'application/json' }),
+      ...(secret !== undefined && { authorization: `Bearer ${secret}` }),
+    },
+    body,
   }).catch(error => {
     if (signal?.aborted) throw error
     throw new ApiError(0, { code: 'Unavailable', message: 'The server cannot be reached.', retryable: true })
@@ -62,6 +81,18 @@ export async function call<Name extends Callable>(
   const isMissing = failure.code === 'NotFound' && (failure.actorId !== undefined || !('address' in input))
   if (mayBeMissing && isMissing) return undefined as Output<Name>
   throw new ApiError(response.status, failure)
+}
+
+/** Who the server takes this token for, and its roles: on all actors, or on those in `scope`. @throws ApiError */
+export async function callerWith(
+  secret: string | undefined,
+  scope: Record<string, string> = {},
+): Promise<CallerView> {
+  const response = await request(`/caller?${new URLSearchParams(scope)}`, {}, secret)
+  const body = Object(await response.json().catch(() => undefined))
+  if (body.ok === true) return body
+  if (body.error?.code === 'Forbidden') return { roles: [] }
+  throw body.ok === false ? new ApiError(response.status, body.error) : foreignResponse(response)
 }
 
 /** A response of a proxy or a login in front of the console. */

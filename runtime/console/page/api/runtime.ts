@@ -1,7 +1,11 @@
 /** What many views need to know about the runtime. */
-import { publicName, type VerbName } from '../../../../actors/contract/contract.js'
+import type { CallerView } from '../../../../actors/contract/audit.js'
+import { publicName, type VerbName, verbOf } from '../../../../actors/contract/contract.js'
 import type { Description } from '../../../../actors/contract/views.js'
-import { type Query, useQuery } from './queries.js'
+import { parameters, path } from '../links.js'
+import { callerWith } from './client.js'
+import { type Query, useLoaded, useQuery } from './queries.js'
+import { token } from './session.js'
 
 export function useDescription(): Query<Description> {
   return useQuery('describe', {}, { everyMs: 5_000 })
@@ -12,9 +16,30 @@ export function useIsReadOnly(): boolean {
   return useDescription().data?.mode === 'offline'
 }
 
+/** The caller and its roles, on all actors or on those in `scope`. Its error has the status 401 if the user must sign in. */
+export function useCaller(scope: Record<string, string> = {}): Query<CallerView> {
+  const secret = token.value
+  return useLoaded(['caller', secret, scope], () => callerWith(secret, scope), { everyMs: 5_000 })
+}
+
+/** The actor or type that the current view is about. A hook may grant a role for those alone. */
+function currentScope(): Record<string, string> {
+  const [, inPath, key] = /^\/(?:actors|types)\/([^/]+)(?:\/([^/]+))?/.exec(path.value) ?? []
+  try {
+    const type = inPath === undefined ? parameters.value.get('type') : decodeURIComponent(inPath)
+    return { ...(type && { type }), ...(key && { key: decodeURIComponent(key) }) }
+  } catch {
+    return {}
+  }
+}
+
 /** Why a verb that changes something cannot be called here; undefined if it can. */
 export function useRefusal(verb: VerbName): string | undefined {
-  return useIsReadOnly()
+  const { role } = verbOf(verb)
+  const roles = useCaller(currentScope()).data?.roles
+  const isReadOnly = useIsReadOnly()
+  if (roles !== undefined && !roles.includes(role)) return `You need the role '${role}' for this.`
+  return isReadOnly
     ? `No runtime is running on this data directory, so '${publicName(verb)}' is not available.`
     : undefined
 }

@@ -2,13 +2,15 @@
 import './layout.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
+import { ApiError } from '../api/client.js'
 import { isConnected } from '../api/queries.js'
-import { useIsReadOnly } from '../api/runtime.js'
+import { useCaller, useIsReadOnly } from '../api/runtime.js'
 import { href, path } from '../links.js'
 import { Button } from '../ui/controls.js'
 import { Overlays } from '../ui/dialog.js'
 import { Icon, type IconName } from '../ui/icon.js'
 import { Failed, Notice } from '../ui/states.js'
+import { Account, SignIn } from './sign-in.js'
 
 const THEME_KEY = 'perdure-theme'
 
@@ -23,6 +25,8 @@ const SECTIONS: readonly { label: string; icon: IconName; link: string; paths: R
 export function Layout({ children }: { children: ComponentChildren }) {
   const main = useRef<HTMLElement>(null)
   const isReadOnly = useIsReadOnly()
+  const { error } = useCaller()
+  const isSignedOut = error instanceof ApiError && error.status === 401
   // The keyboard and screen readers continue at the top of a new view.
   useEffect(() => {
     scrollTo(0, 0)
@@ -43,6 +47,7 @@ export function Layout({ children }: { children: ComponentChildren }) {
             </a>
           ))}
         </nav>
+        <Account />
         <div class="sidebar-status">
           <span
             class="connection"
@@ -70,7 +75,7 @@ export function Layout({ children }: { children: ComponentChildren }) {
             No runtime is running on this data directory. Start one to make changes.
           </Notice>
         )}
-        <Guarded key={path.value}>{children}</Guarded>
+        {isSignedOut ? <SignIn /> : <Guarded key={path.value}>{children}</Guarded>}
       </main>
       <Overlays />
     </div>

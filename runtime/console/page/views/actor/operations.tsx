@@ -110,7 +110,8 @@ export function release({ id: address, quarantine }: ActorView): void {
       </p>
     ),
     action: 'Release',
-    run: () => call('release', { address }),
+    reason: 'optional',
+    run: reason => call('release', { address, reason }),
     done: 'The actor is released.',
   })
 }
@@ -127,8 +128,9 @@ function erase({ id: address, status }: ActorView): void {
     ),
     action: 'Erase',
     isDangerous: true,
-    async run() {
-      await call('erase', { address })
+    reason: 'optional',
+    async run(reason) {
+      await call('erase', { address, reason })
       navigate(href.find({ type: typeOf(address) }))
     },
     done: `${addressText(address)} is erased.`,
