@@ -10,8 +10,8 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Api, type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import { NO_USER_DATA, type Schema } from '../../../actors/contract/schema.js'
 import { STATE_FIELD } from '../../../actors/contract/views.js'
-import { PerdureError } from '../../../actors/errors/errors.js'
-import { AccessError } from '../../../actors/errors/wire-error.js'
+import { type ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
+import { AccessError, errorOf } from '../../../actors/errors/wire-error.js'
 import { Reference } from '../../../actors/model/reference.js'
 import { forwardingApi } from './forwarding-api.js'
 
@@ -58,9 +58,16 @@ function assertNoHiddenName(verb: VerbName, { where, orderBy, attribute }: Field
     )
 }
 
+/** The error of a failed step repeats what the actor's code has thrown. */
 function redactedError(error: unknown, names: Names): unknown {
-  if (!(error instanceof PerdureError) || error.cause === undefined) return error
-  return Object.assign(error, { cause: inError(toErrorValue(error.cause), names) })
+  if (!(error instanceof PerdureError)) return error
+  const { code, message, retryable, actorId, details, cause } = error
+  return new PerdureError(code, inText(message, names), {
+    retryable,
+    actorId,
+    details: redacted(details, names) as Fields | undefined,
+    cause: cause === undefined ? undefined : errorOf(inError(toErrorValue(cause), names) as ErrorValue),
+  })
 }
 
 function along(schema: Schema, value: unknown, names: Names): unknown {
@@ -73,10 +80,7 @@ function along(schema: Schema, value: unknown, names: Names): unknown {
     const declared = properties && Object.hasOwn(properties, name) ? properties[name] : undefined
     if (declared === undefined)
       return [
-        [
-          name,
-          isHidden(name, names) ? REDACTED : along(typeof others === 'object' ? others : {}, field, names),
-        ],
+        [name, names.has(name) ? REDACTED : along(typeof others === 'object' ? others : {}, field, names)],
       ]
     if (name === STATE_FIELD && field instanceof Uint8Array) return []
     if (name === 'command') return [[name, inCommand(field, names)]]
@@ -118,9 +122,10 @@ function inError(error: unknown, names: Names): unknown {
 export function redacted(value: unknown, names: Names): unknown {
   if (typeof value === 'string') return inText(value, names)
   if (typeof value !== 'object' || value === null || value instanceof Reference) return value
-  const field = (name: unknown, item: unknown) => (isHidden(name, names) ? REDACTED : redacted(item, names))
+  const field = (name: unknown, item: unknown) =>
+    names.has(name as string) ? REDACTED : redacted(item, names)
   if (Array.isArray(value)) return value.map(item => redacted(item, names))
-  if (isPlain(value)) return mapFields(value, field)
+  if (isPlain(value)) return mapFields(withoutToolInput(value), field)
   if (value instanceof Map)
     return new Map([...value].map(([key, item]) => [redacted(key, names), field(key, item)]))
   if (value instanceof Set) return new Set([...value].map(item => redacted(item, names)))
@@ -131,9 +136,10 @@ export function redacted(value: unknown, names: Names): unknown {
   return value instanceof Error ? redacted({ ...toErrorValue(value) }, names) : value
 }
 
-/** An agent streams the input of a tool call as pieces of JSON, which cannot be searched. */
-function isHidden(name: unknown, names: Names): boolean {
-  return names.has(name as string) || name === 'inputTextDelta'
+/** An agent streams the input of a tool call as pieces of JSON, which cannot be searched (machines/agent/live-text.ts). */
+function withoutToolInput(value: Fields): Fields {
+  if (value.type === 'tool-input-delta') return { ...value, inputTextDelta: REDACTED }
+  return value.type === 'tool' && typeof value.text === 'string' ? { ...value, text: REDACTED } : value
 }
 
 /** A field of JSON, with its value unless that is an object or an array. The text may be cut off, or escaped inside other JSON. */

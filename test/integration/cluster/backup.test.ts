@@ -73,7 +73,10 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   assert.deepEqual(await textsOf(first, 1), ['read'])
   await first.actor(notice, 'unread').start('unread')
   await first.actor(notice, 'unread').output()
+  await first.actor(account, 'bob').send(book(1))
+  await first.actor(account, 'bob').terminate('closed')
   const stateOf = async (runtime: Runtime) => ({
+    audit: await (await runtime.fetch(new Request('http://localhost/audit?type=account&key=bob'))).text(),
     pending: await runtime.actor(account, 'ann').pending(),
     history: await all(runtime.actor(account, 'ann').history()),
     earlier: (await runtime.actor(account, 'ann').getSnapshot({ atSeq: 1 }))?.context,
@@ -84,6 +87,7 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   })
   const before = await stateOf(first)
   assert.deepEqual([before.letters.length, before.isDuplicate], [1, true])
+  assert.match(before.audit, /"reason":"closed"/)
   await report('backup', world.path('up'), '--path', world.path('first'))
   await world.stopAll()
 

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { tool } from 'ai'
+import { z } from 'zod'
 import { type VerbName, verbOf } from '../../../../actors/contract/contract.js'
+import { callsTools, modelAt, startModelServer } from '../../../../examples/agents/model-server.js'
+import { agent } from '../../../../machines/agent/index.js'
 import {
   payment,
   plantedRuntime,
@@ -32,6 +36,8 @@ test('no verb shows a redacted field, in JSON or MessagePack, except to workers'
     for (const [index, name] of servedVerbs.entries()) {
       const key = verbOf(name).role === 'view' && index > 0 ? 'p-0' : `p-${index}`
       if (key === `p-${index}`) letter = await plant(key)
+      if (name === 'problemMembers')
+        letter = Object(await (await runtime.fetch(requestFor('problems', {}))).json()).problems[0].id
       if (name === 'deadLetter') letter = await plant('with-letter')
       const response = await runtime.fetch(requestFor(name, sampleInput(name, key, letter), {}, isPacked))
       const text = await textOf(response, isPacked)
@@ -41,7 +47,7 @@ test('no verb shows a redacted field, in JSON or MessagePack, except to workers'
     return found
   }
   const unprotected = await showing([], true)
-  for (const name of 'list start ask reset fork get history published changes events eventLog select deadLetters deadLetter retryDeadLetter'.split(
+  for (const name of 'problems problemMembers timeline list start ask reset fork get history published changes events eventLog select deadLetters deadLetter retryDeadLetter'.split(
     ' ',
   ))
     assert.ok(unprotected.includes(name as VerbName), `${name} would show nothing anyway`)
@@ -73,6 +79,7 @@ test('redaction', async t => {
     'hides a selector of that name, and refuses queries that would reveal an attribute',
     async () => {
       assert.equal((await get('/actors/payment/p/select/card')).body.value, '[redacted]')
+      assert.equal((await get('/suggestions/payment?attribute=card')).status, 403)
       for (const query of ['?where={"card":{"gt":"4"}}', '?orderBy=-card', '/count?where={"card":"4"}'])
         assert.equal((await get(`/actors${query}&type=payment`)).status, 403, query)
       assert.equal((await get('/actors/count?type=payment&where={"shop":"north"}')).body.count, 1)
@@ -106,4 +113,28 @@ test("what the inspector hides is hidden in the console, and in the handler only
   }
   assert.deepEqual(await shows({}), [true, false])
   assert.deepEqual(await shows({ authorize: () => 'ann' }), [false, false])
+})
+
+test("an agent's tool calls are redacted in its messages, and hidden while they are streamed", async t => {
+  await using model = await startModelServer(() => callsTools(['pay', { card: SECRET }]))
+  const clerk = agent({
+    type: 'clerk',
+    stream: true,
+    version: '1',
+    model: modelAt(model.url),
+    tools: { pay: tool({ inputSchema: z.object({ card: z.string() }), execute: async () => 'paid' }) },
+    toolApproval: { pay: () => 'user-approval' },
+  })
+  const { runtime } = await plantedRuntime(t, { actors: [clerk], redact: ['card'] })
+  const address = 'clerk/c'
+  const events = (await runtime.fetch(requestFor('events', { address }))).body!.getReader()
+  await runtime.fetch(requestFor('start', { address, input: { prompt: 'Pay.' }, until: 'waiting' }))
+  let streamed = ''
+  while (!streamed.includes('"type":"tool"')) streamed += Buffer.from((await events.read()).value!)
+  await events.cancel()
+  assert.match(streamed, /"text":"\[redacted\]"/)
+  for (const name of ['get', 'history', 'timeline'] as const) {
+    const text = await (await runtime.fetch(requestFor(name, { address }, {}, true))).text()
+    assert.deepEqual([text.includes('[redacted]'), text.includes(SECRET)], [true, false], name)
+  }
 })

@@ -2,6 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AuditView } from '../../../../actors/contract/audit.js'
 import type { VerbName } from '../../../../actors/contract/contract.js'
+import { limits } from '../../../../actors/limits/limits.js'
+import { Batch } from '../../../../runtime/engine/commit/batch.js'
+import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { note, payment, plantedRuntime, requestFor, sampleInput } from '../../../support/contract-requests.js'
 import { filesWith } from '../../../support/stored-text.js'
 
@@ -85,4 +88,34 @@ test('the audit log', async t => {
     ])
     assert.deepEqual([filesWith(path, 'secret-key'), filesWith(path, 'secret-reason')], [[], []])
   })
+})
+
+test('neither callers nor records are written while a member reads only format 4', () => {
+  const written = (format: number) => {
+    const bindings = new Bindings([note])
+    const nothing = () => undefined
+    const batch = new Batch({
+      cache: { get: nothing },
+      letter: nothing,
+      bindings,
+      limits,
+      format,
+      position: 0,
+      now: 1,
+      stamp: 1,
+      pending: [],
+    })
+    const envelope = { target: 'note/n', caller: { name: 'ann', via: 'http' } } as const
+    batch.apply({ ...envelope, kind: 'start', commandId: 'a', input: undefined })
+    batch.apply({
+      ...envelope,
+      kind: 'operator',
+      commandId: 'b',
+      order: { type: 'terminate', reason: 'why' },
+    })
+    const { entries, audit } = batch.toCommit()
+    return [entries.map(({ command }) => command.caller?.name), audit?.length]
+  }
+  assert.deepEqual(written(4), [[undefined, undefined], undefined])
+  assert.deepEqual(written(5), [['ann', 'ann'], 2])
 })
