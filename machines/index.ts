@@ -33,7 +33,13 @@ export { type Relocated, relocateMachine } from './statechart/migration/relocate
 export type { StoreActorLogic, StoreActorSnapshot, StoreConfig } from './store/store-actor.js'
 export { storeLogic } from './store/store-logic.js'
 export { isWorkflowMistake } from './workflow/steps.js'
-export { awaitedEventsIn, callsIn, endingIn, stepNamesIn } from './workflow/stored-workflow.js'
+export {
+  awaitedEventsIn,
+  callsIn,
+  endingIn,
+  stepNamesIn,
+  withoutRecordedSteps,
+} from './workflow/stored-workflow.js'
 export type {
   NoEvent,
   ReplyFrom,

@@ -203,8 +203,8 @@ export const USE_A_BLOB = 'pass large data as a Blob or File, which is stored se
 
 /** A value of the user above its limit. */
 export class ValueTooLargeError extends TooLargeError {
-  constructor(actorId: string, what: string, bytes: number, bytesMax: number) {
-    super(actorId, what, bytes, bytesMax, USE_A_BLOB)
+  constructor(actorId: string, what: string, bytes: number, bytesMax: number, other?: string) {
+    super(actorId, what, bytes, bytesMax, other === undefined ? USE_A_BLOB : `${other}, or ${USE_A_BLOB}`)
     this.name = TooLargeError.name
   }
 }

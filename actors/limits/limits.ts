@@ -17,15 +17,15 @@ export const documentedLimits = {
   blobBytesMax: 64 * 1024 * 1024,
   /** How long an uploaded blob is kept if no command names it. */
   blobUnusedMs: 900_000,
-  /** Encoded bytes of an actor's state. */
+  /** Encoded bytes of an actor's state, without the recorded steps of a workflow. */
   stateBytesMax: 1024 * 1024,
-  /** Encoded bytes of an actor's record: its state with everything in its timers and invocations. */
+  /** Encoded bytes of an actor's record: its state and recorded steps, with everything in its timers and invocations. */
   recordBytesMax: 4 * 1024 * 1024,
-  /** Timers of one actor at a time. */
+  /** Timers of one actor at a time. A workflow sets the earliest of its own. */
   actorTimersMax: 1_000,
-  /** Invocations, such as activities, of one actor at a time. */
+  /** Invocations, such as activities, of one actor at a time. A workflow queues further ones. */
   actorInvocationsMax: 1_000,
-  /** Children of one actor at a time. */
+  /** Children of one actor at a time. A workflow queues further ones. */
   actorChildrenMax: 1_000,
   /** Levels of children below a root. */
   childDepthMax: 8,
@@ -35,7 +35,7 @@ export const documentedLimits = {
   attributeCharsMax: 1_024,
   /** Items of one `each`. */
   eachItemsMax: 1_000,
-  /** Effects of one step. */
+  /** Effects of one step. A workflow may start that many activities and children, and also send and emit that many events. */
   stepEffectsMax: 1_000,
 
   // Commands
@@ -164,7 +164,7 @@ export const documentedLimits = {
   overallMs: 7 * 24 * 3600_000,
   /** Items of one `each` that are processed at a time: set its `concurrency`. */
   eachConcurrency: 16,
-  /** Entries of an actor between two persisted snapshots: set `snapshotEvery` in its definition. */
+  /** Entries of an actor between two persisted snapshots: set `snapshotEvery` in its definition. The interval grows once a workflow's recorded steps exceed 64 KiB, and 1 KiB for each of those entries. */
   snapshotEvery: 100,
   /** Microsteps of one event, which stops an `always` that never ends. A machine's `options.maxIterations` lowers it. */
   microstepsMax: 1_000,

@@ -6,11 +6,13 @@
  * of activities that the records require.
  */
 
+import type { StateBytes } from '../codec/split-bytes.js'
 import type { ErrorValue, TracedErrorValue } from '../errors/errors.js'
 import type { Address } from './address.js'
 import type { Attributes } from './attributes.js'
 import type { AuditRecord } from './audit.js'
 import type { ActorEvent, Command } from './command.js'
+import type { Capacity } from './formats.js'
 import type { Policies } from './logic.js'
 import type { ActorRecord } from './record.js'
 
@@ -85,6 +87,8 @@ export interface JournalEntry {
   readonly policies?: Policies
   /** As in the actor's record. */
   readonly generation?: string
+  /** The limits that made a workflow queue steps in this step. */
+  readonly capacity?: Capacity
 }
 
 export interface RecordChange {
@@ -160,7 +164,7 @@ export interface ResolvedLetter {
 /** An actor's encoded state after entry `seq`. */
 export interface StateAt {
   readonly seq: number
-  readonly state: Uint8Array
+  readonly state: StateBytes
 }
 
 /** Returns an actor's state after the commit before; undefined when there is none or it cannot be read. */

@@ -60,6 +60,8 @@
  *    Baggage in trace contexts (trace-context.ts).
  *    `DeadLetter.heldFor`, `Command.callerVersion` and `Command.heldAs`. Older members ignore the header `Perdure-Version` and the `previous`
  *    of a heartbeat, so those are sent at once.
+ *    Queued steps in a workflow's state, and `JournalEntry.capacity`; recorded steps beyond `stateBytesMax`; its effects
+ *    counted by kind. Digests in which a hash stands for long recorded steps, or for many children of a machine.
  *    `JournalEntry.policies`; `generation` of entries and records; outlines in the table `fingerprint` and under the keys `outline.*`
  *    of the bucket of shards, which older members ignore.
  *    The requests `problems`, `problemMembers`, `states` and `suggest`, which older members refuse. `prefix`, ages and `order` in `list` and `count`,
@@ -78,7 +80,14 @@ export interface FormatGate {
   mayUse(format: number): boolean
   /** Whether a workflow adopts a change of its code in this step. A replay makes the recorded decision. */
   adoptsChange(change: string): boolean
+  /** What the step may begin within the limits. Undefined: anything. In a replay it is what was recorded. */
+  capacity?(): Capacity | undefined
+  /** Records the capacity in the entry, because the step has left something for later. */
+  recordCapacity?(): void
 }
+
+/** How many invocations, children and timers an actor may have, and how many of the first two its step may start. */
+export type Capacity = readonly [invocations: number, children: number, timers: number, starts: number]
 
 /** For a step of a logic. Outside of the engine everything may be used. */
 export function mayUse(context: { readonly formats?: FormatGate }, format: number): boolean {

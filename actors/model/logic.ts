@@ -3,6 +3,7 @@
  * stimulus.
  */
 
+import type { SplitBytes } from '../codec/split-bytes.js'
 import type { ErrorValue, PerdureError } from '../errors/errors.js'
 import type { Logger } from '../util/logger.js'
 import type { ActorIdentity, Address, InstanceId } from './address.js'
@@ -66,6 +67,8 @@ export interface Step<State> {
   /** What user code threw, if that ended the actor. Only its stack is used, for the log and the entry. */
   readonly thrown?: unknown
   readonly logs?: readonly LogLine[]
+  /** For a large state: the bytes of `encode`, in a form that shares the unchanged parts with the state before. */
+  readonly encoded?: SplitBytes | undefined
 }
 
 export type ActorStatus = 'active' | 'done' | 'error' | 'stopped'
@@ -95,8 +98,8 @@ export interface ActorLogic<State = unknown> {
   source(src: string): Source | undefined
   /** The names that `source` knows, for checks of names that users give. Absent: none. */
   readonly sourceNames?: readonly string[] | undefined
-  /** Plain data that are equal for equal states, for digests. */
-  canonical(state: State): unknown
+  /** Plain data that are equal for equal states, for digests. With `formats`, a running hash may stand for a large part. */
+  canonical(state: State, formats?: FormatGate): unknown
 }
 
 /** A state as users see it. Machines add `matches`, `hasTag` and `can`. */

@@ -5,12 +5,15 @@
  * Invariants: appending the unpacked commit to a replica gives the same journal contents. A patch is applied to its
  * exact base state or not at all.
  */
+
 import { hash } from 'node:crypto'
 import { decode, encode, writeKnown } from '../../actors/codec/codec.js'
+import { joined, SplitBytes } from '../../actors/codec/split-bytes.js'
 import { LogMismatchError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Commit, InboxPosition, LoggedCommit, StateAt, StatesBefore } from '../../actors/model/commit.js'
+import { partsOf } from '../../actors/model/large-record.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import {
   isPatched,
@@ -99,7 +102,9 @@ class CommitWriter {
 
   #count(commit: Commit, packed: Buffer, bases: ReadonlyMap<Address, StateAt>): Digests {
     const digests: Digests = []
-    commit.records.forEach(({ record: { address, status, state } }, index) => {
+    commit.records.forEach(({ record }, index) => {
+      const { address, status } = record
+      const { state } = partsOf(record)
       const base = bases.get(address)
       if (base !== undefined && isPatched(recordAt(packed, index))) {
         this.#chains.wrotePatch(address, stateBytes(recordAt(packed, index)))
@@ -155,6 +160,7 @@ function recordOn(
   const base = before(address)
   const found = base && digestOf(base)
   const state = base && found === digest ? statePatched(bytes, base) : undefined
+  if (state instanceof SplitBytes) return unpackWith(bytes, state)
   if (state !== undefined)
     return unpackWith(bytes, new Uint8Array(state.buffer, state.byteOffset, state.length))
   throw new LogMismatchError(
@@ -166,7 +172,9 @@ function recordOn(
 }
 
 function digestOf({ state }: StateAt): string {
-  return hash('sha256', state, 'hex').slice(0, DIGEST_CHARS)
+  const isGrowing = state instanceof SplitBytes && state.head.length > 0
+  const hex = isGrowing ? state.head.sha256(state.tail) : hash('sha256', joined(state), 'hex')
+  return hex.slice(0, DIGEST_CHARS)
 }
 
 function lossRows({ losses }: Commit): unknown[] {

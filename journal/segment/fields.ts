@@ -101,6 +101,7 @@ export const entryFields = fields<JournalEntry>()(
   'patches',
   'policies',
   'generation',
+  'capacity',
 )
 export const publishedFields = fields<PublishedEvent>()(
   'address',

@@ -4,7 +4,17 @@
  *
  * Invariant: applying a patch to its base gives the target exactly. The caller must ensure that the base is the right
  * one.
+ *
+ * A patch between split states (actors/codec/split-bytes.ts) begins with an empty run, and a run for the head of the base.
+ * Neither its writer nor its reader then reads or copies that head.
  */
+import {
+  type GrowingBytes,
+  joined,
+  NO_HEAD,
+  SplitBytes,
+  type StateBytes,
+} from '../../actors/codec/split-bytes.js'
 
 /** Header: the target's length and the number of runs. */
 const HEAD_BYTES = 8
@@ -21,6 +31,9 @@ const WINDOW_BYTES = 16 * 1024
 /** Block sizes for native comparison, largest first. The remainder is compared byte by byte. */
 const BLOCKS_BYTES = [8 * 1024, 256]
 
+/** A shorter head is copied faster than it is shared. */
+const SHARED_HEAD_BYTES_MIN = 4 * 1024
+
 interface Run {
   readonly from: number
   readonly length: number
@@ -29,14 +42,42 @@ interface Run {
 }
 
 /** Undefined if the patch would be more than half the size of `after`. */
-export function patchOf(before: Buffer, after: Buffer): Buffer | undefined {
-  const runs = runsOf(before, after)
-  if (runs === undefined) return undefined
-  const newBytes = runs.reduce((sum, run) => sum - run.length, after.length)
+export function patchOf(before: StateBytes, after: StateBytes): Buffer | undefined {
+  if (before instanceof SplitBytes && after instanceof SplitBytes)
+    if (before.head.length >= SHARED_HEAD_BYTES_MIN && after.head.continues(before.head))
+      return splitPatchOf(before, after)
+  const target = viewOf(joined(after))
+  const runs = runsOf(viewOf(joined(before)), target)
+  return runs && patchWith(runs, target, 0)
+}
+
+function splitPatchOf(before: SplitBytes, after: SplitBytes): Buffer | undefined {
+  const shared = before.head.length
+  const rest = Buffer.concat([after.head.bytes.subarray(shared), after.tail])
+  const appended = after.head.length - shared
+  const ofTail = runsOf(viewOf(before.tail), rest.subarray(appended)) ?? [
+    { from: 0, length: 0, end: after.tail.length },
+  ]
+  const runs = [
+    { from: 0, length: 0, end: 0 },
+    { from: 0, length: shared, end: after.head.length },
+    ...ofTail.map(({ from, length, end }) => ({ from: shared + from, length, end: after.head.length + end })),
+  ]
+  return patchWith(runs, rest, shared)
+}
+
+function viewOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, length)
+}
+
+/** @param rest the target without its first `skipped` bytes, which are in runs */
+function patchWith(runs: readonly Run[], rest: Buffer, skipped: number): Buffer | undefined {
+  const targetLength = skipped + rest.length
+  const newBytes = runs.reduce((sum, run) => sum - run.length, targetLength)
   const length = HEAD_BYTES + runs.length * RUN_BYTES + newBytes
-  if (length * 2 > after.length) return undefined
+  if (length * 2 > targetLength) return undefined
   const patch = Buffer.allocUnsafe(length)
-  patch.writeUInt32LE(after.length, 0)
+  patch.writeUInt32LE(targetLength, 0)
   patch.writeUInt32LE(runs.length, 4)
   let literalAt = HEAD_BYTES + runs.length * RUN_BYTES
   let at = 0
@@ -45,7 +86,7 @@ export function patchOf(before: Buffer, after: Buffer): Buffer | undefined {
     patch.writeUInt32LE(run.from, HEAD_BYTES + index * RUN_BYTES)
     patch.writeUInt32LE(run.length, HEAD_BYTES + index * RUN_BYTES + 4)
     patch.writeUInt32LE(run.end - start, HEAD_BYTES + index * RUN_BYTES + 8)
-    literalAt += after.copy(patch, literalAt, start, run.end)
+    if (run.end > start) literalAt += rest.copy(patch, literalAt, start - skipped, run.end - skipped)
     at = run.end
   })
   return patch
@@ -53,15 +94,41 @@ export function patchOf(before: Buffer, after: Buffer): Buffer | undefined {
 
 /** Applies a patch to its base. */
 export function patched(before: Buffer, patch: Buffer): Buffer {
-  const after = Buffer.allocUnsafeSlow(patch.readUInt32LE(0))
+  return applyRuns(before, patch, 0)
+}
+
+/** As `patched`. The result of a patch between split states is split too. */
+export function patchedState(before: StateBytes, patch: Buffer): StateBytes {
+  const shared = sharedLength(patch)
+  if (shared === 0) return patched(viewOf(joined(before)), patch)
+  const isSplit = before instanceof SplitBytes && before.head.length <= shared
+  const rest = viewOf(isSplit ? before.tail : joined(before))
+  const head: GrowingBytes = isSplit ? before.head : NO_HEAD
+  const end = shared - head.length
+  return new SplitBytes(head.with(rest.subarray(0, end)), applyRuns(rest.subarray(end), patch, shared))
+}
+
+/** The length of the head that a patch between split states keeps; 0 for other patches. */
+function sharedLength(patch: Buffer): number {
+  const runs = patch.readUInt32LE(4)
+  const field = (run: number, index: number) => patch.readUInt32LE(HEAD_BYTES + run * RUN_BYTES + 4 * index)
+  if (runs < 2 || field(0, 1) + field(0, 2) + field(1, 0) > 0) return 0
+  const shared = field(1, 1)
+  for (let run = 2; run < runs; run++) if (field(run, 0) < shared) return 0
+  return shared
+}
+
+/** Base and result are without their first `skipped` bytes, which are those of the first two runs. */
+function applyRuns(before: Buffer, patch: Buffer, skipped: number): Buffer {
+  const after = Buffer.allocUnsafeSlow(patch.readUInt32LE(0) - skipped)
   const runs = patch.readUInt32LE(4)
   let literalAt = HEAD_BYTES + runs * RUN_BYTES
   let at = 0
   for (let index = 0; index < runs; index++) {
     const runAt = HEAD_BYTES + index * RUN_BYTES
-    const from = patch.readUInt32LE(runAt)
+    const from = patch.readUInt32LE(runAt) - skipped
     const literal = patch.readUInt32LE(runAt + 8)
-    at += before.copy(after, at, from, from + patch.readUInt32LE(runAt + 4))
+    if (from >= 0) at += before.copy(after, at, from, from + patch.readUInt32LE(runAt + 4))
     at += patch.copy(after, at, literalAt, literalAt + literal)
     literalAt += literal
   }

@@ -158,7 +158,8 @@ export function writePlainEntry(to: PlainWriter, entry: JournalEntry): boolean {
     (length <= VALUE_AT + 3 || to.item(entry.format)) &&
     (length <= VALUE_AT + 4 || to.item(entry.patches)) &&
     (length <= VALUE_AT + 5 || to.item(entry.policies)) &&
-    (length <= VALUE_AT + 6 || to.item(entry.generation))
+    (length <= VALUE_AT + 6 || to.item(entry.generation)) &&
+    (length <= VALUE_AT + 7 || to.item(entry.capacity))
   )
 }
 
@@ -180,7 +181,9 @@ function writePlainCommand(to: PlainWriter, entry: JournalEntry): boolean {
 }
 
 /** Equivalent to `lengthOf`, without lookups by name. */
-function entryLength({ value, error, digest, format, patches, policies, generation }: JournalEntry): number {
+function entryLength(entry: JournalEntry): number {
+  const { value, error, digest, format, patches, policies, generation, capacity } = entry
+  if (capacity !== undefined) return VALUE_AT + 8
   if (generation !== undefined) return VALUE_AT + 7
   if (policies !== undefined) return VALUE_AT + 6
   if (patches !== undefined) return VALUE_AT + 5

@@ -7,6 +7,7 @@
 
 import { decode, writeKnown } from '../../actors/codec/codec.js'
 import type { PlainWriter } from '../../actors/codec/plain-writer.js'
+import { SplitBytes, type StateBytes } from '../../actors/codec/split-bytes.js'
 import type { Attributes } from '../../actors/model/attributes.js'
 import type { Command } from '../../actors/model/command.js'
 import type {
@@ -17,6 +18,7 @@ import type {
   ResolvedLetter,
   StateAt,
 } from '../../actors/model/commit.js'
+import { largeRecord, partsOf } from '../../actors/model/large-record.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import {
   childFields,
@@ -35,7 +37,7 @@ import {
   timerFields,
   tokenFields,
 } from './fields.js'
-import { patched, patchOf } from './patch.js'
+import { patchedState, patchOf } from './patch.js'
 import { ITSELF, isTargetImplied, writePlainEntry, writePlainRecord } from './plain-rows.js'
 
 type Row = readonly unknown[]
@@ -102,7 +104,8 @@ export const indexRow = {
 }
 
 const COMMAND_AT = entryFields.indexOf('command')
-const STATE_AT = recordFields.indexOf('state')
+/** The place of the state stays empty. */
+const fieldsWithoutState = recordFields.map(name => (name === 'state' ? '' : name))
 const RECENT_AT = recordFields.indexOf('recent')
 
 export function writeEntry(to: PlainWriter, entry: JournalEntry): void {
@@ -149,15 +152,16 @@ export function writeRecord(to: PlainWriter, record: ActorRecord, before?: State
   const start = to.length
   if (!writePlainRecord(to, record)) {
     to.truncate(start)
-    const row = pack(recordFields, record)
-    row[STATE_AT] = undefined
+    const row = pack(fieldsWithoutState, record)
     row[RECENT_AT] = record.recent.map(command => pack(recentFields, command))
     writeKnown(to, row)
   }
-  const patch = before && patchOf(viewOf(before.state), viewOf(record.state))
+  const { state } = partsOf(record)
+  const patch = before && patchOf(before.state, state)
   if (patch === undefined) {
     to.setUint32(lengthAt, to.length - start)
-    to.writeBytes(record.state)
+    if (state instanceof SplitBytes) to.writeBytes(state.head.bytes)
+    to.writeBytes(state instanceof SplitBytes ? state.tail : state)
     return
   }
   to.setUint32(lengthAt, to.length - start + PATCHED)
@@ -165,10 +169,6 @@ export function writeRecord(to: PlainWriter, record: ActorRecord, before?: State
   seq.writeDoubleLE(before!.seq)
   to.writeBytes(seq)
   to.writeBytes(patch)
-}
-
-function viewOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, length)
 }
 
 export function isPatched(bytes: Buffer): boolean {
@@ -186,9 +186,9 @@ export function stateIn(bytes: Buffer): Buffer {
 }
 
 /** The state of a patched record; undefined if `before` is not its base. */
-export function statePatched(bytes: Buffer, before: StateAt): Buffer | undefined {
+export function statePatched(bytes: Buffer, before: StateAt): StateBytes | undefined {
   if (patchedSeq(bytes) !== before.seq) return undefined
-  return patched(viewOf(before.state), bytes.subarray(stateAt(bytes) + SEQ_BYTES))
+  return patchedState(before.state, bytes.subarray(stateAt(bytes) + SEQ_BYTES))
 }
 
 /** The seq of a patched record's base state. */
@@ -197,8 +197,9 @@ export function patchedSeq(bytes: Buffer): number {
 }
 
 /** Replaces the patch in a record with the full state. */
-export function withFullState(bytes: Buffer, state: Uint8Array): Buffer {
-  const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), state])
+export function withFullState(bytes: Buffer, state: StateBytes): Buffer {
+  const pieces = state instanceof SplitBytes ? [state.head.bytes, state.tail] : [state]
+  const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), ...pieces])
   whole.writeUInt32LE(stateAt(bytes) - RECORD_HEAD_BYTES, 0)
   return whole
 }
@@ -214,10 +215,13 @@ export function unpackRecord(bytes: Buffer): ActorRecord {
 }
 
 /** Decodes a record, using `state` instead of the stored state. */
-export function unpackWith(bytes: Buffer, state: Uint8Array): ActorRecord {
-  const record = unpackAround(bytes)
-  record.state = state
-  return record as unknown as ActorRecord
+export function unpackWith(bytes: Buffer, state: StateBytes): ActorRecord {
+  const fields = unpackAround(bytes)
+  const record = fields as unknown as ActorRecord
+  if (state instanceof SplitBytes)
+    return largeRecord(record, { state, invocations: record.invocations, children: record.children })
+  fields.state = state
+  return record
 }
 
 /** Decodes all fields except the state. */

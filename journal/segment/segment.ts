@@ -21,6 +21,7 @@ import type {
   ResolvedLetter,
   StatesBefore,
 } from '../../actors/model/commit.js'
+import { partsOf } from '../../actors/model/large-record.js'
 import {
   commandRow,
   deadLetterRow,
@@ -244,7 +245,7 @@ function writeRecords(
   frames.endPart()
   for (const { record, persistSnapshot } of records) {
     // A persisted snapshot must be readable without a base, so it is never a patch.
-    const isLarge = record.state.length >= limits.patchedStateBytesMin && !persistSnapshot
+    const isLarge = partsOf(record).state.length >= limits.patchedStateBytesMin && !persistSnapshot
     writeRecord(to, record, isLarge ? statesBefore(record.address) : undefined)
     frames.endPart()
   }

@@ -171,7 +171,7 @@ class AgentActorLogic implements Logic {
   readonly encode: Logic['encode'] = state => this.#workflow.encode(state)
   readonly decode: Logic['decode'] = bytes => this.#workflow.decode(bytes)
   readonly snapshot: Logic['snapshot'] = state => this.#workflow.snapshot(state)
-  readonly canonical: Logic['canonical'] = state => this.#workflow.canonical(state)
+  readonly canonical: Logic['canonical'] = (state, formats) => this.#workflow.canonical(state, formats)
   readonly #workflow: Logic
   readonly #rules: Rules
 

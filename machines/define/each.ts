@@ -230,7 +230,7 @@ export function withCleanUp(actor: AnyActorLogic, source: Source): Source {
     encode: state => logic.encode(state),
     decode: bytes => logic.decode(bytes),
     snapshot: state => logic.snapshot(state),
-    canonical: state => logic.canonical(state),
+    canonical: (state, formats) => logic.canonical(state, formats),
     source: src => (src === 'item' ? item : logic.source(src)),
     sourceNames: logic.sourceNames,
     isCancelled,

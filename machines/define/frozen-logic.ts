@@ -44,7 +44,7 @@ class FrozenLogic implements ActorLogic {
     this.status = state => logic.status(state)
     this.snapshot = state => logic.snapshot(state)
     this.source = src => logic.source(src)
-    this.canonical = state => logic.canonical(state)
+    this.canonical = (state, formats) => logic.canonical(state, formats)
     if (logic.cancel !== undefined) this.cancel = (state, context) => logic.cancel!(state, context)
     if (logic.isCancelled !== undefined) this.isCancelled = state => logic.isCancelled!(state)
     if (logic.refusal !== undefined) this.refusal = logic.refusal.bind(logic)

@@ -13,7 +13,6 @@ import {
   type MigratedState,
   resumeMachine,
 } from '../statechart/migration/resume-machine.js'
-import { RecordedSteps } from '../workflow/recorded-steps.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'
 import type { WorkflowActorLogic } from '../workflow/workflow-logic.js'
 
@@ -90,7 +89,7 @@ function oldSnapshot(old: OldActor, start: StartInput | undefined): object {
     const recorded = workflowIn(old)?.recorded
     // The first outcome of a workflow is its input, also after `continueAsNew`.
     if (recorded !== undefined)
-      return (RecordedSteps.of(recorded).read()[0]!.outcomes[0] as { readonly output: unknown }).output
+      return (recorded.read()[0]!.outcomes[0] as { readonly output: unknown }).output
     if (start === undefined)
       throw new Error("its 'input' is unknown, because its first entry is no longer kept")
     return start.input

@@ -5,11 +5,13 @@
  * event that has a receiver delivered. So the same outcomes in the same order lead to the same state. The body stores
  * nothing: it takes outcomes, and exposes its effects, its pending waits and its mailbox.
  */
+
 import { inspect } from 'node:util'
 import { copyKnown, normalize, toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
+import type { Capacity } from '../../actors/model/formats.js'
 import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { Reference } from '../../actors/model/reference.js'
 import { runDeterministically } from '../common/deterministic-window.js'
@@ -18,7 +20,9 @@ import type { AnySchemas } from '../common/schema-types.js'
 import { parseNow, schemaFor } from '../common/schemas.js'
 import { Join, type JoinRequest } from './join.js'
 import type { Claim, Mailbox } from './mailbox.js'
+import { PendingWaits, type Wait } from './pending-waits.js'
 import type { Outcome, Recorded, Rules } from './recorded-steps.js'
+import { type CallKind, CHILD, INVOCATION, type QueuedTimer, StepQueue } from './step-queue.js'
 import { Awaitable, type Request, StepMaker, WorkflowMistake } from './steps.js'
 import type { Step, StepRequest } from './types.js'
 import { type Progress, resume, type Settled, STOPPED, Unwinding } from './unwinding.js'
@@ -72,20 +76,31 @@ interface Branch {
   cleanUpFailure: Settled | undefined
 }
 
-interface Waiting {
+class Waiting implements Wait {
   readonly id: string
   readonly branch: Branch
-  /** The event types of a `receive`. */
-  readonly types?: readonly string[]
-  /** For a `receive` with `timeoutMs: 0`. */
-  readonly isPoll?: boolean
-  readonly timer?: Effect | undefined
+  number = 0
+  types: readonly string[] | undefined = undefined
+  timer: BodyTimer | undefined = undefined
   /** For the call of an actor. */
-  readonly kind?: ActorKind | undefined
+  kind: ActorKind | undefined = undefined
+  /** The effect that starts a call, while that is queued. */
+  start: Effect | undefined = undefined
   /** For an actor: whether to wait until it has ended after it was cancelled. */
-  readonly endsLate?: boolean
+  endsLate = false
   /** Whether it was cancelled. */
-  isEnding?: boolean
+  isEnding = false
+
+  constructor(id: string, branch: Branch) {
+    this.id = id
+    this.branch = branch
+  }
+}
+
+interface BodyTimer extends QueuedTimer {
+  readonly id: string
+  /** Undefined while it is queued. */
+  effect: Effect | undefined
 }
 
 /** What `begin` has begun. */
@@ -138,10 +153,13 @@ export class Body {
   readonly #actors: BodyDefinition['actors']
   readonly #replies: BodyDefinition['replies']
   readonly #maker = new StepMaker()
-  /** Pending waits by id, in the order in which they began. */
-  readonly #waiting = new Map<string, Waiting>()
-  /** The pending `receive`s for each type, in the same order. */
-  #receivers: Map<string, Set<Waiting>> | undefined
+  /** Queued calls are not among them. */
+  readonly #waiting = new PendingWaits<Waiting>()
+  readonly #queue = new StepQueue<Waiting, BodyTimer>()
+  #timersBegun = 0
+  /** The pending waits whose actors were asked to end. */
+  #endingCount = 0
+  /** The pending `receive`s with `timeoutMs: 0`. */
   #polls: Set<Waiting> | undefined
   /** How often each name was used: the second `charge` gets the id `charge.2`. */
   readonly #uses = new Map<string, number>()
@@ -197,23 +215,12 @@ export class Body {
     return this.#result === undefined ? this.#next : undefined
   }
 
-  /** Pending waits, in the order in which they began. */
-  get waiting(): readonly Pick<Waiting, 'id' | 'types'>[] {
-    return [...this.#waiting.values()]
+  get waits(): Omit<PendingWaits<Waiting>, 'add' | 'delete'> {
+    return this.#waiting
   }
 
-  /** Ids of the pending waits, in the same order. */
-  get waits(): readonly string[] {
-    return [...this.#waiting.keys()]
-  }
-
-  /** The event types that the pending waits would receive, in the same order. */
-  get receives(): readonly string[] {
-    if (this.#receivers === undefined) return []
-    const all = new Set<string>()
-    for (const { types } of this.#waiting.values())
-      if (types !== undefined) for (const type of types) all.add(type)
-    return [...all]
+  get queue(): Pick<StepQueue<Waiting, BodyTimer>, 'binding' | 'hasStartable'> {
+    return this.#queue
   }
 
   isReceiving(type: string): boolean {
@@ -222,8 +229,8 @@ export class Body {
 
   /** Ids of the pending waits whose actors were asked to end. Always empty under the rules of format 1. */
   get ending(): readonly string[] {
-    if (this.#rules === 1 || !this.isCleaningUp) return []
-    return [...this.#waiting.values()].filter(({ isEnding }) => isEnding).map(({ id }) => id)
+    if (this.#rules === 1 || this.#endingCount === 0 || !this.isCleaningUp) return []
+    return this.#waiting.all.filter(({ isEnding }) => isEnding).map(({ id }) => id)
   }
 
   /** Whether a `shield` is in progress, or a branch was stopped and has not ended yet. */
@@ -233,7 +240,7 @@ export class Body {
 
   /** Whether an event in the mailbox has a receiver. */
   get hasBacklog(): boolean {
-    return this.#receivers !== undefined && this.mailbox.has(this.#receiverOf)
+    return this.#waiting.hasReceivers && this.mailbox.has(this.#receiverOf)
   }
 
   /** The number of effects since the last `takeEffects`. */
@@ -242,13 +249,24 @@ export class Body {
   }
 
   /** Begins an entry, and in the first one the body. Like the methods that follow, it returns when all branches wait. */
-  open(at: number, rules: Rules): void {
+  open(at: number, rules: Rules, capacity: Capacity | undefined): void {
+    this.#queue.open(capacity)
     this.#at = at
     this.#turnsTaken = 0
     const isChange = rules !== this.#rules
     this.#rules = rules
     if (isChange) for (const branch of [...(this.#stopping ?? [])]) this.#stopIfEscaped(branch)
     this.#run()
+  }
+
+  /** Ends an entry: starts the queued calls and sets the queued timers that there is room for. */
+  close(): void {
+    const queue = this.#queue
+    if (queue.isEmpty) return
+    for (const kind of [INVOCATION, CHILD] as const)
+      for (let call = queue.nextCall(kind); call !== undefined; call = queue.nextCall(kind)) this.#start(call)
+    for (let timer = queue.nextTimer(); timer !== undefined; timer = queue.nextTimer())
+      this.#setTimer(timer, timer.dueAt - this.#at)
   }
 
   /** Passes the result of an actor to the step that waits for it. @param isOfCleanUp whether it failed after it was cancelled */
@@ -270,27 +288,28 @@ export class Body {
 
   /** Passes the oldest event that has a receiver to the `receive` that began first. Returns whether there was one. */
   deliver(): boolean {
-    const claim = this.#receivers && this.mailbox.claim(this.#receiverOf)
+    const claim = this.#waiting.hasReceivers ? this.mailbox.claim(this.#receiverOf) : undefined
     if (claim !== undefined) this.#settle({ id: claim.id, output: claim.event, call: claim.call }, 'nothing')
     return claim !== undefined
   }
 
   /** Ends the oldest `receive` that does not wait. Returns whether there was one. */
   endPoll(): boolean {
-    const [poll] = this.#polls ?? []
+    const poll = this.#polls?.values().next().value
     if (poll !== undefined) this.#settle({ id: poll.id, output: undefined }, 'nothing')
     return poll !== undefined
   }
 
   /** Repeats an entry. Returns the id of the first outcome that no step waits for, if any. */
   replay(recorded: Recorded): string | undefined {
-    const { at, rules, outcomes } = recorded
+    const { at, rules, outcomes, capacity } = recorded
     this.#replayed = recorded
     this.#maker.isReplay = true
-    this.open(at, rules)
+    this.open(at, rules, capacity)
     // Under the rules of format 1, a `receive` takes one of the further outcomes when it begins.
     for (const outcome of rules > 1 ? outcomes : outcomes.slice(0, 1))
       if (outcome.id !== BEGINNING && !this.#settle(outcome, 'nothing')) return outcome.id
+    this.close()
     this.#replayed = undefined
     this.#maker.isReplay = false
     return undefined
@@ -360,7 +379,8 @@ export class Body {
         for (const task of this.#tasksToStop.splice(0)) this.#stopTask(task)
     }
     this.#turns.length = 0
-    if (this.#waiting.size === 0 && this.#result === undefined && this.#next === undefined)
+    const isIdle = this.#waiting.size === 0 && this.#queue.isEmpty
+    if (isIdle && this.#result === undefined && this.#next === undefined)
       throw new WorkflowMistake('deadlock: tasks of begin wait for each other or for themselves')
   }
 
@@ -443,7 +463,8 @@ export class Body {
       this.#deferred ??= { input }
       return this.#abandon(branch)
     }
-    for (const waiting of [...this.#waiting.values()]) this.#leave(waiting, 'nothing')
+    for (const waiting of this.#waiting.all) this.#leave(waiting, 'nothing')
+    this.#queue.clear()
     this.#next = { input }
     if (this.#main.isStopping) this.#stopBody()
   }
@@ -514,35 +535,41 @@ export class Body {
     const id = this.#idOf(name)
     const copy = stored(`the input of '${id}'`, input)
     const kind = this.#actors.get(name)
-    this.#do(
-      kind === 'child' || kind === 'cancellable child'
+    const waiting = new Waiting(id, branch)
+    waiting.kind = kind
+    waiting.start =
+      callKindOf(kind) === CHILD
         ? { type: 'spawn', id, src: name, input: copy, syncSnapshot: false }
-        : { type: 'invoke', id, src: name, input: copy },
-    )
-    const starts = kind === 'start' ? [input] : kind === 'each start' && Array.isArray(input) ? input : []
-    const endsLate = kind === 'cancellable child' || kind === 'awaited task' || starts.some(isWaitedFor)
-    this.#wait({ id, branch, kind, endsLate })
+        : { type: 'invoke', id, src: name, input: copy }
+    waiting.endsLate = endsLate(kind, input)
+    branch.waits = waiting
+    if (this.#queue.addCall(waiting, callKindOf(kind))) this.#start(waiting)
+  }
+
+  #start(call: Waiting): void {
+    this.#do(call.start!)
+    call.start = undefined
+    this.#waiting.add(call)
   }
 
   #sleep(branch: Branch, until: number | Date): void {
     const delayMs = typeof until === 'number' ? until : until.getTime() - this.#at
-    const id = this.#idOf('sleep')
-    this.#wait({ id, branch, timer: this.#setTimer(id, delayMs) })
+    const waiting = new Waiting(this.#idOf('sleep'), branch)
+    waiting.timer = this.#beginTimer(waiting.id, delayMs)
+    this.#wait(waiting)
   }
 
   #receive(branch: Branch, types: readonly string[], timeoutMs: number | undefined): void {
-    const id = this.#idOf('receive')
+    const waiting = new Waiting(this.#idOf('receive'), branch)
+    waiting.types = types
     const isPoll = timeoutMs === 0
-    const early = this.#rules === 1 ? this.#earlyOutcome(id, types, isPoll) : undefined
+    const early = this.#rules === 1 ? this.#earlyOutcome(waiting.id, types, isPoll) : undefined
     if (early !== undefined) {
       if (this.#replayed === undefined) this.#outcomes.push(early)
-      return this.#pass(early, { id, branch, types })
+      return this.#pass(early, waiting)
     }
-    const timer = timeoutMs === undefined || isPoll ? undefined : this.#setTimer(id, timeoutMs)
-    const waiting: Waiting = { id, branch, types, isPoll, timer }
+    if (timeoutMs !== undefined && !isPoll) waiting.timer = this.#beginTimer(waiting.id, timeoutMs)
     this.#wait(waiting)
-    this.#receivers ??= new Map()
-    for (const type of types) this.#receivers.set(type, (this.#receivers.get(type) ?? new Set()).add(waiting))
     if (isPoll) this.#polls = (this.#polls ?? new Set<Waiting>()).add(waiting)
   }
 
@@ -553,10 +580,7 @@ export class Body {
     return claim !== undefined || isPoll ? { id, output: claim?.event } : undefined
   }
 
-  readonly #receiverOf = (type: string): string | undefined => {
-    const [first] = this.#receivers?.get(type) ?? []
-    return first?.id
-  }
+  readonly #receiverOf = (type: string): string | undefined => this.#waiting.receiverOf(type)?.id
 
   #join(branch: Branch, request: JoinRequest): void {
     if (request.kind === 'shield') this.#shields++
@@ -630,8 +654,9 @@ export class Body {
       return this.#turn(branch, 'stop')
     }
     if (waits?.isEnding === true) return
-    if (waits?.endsLate === true && (waits.kind === 'start' || this.#rules > 1)) {
+    if (waits?.endsLate === true && !this.#queue.has(waits) && (waits.kind === 'start' || this.#rules > 1)) {
       waits.isEnding = true
+      this.#endingCount++
       return this.#do({ type: 'stop', id: waits.id, isAwaited: true })
     }
     if (waits !== undefined) this.#leave(waits, 'nothing')
@@ -660,30 +685,36 @@ export class Body {
 
   #wait(waiting: Waiting): void {
     waiting.branch.waits = waiting
-    this.#waiting.set(waiting.id, waiting)
+    this.#waiting.add(waiting)
   }
 
   #leave(waiting: Waiting, by: EndedBy): void {
     const { id, branch, types, timer, kind } = waiting
-    this.#waiting.delete(id)
     branch.waits = undefined
-    if (types !== undefined) {
-      for (const type of types) this.#receivers!.get(type)!.delete(waiting)
-      this.#polls?.delete(waiting)
-    }
-    if (timer !== undefined && by !== 'timer') this.#cancelTimer(id, timer)
+    if (kind !== undefined && !this.#queue.removeCall(waiting, callKindOf(kind))) return
+    this.#waiting.delete(waiting)
+    if (waiting.isEnding) this.#endingCount--
+    if (types !== undefined) this.#polls?.delete(waiting)
+    if (timer !== undefined && this.#queue.removeTimer(timer) && by !== 'timer') this.#cancelTimer(timer)
     if (kind !== undefined && by !== 'result') this.#do({ type: 'stop', id })
   }
 
-  #setTimer(id: string, delayMs: number): Effect {
-    const timer: Effect = { type: 'timer', id, delayMs, event: { type: id } }
-    this.#do(timer)
+  #beginTimer(id: string, delayMs: number): BodyTimer {
+    const dueAt = this.#at + Math.max(0, delayMs)
+    const timer: BodyTimer = { id, dueAt, number: ++this.#timersBegun, effect: undefined }
+    // The engine refuses a delay that is not finite.
+    if (this.#queue.addTimer(timer) || !Number.isFinite(delayMs)) this.#setTimer(timer, delayMs)
     return timer
   }
 
+  #setTimer(timer: BodyTimer, delayMs: number): void {
+    timer.effect = { type: 'timer', id: timer.id, delayMs, event: { type: timer.id } }
+    this.#do(timer.effect)
+  }
+
   /** A timer of this entry is not set at all, so that processing a backlog causes no effects. */
-  #cancelTimer(id: string, timer: Effect): void {
-    const index = this.#rules > 1 ? this.#effects.lastIndexOf(timer) : -1
+  #cancelTimer({ id, effect }: BodyTimer): void {
+    const index = this.#rules > 1 ? this.#effects.lastIndexOf(effect!) : -1
     if (index === -1) this.#do({ type: 'cancel', id })
     else this.#effects.splice(index, 1)
   }
@@ -705,7 +736,7 @@ export class Body {
     const call = this.#received.get(event)
     this.#received.set(event, undefined)
     if (call !== undefined && this.#replayed === undefined)
-      this.mailbox.calls.reply(
+      this.mailbox.calls!.reply(
         call,
         stored(`the reply to '${event.type}'`, this.#parseReply(event, call, value)),
       )
@@ -799,6 +830,16 @@ function abandonedIn(branch: Branch, path: readonly Branch[]): readonly Branch[]
 
 function failureOf(error: ErrorValue): Settled {
   return { ok: false, error: errorOf(error) }
+}
+
+function callKindOf(kind: ActorKind | undefined): CallKind {
+  return kind === 'child' || kind === 'cancellable child' ? CHILD : INVOCATION
+}
+
+function endsLate(kind: ActorKind | undefined, input: unknown): boolean {
+  if (kind === 'start') return isWaitedFor(input)
+  if (kind === 'each start') return Array.isArray(input) && input.some(isWaitedFor)
+  return kind === 'cancellable child' || kind === 'awaited task'
 }
 
 /** Whether to wait for the end of a cancelled actor; see `starts`. */

@@ -4,7 +4,9 @@
  *
  * Bounded: a pending call is in the mailbox or in the recorded steps, and only the newest finished calls are kept.
  */
+
 import { encodedLength } from '../../actors/codec/codec.js'
+import { LongList } from './long-list.js'
 
 export interface StoredCall {
   /** The id of its command. */
@@ -27,15 +29,17 @@ const REPLY_BYTES_MAX = 256 * 1024
 
 export class Calls {
   /** Finished calls are in the order in which they finished. */
-  readonly #calls: Map<string, StoredCall>
+  readonly list = new LongList<string, StoredCall>(bytesOf)
+  /** Their ids, in the same order. */
+  readonly #finished: string[] = []
   #newBytes = 0
 
   constructor(calls: readonly StoredCall[] = []) {
-    this.#calls = new Map(calls.map(call => [call.id, call]))
+    for (const call of calls) this.add(call)
   }
 
   get all(): readonly StoredCall[] {
-    return [...this.#calls.values()]
+    return [...this.list.values()]
   }
 
   /** Whether the replies since `trim` are so large that further events should wait for the next step. */
@@ -44,7 +48,8 @@ export class Calls {
   }
 
   add(call: StoredCall): void {
-    this.#calls.set(call.id, call)
+    this.list.set(call.id, call)
+    if (call.status !== 'pending') this.#finished.push(call.id)
   }
 
   /** @param value a copy that nothing else refers to */
@@ -63,19 +68,24 @@ export class Calls {
   /** Removes what is above the limits, oldest first. Called before a step, so that its own replies reach a committed state. */
   trim(): void {
     this.#newBytes = 0
-    if (this.#calls.size === 0) return
-    let [count, total] = [0, 0]
-    for (const { id, hash, status, bytes = 0 } of this.all.toReversed()) {
-      if (status === 'pending') continue
-      if (++count > FINISHED_MAX) this.#calls.delete(id)
-      else if (total + bytes > REPLY_BYTES_MAX) this.#calls.set(id, { id, hash, status: 'expired' })
+    if (this.#finished.length === 0) return
+    for (const id of this.#finished.splice(0, this.#finished.length - FINISHED_MAX)) this.list.delete(id)
+    let total = 0
+    for (let index = this.#finished.length - 1; index >= 0; index--) {
+      const { id, hash, bytes = 0 } = this.list.get(this.#finished[index]!)!
+      if (total + bytes > REPLY_BYTES_MAX) this.list.set(id, { id, hash, status: 'expired' })
       else total += bytes
     }
   }
 
   #finish(id: string, end: Omit<StoredCall, 'id' | 'hash'>): void {
-    const { hash } = this.#calls.get(id)!
-    this.#calls.delete(id)
-    this.#calls.set(id, { id, hash, ...end })
+    const { hash } = this.list.get(id)!
+    this.list.delete(id)
+    this.add({ id, hash, ...end })
   }
+}
+
+/** As deeply nested as in a state, so that it throws if that could not be encoded. */
+function bytesOf(call: StoredCall): number {
+  return encodedLength([[call]])
 }

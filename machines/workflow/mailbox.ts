@@ -2,8 +2,12 @@
  * The events that a workflow's code has not received, oldest first. An event that a `receive` within `all` or `race` has
  * matched is only held: if its result never reaches the code, the event is free again, in its place.
  */
+import { encodedLength } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
+import { VersionedMap } from '../../actors/util/versioned-map.js'
 import { Calls, type StoredCall } from './calls.js'
+import { LongList } from './long-list.js'
+import { idBytes } from './pending-waits.js'
 
 /** An event that is held for the `receive` with that id. */
 export interface Claim {
@@ -21,48 +25,83 @@ export interface MailboxData {
   /** Events that are not received yet, oldest first. */
   readonly events: readonly ActorEvent[]
   /** Those among them that a pending `all` or `race` holds, with the ids of their `receive` steps. */
-  readonly held?: readonly IndexedId[]
+  readonly held?: readonly IndexedId[] | undefined
   /** Those among them that are calls, with the ids of these. */
-  readonly callIds?: readonly IndexedId[]
-  readonly calls?: readonly StoredCall[]
+  readonly callIds?: readonly IndexedId[] | undefined
+  readonly calls?: readonly StoredCall[] | undefined
 }
 
 interface Item {
+  /** Identifies it in the mailbox. */
+  readonly key: number
   readonly event: ActorEvent
-  heldFor: string | undefined
-  call: string | undefined
+  readonly heldFor: string | undefined
+  readonly call: string | undefined
 }
 
-export class Mailbox {
-  readonly calls: Calls
-  #items: Item[]
+/** A mailbox at one time, which shares its lists with that at other times. */
+export interface SharedMailbox {
+  readonly items: VersionedMap<number, Item>
+  readonly calls: VersionedMap<string, StoredCall>
+  /** Not less than the encoded size of the lists. */
+  readonly bytes: number
+}
 
-  constructor({ events, held = [], callIds = [], calls }: MailboxData) {
-    this.calls = new Calls(calls)
-    this.#items = events.map(itemOf)
-    for (const [index, id] of held) this.#items[index]!.heldFor = id
-    for (const [index, id] of callIds) this.#items[index]!.call = id
+const EMPTY: MailboxData = { events: [] }
+const EMPTY_SHARED: SharedMailbox = { items: VersionedMap.empty(), calls: VersionedMap.empty(), bytes: 0 }
+
+/** Many workflows never get an event, so the lists are made with the first. */
+export class Mailbox {
+  #calls: Calls | undefined
+  #items: LongList<number, Item> | undefined
+  /** The keys of the held items, by the ids of their `receive` steps. */
+  #held: Map<string, number> | undefined
+  #lastKey = 0
+
+  constructor({ events, held, callIds, calls }: MailboxData) {
+    if (calls !== undefined) this.#calls = new Calls(calls)
+    if (events.length === 0) return
+    const [heldFor, call] = [new Map(held), new Map(callIds)]
+    for (const [index, event] of events.entries()) this.#push(event, heldFor.get(index), call.get(index))
+  }
+
+  /** Undefined before the first call. */
+  get calls(): Calls | undefined {
+    return this.#calls
+  }
+
+  /** The number of events and calls. */
+  get size(): number {
+    return (this.#items?.size ?? 0) + (this.#calls?.list.size ?? 0)
+  }
+
+  /** The number of events that are not held. */
+  get freeCount(): number {
+    return (this.#items?.size ?? 0) - (this.#held?.size ?? 0)
   }
 
   get data(): MailboxData {
-    const [held, callIds, calls] = [this.#ids('heldFor'), this.#ids('call'), this.calls.all]
-    return {
-      events: this.#items.map(({ event }) => event),
-      ...(held.length > 0 && { held }),
-      ...(callIds.length > 0 && { callIds }),
-      ...(calls.length > 0 && { calls }),
-    }
+    return this.size === 0 ? EMPTY : mailboxDataOf([...(this.#items?.values() ?? [])], this.#calls?.all ?? [])
+  }
+
+  share(): SharedMailbox {
+    if (this.size === 0) return EMPTY_SHARED
+    const items = this.#items?.share() ?? EMPTY_SHARED.items
+    const calls = this.#calls?.list.share() ?? EMPTY_SHARED.calls
+    return { items, calls, bytes: (this.#items?.bytes ?? 0) + (this.#calls?.list.bytes ?? 0) }
   }
 
   add(event: ActorEvent, call: StoredCall | undefined): void {
-    this.#items.push({ event, heldFor: undefined, call: call?.id })
-    if (call !== undefined) this.calls.add(call)
+    this.#push(event, undefined, call?.id)
+    if (call === undefined) return
+    this.#calls ??= new Calls()
+    this.#calls.add(call)
   }
 
   /** Prepares the mailbox for a body that begins again: no event is held, and received calls can no longer get a reply. */
   restart(): void {
-    for (const item of this.#items) item.heldFor = undefined
-    this.calls.abandonExcept(new Set(this.#items.map(({ call }) => call)))
+    if (this.#held !== undefined) for (const id of this.#held.keys()) this.#free(id)
+    this.#calls?.abandonExcept(new Set(Array.from(this.#items?.values() ?? [], ({ call }) => call)))
   }
 
   /** Whether a free event has a receiver. */
@@ -74,40 +113,82 @@ export class Mailbox {
   claim(receiverOf: (type: string) => string | undefined): Claim | undefined {
     const item = this.#first(receiverOf)
     if (item === undefined) return undefined
-    item.heldFor = receiverOf(item.event.type)!
-    return { id: item.heldFor, event: item.event, call: item.call }
+    const { key, event, call } = item
+    const id = receiverOf(event.type)!
+    this.#set({ key, event, heldFor: id, call })
+    return { id, event, call }
   }
 
   /** Removes events that the code has received. */
   consume(claims: readonly Claim[]): void {
-    const ids = new Set<string | undefined>(claims.map(({ id }) => id))
-    this.#items = this.#items.filter(({ heldFor }) => heldFor === undefined || !ids.has(heldFor))
+    for (const { id } of claims) {
+      const key = this.#held?.get(id)
+      if (key === undefined) continue
+      this.#held!.delete(id)
+      this.#items!.delete(key)
+    }
   }
 
   release(claims: readonly Claim[]): void {
-    const left = new Map<string | undefined, ActorEvent>(claims.map(({ id, event }) => [id, event]))
-    for (const item of this.#items) if (left.delete(item.heldFor)) item.heldFor = undefined
+    const left = claims.filter(({ id }) => !this.#free(id))
+    if (left.length === 0) return
     // Before format 5 a matched event left the mailbox at once.
-    if (left.size > 0) this.#items = [...Array.from(left.values(), itemOf), ...this.#items]
+    const items = [...(this.#items?.values() ?? [])]
+    this.#items = undefined
+    for (const { event } of left) this.#push(event, undefined, undefined)
+    for (const item of items) this.#set(item)
   }
 
-  #ids(field: 'heldFor' | 'call'): readonly IndexedId[] {
-    const ids: IndexedId[] = []
-    for (let index = 0; index < this.#items.length; index++) {
-      const item = this.#items[index]!
-      const id = field === 'call' ? item.call : item.heldFor
-      if (id !== undefined) ids.push([index, id])
-    }
-    return ids
+  #push(event: ActorEvent, heldFor: string | undefined, call: string | undefined): void {
+    this.#set({ key: ++this.#lastKey, event, heldFor, call })
+  }
+
+  #set(item: Item): void {
+    this.#items ??= new LongList(bytesOf)
+    this.#items.set(item.key, item)
+    if (item.heldFor !== undefined) this.#held = (this.#held ?? new Map()).set(item.heldFor, item.key)
+  }
+
+  /** Returns whether an event was held for that `receive`. */
+  #free(id: string): boolean {
+    const key = this.#held?.get(id)
+    if (key === undefined) return false
+    this.#held!.delete(id)
+    this.#set({ ...this.#items!.get(key)!, heldFor: undefined })
+    return true
   }
 
   #first(receiverOf: (type: string) => string | undefined): Item | undefined {
-    return this.#items.find(
-      ({ event, heldFor }) => heldFor === undefined && receiverOf(event.type) !== undefined,
-    )
+    if (this.freeCount === 0) return undefined
+    for (const item of this.#items!.values())
+      if (item.heldFor === undefined && receiverOf(item.event.type) !== undefined) return item
+    return undefined
   }
 }
 
-function itemOf(event: ActorEvent): Item {
-  return { event, heldFor: undefined, call: undefined }
+export function mailboxDataOf(items: readonly Item[], calls: readonly StoredCall[]): MailboxData {
+  const [held, callIds] = [idsOf(items, 'heldFor'), idsOf(items, 'call')]
+  return {
+    events: items.map(({ event }) => event),
+    ...(held.length > 0 && { held }),
+    ...(callIds.length > 0 && { callIds }),
+    ...(calls.length > 0 && { calls }),
+  }
+}
+
+function idsOf(items: readonly Item[], field: 'heldFor' | 'call'): readonly IndexedId[] {
+  const ids: IndexedId[] = []
+  for (let index = 0; index < items.length; index++) {
+    const id = field === 'call' ? items[index]!.call : items[index]!.heldFor
+    if (id !== undefined) ids.push([index, id])
+  }
+  return ids
+}
+
+/** Of an index and the list around it. */
+const INDEX_BYTES = 6
+
+function bytesOf({ event, heldFor, call }: Item): number {
+  const ofId = (id: string | undefined) => (id === undefined ? 0 : INDEX_BYTES + idBytes(id))
+  return encodedLength(event) + ofId(heldFor) + ofId(call)
 }

@@ -4,14 +4,16 @@
  * little for a long workflow.
  */
 
-import { decode, encode } from '../../actors/codec/codec.js'
-import { codeAt } from '../../actors/codec/plain-writer.js'
+import { decode, encode, encodedLength } from '../../actors/codec/codec.js'
+import { GrowingBytes, NO_HEAD, SplitBytes, type StateBytes } from '../../actors/codec/split-bytes.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
 import type { StoredCall } from './calls.js'
+import { LongData } from './long-data.js'
 import type { IndexedId, MailboxData } from './mailbox.js'
-import { RecordedSteps } from './recorded-steps.js'
+import { nameOf } from './pending-waits.js'
+import { MARK, RecordedSteps } from './recorded-steps.js'
 import type { RowWriter } from './row-writer.js'
 
 /** The data of a workflow that can be read without its code. */
@@ -23,7 +25,7 @@ export interface WorkflowData extends MailboxData {
   readonly receives: readonly string[]
   readonly context: unknown
   /** Ids of the pending steps whose actors were asked to end; absent if there are none. */
-  readonly ending?: readonly string[]
+  readonly ending?: readonly string[] | undefined
   readonly output?: unknown
   readonly error?: ErrorValue
 }
@@ -42,50 +44,94 @@ type Row = [
   callIds?: readonly IndexedId[] | null,
 ]
 
-/** A MessagePack extension type that is used for nothing else here. */
-const MARK = Buffer.from([0xd4, 0x77])
 const LENGTH_BYTES = 4
 
 /** The fields `waits`, `events` and `calls` of a row. */
 const LONG_LISTS = [1, 4, 9]
-/** Shorter lists are processed faster than they are found in a cache. */
-const CACHED_ITEMS_MIN = 32
+/** From this size on, the recorded steps are neither copied for a state nor sent to clients. */
+export const LONG_RECORDED_BYTES_MIN = 4 * 1024
 
-/** Whether the state is encoded faster with the writer of the state before it. */
-export function hasLongLists({ waits, events, calls }: WorkflowData): boolean {
-  return waits.length + events.length + (calls?.length ?? 0) >= CACHED_ITEMS_MIN
+function rowOf(data: WorkflowData): readonly unknown[] {
+  const { status, waits, receives, context, events, held, ending, calls, callIds, output, error } = data
+  const row: unknown[] = [status, waits, receives, context, events]
+  if (output === undefined && (error ?? held ?? ending ?? calls ?? callIds) === undefined) return row
+  // An output of null differs from none.
+  row.push(output, error ?? null, held ?? null, ending ?? null, calls ?? null, callIds ?? null)
+  while (row.length > FIELDS_TO_OUTPUT && row.at(-1) === null) row.pop()
+  return row
 }
 
-export function writeWorkflowState(recorded: Uint8Array, data: WorkflowData, writer?: RowWriter): Uint8Array {
-  const { status, waits, receives, context, events, held, ending, calls, callIds, output, error } = data
-  const optional = [output, error, held, ending, calls, callIds]
-  optional.length = optional.findLastIndex(field => field !== undefined) + 1
-  // An output of null differs from none.
-  const fields = optional.map((field, index) => (index === 0 ? field : (field ?? null)))
-  const row = [status, waits, receives, context, events, ...fields]
-  const start = MARK.length + recorded.length
+const FIELDS_TO_OUTPUT = 6
+
+/** @param head the mark and the recorded steps, or nothing for the rest of a state alone */
+export function writeWorkflowState(head: GrowingBytes, data: WorkflowData, writer?: RowWriter): Uint8Array {
+  const row = rowOf(data)
   let bytes: Buffer | undefined
   const allocate = (length: number) => {
-    bytes = stateWith(recorded, length)
-    return bytes.subarray(start)
+    bytes = stateWith(head, length)
+    return bytes.subarray(head.length)
   }
   if (writer?.write(row, LONG_LISTS, allocate) === true) {
-    if (calls !== undefined) writtenCalls.set(bytes!, calls)
+    if (data.calls !== undefined) writtenCalls.set(bytes!, data.calls)
     return bytes!
   }
   const tail = encode(row)
-  bytes = stateWith(recorded, tail.length)
-  bytes.set(tail, start)
+  bytes = stateWith(head, tail.length)
+  bytes.set(tail, head.length)
   return bytes
 }
 
 /** The bytes of a state, with room for its row. */
-function stateWith(recorded: Uint8Array, rowLength: number): Buffer {
-  const bytes = Buffer.allocUnsafeSlow(MARK.length + recorded.length + rowLength + LENGTH_BYTES)
-  bytes.set(MARK)
-  bytes.set(recorded, MARK.length)
+function stateWith(head: GrowingBytes, rowLength: number): Buffer {
+  const bytes = Buffer.allocUnsafeSlow(head.length + rowLength + LENGTH_BYTES)
+  head.copyTo(bytes)
   bytes.writeUInt32LE(rowLength, bytes.length - LENGTH_BYTES)
   return bytes
+}
+
+/** The bytes of a state with long recorded steps or long lists, without copying those. Undefined for other states. */
+export function splitWorkflowState(
+  { head, length }: RecordedSteps,
+  data: WorkflowData,
+  writer: RowWriter | undefined,
+): SplitBytes | undefined {
+  if (!(data instanceof LongData))
+    return length < LONG_RECORDED_BYTES_MIN
+      ? undefined
+      : new SplitBytes(head, writeWorkflowState(NO_HEAD, data))
+  const ownLength = encodedLength([data.receives, data.context, data.ending]) + ROW_BYTES
+  const lengthMax = ownLength + data.sharedWaits.bytes + data.mailbox.bytes
+  return new SplitBytes(head, {
+    lengthMax,
+    ownLength,
+    encode: () => writeWorkflowState(NO_HEAD, data, writer),
+  })
+}
+
+/** Of a row, besides its values and the items of its lists. */
+const ROW_BYTES = 64
+
+/** A state for those who read only its snapshot. That of a workflow with long recorded steps is given without them. */
+export function withoutRecordedSteps(state: StateBytes): Uint8Array {
+  if (!(state instanceof SplitBytes)) {
+    if (state.length < LONG_RECORDED_BYTES_MIN || !isWorkflowState(state)) return state
+    const start = rowStart(state)
+    return start < LONG_RECORDED_BYTES_MIN ? state : Buffer.concat([MARK, state.subarray(start)])
+  }
+  if (state.head.length === 0) return state.tail
+  // A state that the journal has patched may be split elsewhere.
+  const { tail } = state
+  const start = tail.length < LENGTH_BYTES ? -1 : rowStart(tail)
+  if (start < 0 || !isWorkflowState(state.head.bytes)) return withoutRecordedSteps(state.bytes)
+  const bytes = Buffer.concat([MARK, tail.subarray(start)])
+  const calls = writtenCalls.get(tail)
+  if (calls !== undefined) writtenCalls.set(bytes, calls)
+  return bytes
+}
+
+function rowStart(bytes: Uint8Array): number {
+  const end = bytes.length - LENGTH_BYTES
+  return end - new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(end, true)
 }
 
 export function isWorkflowState(bytes: Uint8Array): boolean {
@@ -93,17 +139,15 @@ export function isWorkflowState(bytes: Uint8Array): boolean {
 }
 
 export function readWorkflowState(bytes: Uint8Array): {
-  readonly recorded: Uint8Array
+  readonly recorded: RecordedSteps
   readonly data: WorkflowData
 } {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  const end = bytes.length - LENGTH_BYTES
-  const start = end - view.getUint32(end, true)
+  const start = rowStart(bytes)
   const [status, waits, receives, context, events, output, error, held, ending, calls, callIds] = decode(
-    bytes.subarray(start, end),
+    bytes.subarray(start, bytes.length - LENGTH_BYTES),
   ) as Row
   return {
-    recorded: bytes.subarray(MARK.length, start),
+    recorded: new RecordedSteps(GrowingBytes.of(bytes.subarray(0, start))),
     data: {
       status,
       waits,
@@ -153,47 +197,15 @@ export function callsIn(state: Uint8Array): ReadonlyMap<string, StoredCall> {
 export function stepNamesIn(state: Uint8Array): readonly string[] {
   if (!isWorkflowState(state)) return []
   const { recorded, data } = readWorkflowState(state)
-  const taken = RecordedSteps.of(recorded)
-    .read()
-    .flatMap(({ outcomes }) => outcomes.map(({ id }) => id))
+  const taken = recorded.read().flatMap(({ outcomes }) => outcomes.map(({ id }) => id))
   return [...taken, ...data.waits].map(nameOf)
 }
 
-/** The name of a step without its number: `charge` for `charge.2`. */
-function nameOf(id: string): string {
-  return id.replace(/\.\d+$/, '')
-}
-
-const namesByWaits = new WeakMap<readonly string[], readonly string[]>()
-
-/** The distinct names of the steps, in order. Read several times for each state, and most steps have the name of the one before. */
-function namesIn(waits: readonly string[]): readonly string[] {
-  if (waits.length < CACHED_ITEMS_MIN) return [...new Set(waits.map(nameOf))]
-  const known = namesByWaits.get(waits)
-  if (known !== undefined) return known
-  const distinct = new Set<string>()
-  let last: string | undefined
-  for (const id of waits) {
-    if (last !== undefined && isNumbered(id, last)) continue
-    last = nameOf(id)
-    distinct.add(last)
-  }
-  const names = [...distinct]
-  namesByWaits.set(waits, names)
-  return names
-}
-
-const [DOT, ZERO, NINE] = [0x2e, 0x30, 0x39]
-
-/** Whether the id is the name with a number. */
-function isNumbered(id: string, name: string): boolean {
-  if (id.length < name.length + 2 || codeAt(id, name.length) !== DOT) return false
-  for (let at = 0; at < name.length; at++) if (codeAt(id, at) !== codeAt(name, at)) return false
-  for (let at = name.length + 1; at < id.length; at++) {
-    const code = codeAt(id, at)
-    if (code < ZERO || code > NINE) return false
-  }
-  return true
+/** The distinct names of the pending steps, in order. */
+export function namesIn(data: WorkflowData): readonly string[] {
+  if (data instanceof LongData) return data.sharedWaits.names
+  const { waits } = data
+  return waits.length === 1 ? [nameOf(waits[0]!)] : [...new Set(waits.map(nameOf))]
 }
 
 /**
@@ -201,17 +213,23 @@ function isNumbered(id: string, name: string): boolean {
  * event that it would receive.
  */
 export class WorkflowSnapshot implements ActorSnapshot {
-  // Not a private field, since a terminated actor is represented by an object that inherits from this one.
-  declare private readonly data: WorkflowData
+  readonly #own: WorkflowData
 
   constructor(data: WorkflowData) {
-    Object.defineProperty(this, 'data', { value: data })
+    this.#own = data
+  }
+
+  /** A terminated actor is represented by an object that inherits from its snapshot. */
+  private get data(): WorkflowData {
+    let snapshot: object = this
+    while (!(#own in snapshot)) snapshot = Object.getPrototypeOf(snapshot)
+    return snapshot.#own
   }
 
   get value(): unknown {
-    const { status, waits } = this.data
-    if (status !== 'active') return status
-    const names = namesIn(waits)
+    const { data } = this
+    if (data.status !== 'active') return data.status
+    const names = namesIn(data)
     return names.length === 1 ? names[0] : Object.fromEntries(names.map(name => [name, {}]))
   }
 
@@ -241,9 +259,7 @@ export class WorkflowSnapshot implements ActorSnapshot {
 
   /** Whether the workflow waits for a step with that name. */
   matches(name: string): boolean {
-    return this.data.status === 'active'
-      ? this.data.waits.some(id => nameOf(id) === name)
-      : name === this.data.status
+    return this.data.status === 'active' ? namesIn(this.data).includes(name) : name === this.data.status
   }
 
   /** Whether the event would be received now. Other events are kept. */

@@ -17,7 +17,7 @@ import {
 } from '../../actors/errors/errors.js'
 import { decodeToken } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { mayUse } from '../../actors/model/formats.js'
+import { type Capacity, type FormatGate, mayUse } from '../../actors/model/formats.js'
 import {
   type ActorLogic,
   type ActorSnapshot,
@@ -31,23 +31,29 @@ import {
   type StepContext,
   type Stimulus,
 } from '../../actors/model/logic.js'
+import { VersionedMap } from '../../actors/util/versioned-map.js'
 import { runDeterministically } from '../common/deterministic-window.js'
 import { seedAfter } from '../common/random.js'
 import { isReservedType } from '../common/reserved-events.js'
 import { type ActorKind, BEGINNING, Body, type BodyDefinition, CANCELLED } from './body.js'
 import type { StoredCall } from './calls.js'
+import { callIn, isWaitingFor, LongData, listLengths } from './long-data.js'
+import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
+import { idBytes } from './pending-waits.js'
 import { type Outcome, RecordedSteps, type Rules } from './recorded-steps.js'
 import { RowWriter } from './row-writer.js'
 import { locatingForgotten, WorkflowMistake } from './steps.js'
 import {
-  hasLongLists,
+  LONG_RECORDED_BYTES_MIN,
+  namesIn,
   readWorkflowState,
+  splitWorkflowState,
   type WorkflowData,
   WorkflowSnapshot,
   writeWorkflowState,
 } from './stored-workflow.js'
-import { STOPPED } from './unwinding.js'
+import { type Settled, STOPPED } from './unwinding.js'
 
 export interface WorkflowState {
   readonly recorded: RecordedSteps
@@ -78,6 +84,7 @@ const RESUMING: readonly Effect[] = [
 /** What one step has done, over all the runs that `continueAsNew` began in it. */
 interface Progress {
   readonly rules: Rules
+  readonly capacity: Capacity | undefined
   readonly effects: Effect[]
   readonly logs: LogLine[]
   deliveries: number
@@ -98,6 +105,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   readonly #definition: WorkflowDefinition
   readonly #body: BodyDefinition
   readonly #bodies = new WeakMap<WorkflowState, Running>()
+  /** Like a body, for a state whose body is not in memory. */
+  readonly #mailboxes = new WeakMap<WorkflowState, Mailbox>()
 
   constructor(definition: WorkflowDefinition) {
     this.#definition = definition
@@ -133,8 +142,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const event = eventIn(stimulus, data)
     const isReserved = event !== undefined && isReservedType(event.type)
     if (data.status !== 'active' || isReserved) return { state, effects: [], handled: false }
-    if (stimulus.type === 'fatal')
-      return { state: endedIn(stimulus.error, state), effects: [], handled: true }
+    if (stimulus.type === 'fatal') return quietStep(endedIn(stimulus.error, state))
     if (knownCall(data, stimulus) !== undefined)
       return { state, effects: [], handled: true, isUntouched: true }
     const call = newCall(stimulus)
@@ -171,9 +179,9 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     running.adoptsChange = change => adoptsChange(change, context)
     const { body } = running
     const progress = firstProgress(context)
-    body.mailbox.calls.trim()
+    body.mailbox.calls?.trim()
     const step = runDeterministically(context, () => {
-      body.open(context.at, progress.rules)
+      body.open(context.at, progress.rules, progress.capacity)
       apply(body)
       return this.#finish(running, state, [], context, progress)
     })
@@ -205,22 +213,19 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   /** Keeps an event that the body is not waiting for. */
   #kept(state: WorkflowState, event: ActorEvent, call: StoredCall | undefined): Step<WorkflowState> {
     const { recorded, data } = state
-    if (data.events.length - (data.held?.length ?? 0) >= EVENTS_MAX)
+    const running = this.#bodies.get(state)
+    const mailbox = running?.body.mailbox ?? this.#mailboxes.get(state) ?? new Mailbox(data)
+    if (mailbox.freeCount >= EVENTS_MAX)
       throw new Error(
         `the workflow's mailbox is full (${EVENTS_MAX} events), and it is not waiting for '${event.type}': send the event again when it has received some`,
       )
-    const calls = call && {
-      calls: [...(data.calls ?? []), call],
-      callIds: [...(data.callIds ?? []), [data.events.length, call.id] as const],
-    }
-    const next = stateOf(recorded, { ...data, events: [...data.events, event], ...calls }, state.writer)
-    const running = this.#bodies.get(state)
-    if (running !== undefined) {
-      this.#bodies.delete(state)
-      running.body.mailbox.add(event, call)
-      this.#bodies.set(next, running)
-    }
-    return { state: next, effects: [], handled: true }
+    this.#bodies.delete(state)
+    this.#mailboxes.delete(state)
+    mailbox.add(event, call)
+    const next = stateOf(recorded, withMailbox(data, mailbox), state.writer)
+    if (running === undefined) this.#mailboxes.set(next, mailbox)
+    else this.#bodies.set(next, running)
+    return quietStep(next)
   }
 
   /** Runs the body from its beginning, again for each `continueAsNew`. */
@@ -242,7 +247,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       const step = runDeterministically(own, () => {
         const running = this.#newBody(input, mailbox, own, change => adoptsChange(change, own))
         const { body } = running
-        body.open(own.at, progress.rules)
+        body.open(own.at, progress.rules, progress.capacity)
         const finished = this.#finish(
           running,
           { recorded: RecordedSteps.none() },
@@ -262,19 +267,22 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     running: Running,
     before: Omit<WorkflowState, 'data'>,
     first: readonly Outcome[],
-    { at, seed }: StepContext,
+    { at, seed, formats }: StepContext,
     progress: Progress,
   ): Step<WorkflowState> | undefined {
     const { body, patches } = running
     const isDrained = deliverEvents(body, progress)
+    body.close()
+    const capacity = body.queue.binding
+    if (capacity !== undefined) formats?.recordCapacity?.()
     const { rules, effects, logs } = progress
     // First, so that it fires before other timers that are due at once.
-    if (!isDrained) effects.unshift(...RESUMING)
+    if (!isDrained || body.queue.hasStartable) effects.unshift(...RESUMING)
     for (const effect of body.takeEffects()) effects.push(effect)
     for (const line of body.takeLogs()) logs.push(line)
     if (body.next !== undefined) return undefined
     const outcomes = [...first, ...body.takeOutcomes()]
-    const recorded = before.recorded.with({ at, seed, outcomes, patches: patches.splice(0), rules })
+    const recorded = before.recorded.with({ at, seed, outcomes, patches: patches.splice(0), rules, capacity })
     const state = stateOf(recorded, dataOf(body), before.writer)
     if (body.result === undefined) this.#bodies.set(state, running)
     return {
@@ -282,7 +290,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       effects,
       logs,
       handled: true,
-      ...(body.result?.ok === false && { thrown: body.result.error }),
+      thrown: body.result?.ok === false ? body.result.error : undefined,
+      encoded: splitWorkflowState(recorded, state.data, state.writer),
     }
   }
 
@@ -323,7 +332,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       const unexpected = runDeterministically(group, () => body.replay(group))
       if (unexpected !== undefined) throw changed(unexpected, body)
     }
-    const { waits } = body
+    const waits = body.waits.ids
     const missing = data.waits.find((id, index) => id !== waits[index])
     if (missing !== undefined || waits.length > data.waits.length)
       throw changed(missing ?? 'nothing more', body)
@@ -339,12 +348,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   encode({ recorded, data, writer }: WorkflowState): Uint8Array {
-    return writeWorkflowState(recorded.bytes, data, writer)
+    return writeWorkflowState(recorded.head, data, writer)
   }
 
   decode(bytes: Uint8Array): WorkflowState {
-    const { recorded, data } = readWorkflowState(bytes)
-    return { recorded: RecordedSteps.of(recorded), data }
+    return readWorkflowState(bytes)
   }
 
   snapshot({ data }: WorkflowState): ActorSnapshot {
@@ -355,15 +363,32 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     return this.#definition.sources.get(src)
   }
 
-  canonical({ recorded, data }: WorkflowState): unknown {
-    return [recorded.bytes, data]
+  canonical({ recorded, data }: WorkflowState, formats?: FormatGate): unknown {
+    const lengths = listLengths(data)
+    const hasLongLists = lengths[0] + lengths[1] >= LONG_LIST_ITEMS_MIN
+    const isLarge = hasLongLists || recorded.length >= LONG_RECORDED_BYTES_MIN
+    if (!isLarge || formats?.mayUse(5) !== true)
+      return [recorded.bytes, data instanceof LongData ? data.plain : data]
+    // Each pending step and each event becomes a recorded step, where the hash covers it.
+    const { status, receives, context, ending, calls, output, error } = data
+    const waits = hasLongLists ? namesIn(data) : data.waits
+    return [recorded.head.sha256(), status, waits, lengths, receives, context, ending, calls, output, error]
+  }
+}
+
+function quietStep(state: WorkflowState): Step<WorkflowState> {
+  return {
+    state,
+    effects: [],
+    handled: true,
+    encoded: splitWorkflowState(state.recorded, state.data, state.writer),
   }
 }
 
 /** The external event of a stimulus, sent directly or after a delay. Undefined for results of the workflow's own steps. */
-function eventIn(stimulus: Stimulus, { waits }: WorkflowData): ActorEvent | undefined {
+function eventIn(stimulus: Stimulus, data: WorkflowData): ActorEvent | undefined {
   if (stimulus.type === 'event') return stimulus.event
-  const isDelayed = stimulus.type === 'timer' && stimulus.id !== RESUME && !waits.includes(stimulus.id)
+  const isDelayed = stimulus.type === 'timer' && stimulus.id !== RESUME && !isWaitingFor(data, stimulus.id)
   return isDelayed ? stimulus.event : undefined
 }
 
@@ -375,8 +400,10 @@ function settle(body: Body, stimulus: Stimulus): void {
 }
 
 function firstProgress(context: StepContext): Progress {
+  const rules = mayUse(context, 5) ? 5 : 1
   return {
-    rules: mayUse(context, 5) ? 5 : 1,
+    rules,
+    capacity: rules > 1 ? context.formats?.capacity?.() : undefined,
     effects: [],
     logs: [],
     deliveries: 0,
@@ -389,7 +416,7 @@ function firstProgress(context: StepContext): Progress {
 function deliverEvents(body: Body, progress: Progress): boolean {
   for (;;) {
     const size = progress.deliveries + progress.effects.length + body.effectCount
-    const isFull = size >= DELIVERIES_MAX || body.mailbox.calls.isFull
+    const isFull = size >= DELIVERIES_MAX || body.mailbox.calls?.isFull === true
     if (progress.deliveries > 0 && isFull && body.hasBacklog) return false
     if (body.deliver()) {
       progress.deliveries++
@@ -407,22 +434,55 @@ function kindOf(source: Source): ActorKind {
 }
 
 function stateOf(recorded: RecordedSteps, data: WorkflowData, writer: RowWriter | undefined): WorkflowState {
-  return hasLongLists(data) ? { recorded, data, writer: writer ?? new RowWriter() } : { recorded, data }
+  return data instanceof LongData ? { recorded, data, writer: writer ?? new RowWriter() } : { recorded, data }
 }
 
 function dataOf(body: Body): WorkflowData {
-  const { waits, receives, ending, mailbox, result } = body
-  const isStopped = result?.ok === true && result.value === STOPPED
+  const { waits, ending, mailbox, result } = body
+  const { receives } = waits
+  const context = codec.normalize(body.context)
+  if (result !== undefined) return endedData({ waits: waits.ids, receives, context }, mailbox.data, result)
+  if (waits.size + mailbox.size >= LONG_LIST_ITEMS_MIN)
+    return new LongData(
+      { receives, context, ending: ending.length > 0 ? ending : undefined },
+      waits.share(),
+      mailbox.share(),
+    )
+  if (mailbox.size + ending.length === 0)
+    return { status: 'active', waits: waits.ids, receives, context, events: [] }
   return {
-    status: result === undefined ? 'active' : isStopped ? 'stopped' : result.ok ? 'done' : 'error',
-    waits,
+    status: 'active',
+    waits: waits.ids,
     receives,
-    context: codec.normalize(body.context),
-    ...(result === undefined ? mailbox.data : finishedCallsIn(mailbox.data)),
-    ...(result === undefined && ending.length > 0 && { ending }),
-    ...(result?.ok === true && !isStopped && { output: codec.normalize(result.value) }),
-    ...(result?.ok === false && { error: codec.toErrorValue(result.error) }),
+    context,
+    ...mailbox.data,
+    ...(ending.length > 0 && { ending }),
   }
+}
+
+function endedData(
+  { waits, receives, context }: Pick<WorkflowData, 'waits' | 'receives' | 'context'>,
+  mailbox: MailboxData,
+  result: Settled,
+): WorkflowData {
+  const calls = finishedCallsIn(mailbox)
+  if (!result.ok)
+    return { status: 'error', waits, receives, context, error: codec.toErrorValue(result.error), ...calls }
+  if (result.value === STOPPED) return { status: 'stopped', waits, receives, context, ...calls }
+  return { status: 'done', waits, receives, context, output: codec.normalize(result.value), ...calls }
+}
+
+/** @param mailbox that of `data`, with a further event */
+function withMailbox(data: WorkflowData, mailbox: Mailbox): WorkflowData {
+  if (data instanceof LongData) return new LongData(data, data.sharedWaits, mailbox.share())
+  const { waits } = data
+  if (waits.length + mailbox.size < LONG_LIST_ITEMS_MIN) return { ...data, ...mailbox.data }
+  const bytes = waits.reduce((sum, id) => sum + idBytes(id), 0)
+  return new LongData(
+    data,
+    { byId: VersionedMap.of(waits, id => id), names: namesIn(data), bytes },
+    mailbox.share(),
+  )
 }
 
 /** Ends the workflow without running its body; the engine cancels what it has started. */
@@ -441,9 +501,9 @@ function finishedCallsIn({ calls = [] }: MailboxData): MailboxData {
 }
 
 /** The engine remembers few command ids, and a call may be pending for longer than that. */
-function knownCall({ calls }: WorkflowData, stimulus: Stimulus): StoredCall | undefined {
+function knownCall(data: WorkflowData, stimulus: Stimulus): StoredCall | undefined {
   const id = stimulus.type === 'event' ? stimulus.call?.id : undefined
-  return id === undefined ? undefined : calls?.find(call => call.id === id)
+  return id === undefined ? undefined : callIn(data, id)
 }
 
 function newCall(stimulus: Stimulus): StoredCall | undefined {
@@ -467,7 +527,7 @@ function reasonOf(accept: () => unknown): string | undefined {
 
 function changed(recorded: string, body: Body): WorkflowMistake {
   const waits =
-    body.waiting.map(({ id, types = [] }) => `'${[id, ...types].join(' ')}'`).join(', ') ||
+    body.waits.all.map(({ id, types = [] }) => `'${[id, ...types].join(' ')}'`).join(', ') ||
     'nothing: it has ended'
   return new WorkflowMistake(
     `the code of this workflow changed while it was running: its history has '${recorded}' next, but the code waits for ${waits}. ` +

@@ -9,6 +9,7 @@
  * The SDK and its exporter belong to the user. Invariant: if they throw, steps, commits and attempts continue without a
  * span; the first error is reported.
  */
+
 import { unescape as percentDecode } from 'node:querystring'
 import {
   trace as api,
@@ -30,6 +31,7 @@ import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { idOf } from '../../actors/model/address.js'
 import type { Command, Outcome } from '../../actors/model/command.js'
+import { invocationIn, partsOf } from '../../actors/model/large-record.js'
 import {
   joinTrace,
   splitTrace,
@@ -247,7 +249,7 @@ function parseBaggage(header: string): Baggage {
  */
 function inherited(command: Command, before: ActorInstance | undefined): string | undefined {
   if (command.kind === 'result')
-    return before?.record.invocations.find(one => one.epoch === command.token.epoch)?.trace
+    return before && invocationIn(partsOf(before.record).invocations, command.token)?.trace
   if (command.kind !== 'operator' || command.order.type !== 'recover') return undefined
   const { until } = command.order
   return before?.record.invocations.find(one => one.position <= until && one.trace !== undefined)?.trace

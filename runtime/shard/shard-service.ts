@@ -37,7 +37,7 @@ import type { ActorService, CommittedState, Watch } from '../client/handle/servi
 import type { ShardHost } from '../engine/shard-host.js'
 import { BlobGate } from '../engine/shared/blobs.js'
 import type { FollowedStep } from '../engine/shared/followers.js'
-import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
+import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { isHeartbeat } from '../engine/step/external-attempts.js'
 import { foldTowards, instanceAfter, instanceAt } from '../engine/step/history.js'
@@ -486,13 +486,14 @@ function followedState(step: FollowedStep): CommittedState {
 }
 
 function stateOf(instance: ActorInstance): CommittedState {
-  return {
+  const committed = {
     snapshot: snapshotOf(instance),
     seq: instance.record.seq,
     version: instance.record.version,
     at: instance.record.at,
-    state: instance.record.state,
+    state: NO_STATE,
     logic: instance.binding.logic,
     ...quarantineIn(instance.record),
   }
+  return withState(committed, instance.record)
 }

@@ -60,7 +60,7 @@ function logicWith(logic: ActorLogic, activities: ActivityReplacements): ActorLo
     encode: state => logic.encode(state),
     decode: bytes => logic.decode(bytes),
     snapshot: state => logic.snapshot(state),
-    canonical: state => logic.canonical(state),
+    canonical: (state, formats) => logic.canonical(state, formats),
     source: src => sourceWith(logic.source(src), activities[src], activities),
     sourceNames: logic.sourceNames,
     cancel: logic.cancel?.bind(logic),

@@ -1,5 +1,7 @@
 /** Compares a journal with a model: the same contents must give the same answers. */
+
 import assert from 'node:assert/strict'
+import { joined } from '../../actors/codec/split-bytes.js'
 import type { Address } from '../../actors/model/address.js'
 import { positionOf } from '../../actors/model/list.js'
 import { familyOf, readMemberPosition } from '../../actors/model/problem.js'
@@ -45,7 +47,7 @@ export function assertSameAsModel(journal: Journal, model: Journal, addresses: r
   for (const address of addresses) {
     same(one => one.read(address))
     same(one => one.stateOf(address)?.seq)
-    same(one => new Uint8Array(one.stateOf(address)?.state ?? []))
+    same(one => new Uint8Array(joined(one.stateOf(address)?.state ?? new Uint8Array())))
     same(one => one.entries(address, 0, 100))
     same(one => one.entries(address, 2, 3))
     for (const seq of [1, 3, 6, 100]) same(one => one.recordAt(address, seq))

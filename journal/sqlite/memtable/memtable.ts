@@ -8,9 +8,12 @@
  */
 
 import TinyQueue from 'tinyqueue'
+import { SplitBytes, type StateBytes } from '../../../actors/codec/split-bytes.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import { type StoredAuditRecord, withAuditIds } from '../../../actors/model/audit.js'
 import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commit.js'
+import { partsOf } from '../../../actors/model/large-record.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
 import type { DueActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { letterId } from '../../common/query.js'
 import { keptSnapshots } from '../../common/snapshots.js'
@@ -149,7 +152,8 @@ export class MemTable {
     }
     if (record.status !== 'active' && record.at < this.endedSince) this.endedSince = record.at
     const bytes = recordAt(segment.records, at)
-    const state = isPatched(bytes) ? this.#stateOf(record, bytes, actor) : undefined
+    // A split state is held also if it was written in full, since the next patch is made against that form.
+    const state = isPatched(bytes) || isSplit(record) ? this.#stateOf(record, bytes, actor) : undefined
     if (state !== undefined) this.statesBytes += state.length
     if (actor === undefined) {
       actor = new MemTableActor(this.segments, record, index, segment, at)
@@ -166,8 +170,9 @@ export class MemTable {
     record: RecordContents['record'],
     bytes: Buffer,
     before: MemTableActor | undefined,
-  ): Uint8Array | undefined {
-    if (record.state !== undefined) return record.state
+  ): StateBytes | undefined {
+    const { state } = partsOf(record as Pick<ActorRecord, 'state'>)
+    if (state !== undefined) return state
     const base = (before ?? this.#before.older(record.address))?.stateAt
     const made = base && statePatched(bytes, base)
     if (made !== undefined) return made
@@ -197,8 +202,8 @@ export class MemTableActor implements RecordHead {
   readonly #locations: number[] = []
   #segment: PackedSegment
   #recordAt: number
-  /** The full state, if the record holds a patch. */
-  #state: Uint8Array | undefined
+  /** The full state, if the record holds a patch or the state is split. */
+  #state: StateBytes | undefined
 
   constructor(
     segments: readonly PackedSegment[],
@@ -234,7 +239,7 @@ export class MemTableActor implements RecordHead {
     return held
   }
 
-  holdState(state: Uint8Array): void {
+  holdState(state: StateBytes): void {
     this.#state = state
   }
 
@@ -258,8 +263,8 @@ export class MemTableActor implements RecordHead {
   get stateAt(): StateAt | undefined {
     const { seq } = this
     const bytes = this.storedBytes
-    if (!isPatched(bytes)) return { seq, state: stateIn(bytes) }
-    return this.#state && { seq, state: this.#state }
+    if (this.#state !== undefined) return { seq, state: this.#state }
+    return isPatched(bytes) ? undefined : { seq, state: stateIn(bytes) }
   }
 
   /** The encoded record as it was committed, so its state may be a patch. */
@@ -284,6 +289,11 @@ export class MemTableActor implements RecordHead {
 }
 
 const NUMBERS_PER_ENTRY = 3
+
+function isSplit(record: RecordContents['record']): boolean {
+  const { state } = partsOf(record as Pick<ActorRecord, 'state'>)
+  return state instanceof SplitBytes && state.head.length > 0
+}
 
 /**
  * Min-heap of due times for the actors in a memtable. Deletion is lazy: an updated actor is pushed again, and outdated

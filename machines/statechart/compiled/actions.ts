@@ -2,8 +2,10 @@
  * Compiles actions to ops. XState's built-in actions are compiled from their configuration (those that concern children in
  * child-actions.ts); custom actions are collected and run after the commit.
  */
+
 import { assign, cancel, emit, enqueueActions, log, raise, sendTo, spawnChild, stopChild } from 'xstate'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import { childIn } from '../interpreter/stored-children.js'
 import type { AnyStateMachine, ListedAction } from '../interpreter/types.js'
 import { assignOp, type SpawnChild, spawnChildOp, stopChildOp } from './child-actions.js'
 import { compileGuard } from './guards.js'
@@ -206,8 +208,8 @@ function targetOf(machine: AnyStateMachine, step: RunningStep, target: unknown):
 function named(step: RunningStep, target: string): unknown {
   if (target === '#_parent') return step.self._parent
   if (target === '#_internal') return step.self
-  if (target.startsWith('#_')) return step.children[target.slice(2)]
-  return step.invoked?.includes(target) ? target : step.children[target]
+  if (target.startsWith('#_')) return childIn(step.children, target.slice(2))
+  return step.invoked?.includes(target) ? target : childIn(step.children, target)
 }
 
 /** XState's message. */

@@ -3,6 +3,7 @@
  * with its `spawn`.
  */
 
+import { childIn } from '../interpreter/stored-children.js'
 import type { AnyStateMachine } from '../interpreter/types.js'
 import type { ActionArgs, Op, RunningStep, SpawnedChild, SpawnedChildOptions } from './running-step.js'
 
@@ -36,7 +37,9 @@ type StoppedChild = string | { readonly id: string } | ((args: ActionArgs, param
 export function stopChildOp(child: StoppedChild): Op {
   return (step, params) => {
     const named = typeof child === 'function' ? child(step.args(), params) : child
-    const found = (typeof named === 'string' ? step.children[named] : named) as { id: string } | undefined
+    const found = (typeof named === 'string' ? childIn(step.children, named) : named) as
+      | { id: string }
+      | undefined
     if (found) step.removeChild(found.id)
     else step.changed = true
     step.record('xstate.stopChild', found)

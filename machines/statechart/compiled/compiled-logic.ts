@@ -5,7 +5,9 @@
  * Invariant: state, effects, errors, stored bytes and the arguments of user code are the same as those of the reference
  * executor (interpreter/xstate-logic.ts), so each can continue with states that the other stored.
  */
+import { setOwn } from '../../../actors/codec/special.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import type { FormatGate } from '../../../actors/model/formats.js'
 import type {
   ActorLogic,
   ActorSnapshot,
@@ -14,6 +16,7 @@ import type {
   StepContext,
   Stimulus,
 } from '../../../actors/model/logic.js'
+import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import { closeWindow, openWindow } from '../../common/deterministic-window.js'
 import { isReservedType } from '../../common/reserved-events.js'
 import { effectsOf } from '../interpreter/effects.js'
@@ -27,7 +30,12 @@ import {
   unchanged,
 } from '../interpreter/spawned-children.js'
 import { stimulusEvent } from '../interpreter/stimulus-event.js'
-import { recordAdded } from '../interpreter/stored-children.js'
+import {
+  childrenObject,
+  ManyChildren,
+  manyChildrenOf,
+  setManyChildren,
+} from '../interpreter/stored-children.js'
 import {
   canonicalSnapshot,
   encodeSnapshot,
@@ -35,6 +43,7 @@ import {
   readStored,
   restoring,
   revive,
+  splitSnapshot,
   storedNodes,
 } from '../interpreter/stored-state.js'
 import { StepSystem } from '../interpreter/system.js'
@@ -100,12 +109,11 @@ export class CompiledLogic implements ActorLogic<MachineState> {
     const parts = {
       status: 'active',
       context,
-      children: {},
       historyValue,
       output: undefined,
       error: undefined,
     } as const
-    return revive(new MachineState(this.#compiled, configuration, parts), context, rest)
+    return revive(new MachineState(this.#compiled, configuration, parts, {}), context, rest)
   }
 
   snapshot(state: MachineState): ActorSnapshot {
@@ -120,8 +128,8 @@ export class CompiledLogic implements ActorLogic<MachineState> {
     return this.#sources.get(src)
   }
 
-  canonical(state: MachineState): unknown {
-    return canonicalSnapshot(state)
+  canonical(state: MachineState, formats?: FormatGate): unknown {
+    return canonicalSnapshot(state, formats)
   }
 
   #step(
@@ -156,21 +164,43 @@ export class CompiledLogic implements ActorLogic<MachineState> {
     let release: Release = unchanged
     if (before === undefined || taken.changed) {
       const configuration = this.#compiled.configurations.normalized(taken.configuration)
-      state = new MachineState(this.#compiled, configuration, taken.step)
+      const { step } = taken
+      state = new MachineState(this.#compiled, configuration, step, childrenToResolve(step))
       release = resolveSpawnedChildren(system.recorded, before, state, self, epochs?.instanceOf)
-      const { added } = taken.step
-      if (before !== undefined && added !== undefined && added.length > 0)
-        recordAdded(state.children, before.children, added)
+      if (state.status === 'active') completeChildren(state, before, step)
     }
     const next = state as MachineState
     const handled = system.handled || (next !== before && next.status === 'error')
+    const encoded = next === before ? undefined : splitSnapshot(next)
     if (system.recorded.length === 0)
-      return { state: next, effects: none, handled, isUntouched: !taken.isExposed }
-    const children = before === undefined ? noChildren : before.children
+      return { state: next, effects: none, handled, isUntouched: !taken.isExposed, encoded }
+    const children = before === undefined ? noChildren : (manyChildrenOf(before)?.byId ?? before.children)
     const machineId = this.#compiled.machine.id
     const effects = effectsOf({ machineId, self, system, children, epochs, isTask: this.#isTask, release })
-    return { state: next, effects, handled }
+    return { state: next, effects, handled, encoded }
   }
+}
+
+/** The children of a step as an object; of `ManyChildren`, only those that it has added. */
+function childrenToResolve({ children, changedIds }: RunningStep): Record<string, unknown> {
+  if (!(children instanceof VersionedMap)) return children
+  const added = {}
+  for (const id of changedIds ?? none) if (children.has(id)) setOwn(added, id, children.get(id))
+  return added
+}
+
+/** Gives a new state, which has the result of `childrenToResolve`, all its children in the form that suits their number. */
+function completeChildren(state: MachineState, before: MachineState | undefined, step: RunningStep): void {
+  const { children, changedIds } = step
+  let many: ManyChildren | undefined
+  if (children instanceof VersionedMap) {
+    let byId = children
+    for (const id in state.children) byId = byId.with(id, state.children[id])
+    const earlier = manyChildrenOf(before!)!
+    many = changedIds === undefined ? earlier : earlier.changedTo(byId, changedIds)
+    if (many === undefined) state.children = childrenObject(byId)
+  } else if (children !== before?.children) many = ManyChildren.of(children)
+  if (many !== undefined) setManyChildren(state, many)
 }
 
 function macrostep(taken: Macrostep): void {

@@ -16,7 +16,6 @@ const compiled: unique symbol = Symbol('perdure.machine')
 export interface StateParts {
   readonly status: OpenSnapshot['status']
   readonly context: unknown
-  readonly children: Record<string, unknown>
   readonly historyValue: HistoryValue
   readonly output: unknown
   readonly error: unknown
@@ -42,14 +41,19 @@ export class MachineState implements OpenSnapshot {
   readonly [active]: Configuration
   readonly [compiled]: CompiledMachine
 
-  constructor(machine: CompiledMachine, configuration: Configuration, parts: StateParts) {
+  constructor(
+    machine: CompiledMachine,
+    configuration: Configuration,
+    parts: StateParts,
+    children: Record<string, unknown>,
+  ) {
     this.status = parts.status
     this.output = parts.output
     this.error = parts.error
     this.context = parts.context
     this.value = configuration.value
     this.tags = configuration.tags
-    this.children = parts.children
+    this.children = children
     this.historyValue = parts.historyValue
     this.machine = machine.machine
     this._nodes = configuration.nodes as AnyStateNode[]

@@ -1,7 +1,9 @@
 /**
  * The macrostep: the transitions of an event, then eventless transitions and raised events until none is left.
  */
+
 import type { ActorEvent } from '../../../actors/model/command.js'
+import { childrenObject } from '../interpreter/stored-children.js'
 import { stopChildOp } from './child-actions.js'
 import type { CompiledMachine } from './compiled-machine.js'
 import type { Configuration, MicrostepPlan } from './configuration.js'
@@ -109,7 +111,8 @@ export class Macrostep {
   }
 
   #stopChildren(): void {
-    for (const child of Object.values(this.step.children)) stopChildOp(child as never)(this.step)
+    for (const child of Object.values(childrenObject(this.step.children)))
+      stopChildOp(child as never)(this.step)
   }
 }
 

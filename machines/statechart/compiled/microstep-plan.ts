@@ -4,6 +4,7 @@
  *
  * The procedures of SCXML's algorithm keep their names, but `reenter` has XState's meaning.
  */
+import { childIn } from '../interpreter/stored-children.js'
 import type { AnyStateNode } from '../interpreter/types.js'
 import type { CompiledStates } from './compiled-states.js'
 import type { Configuration, MicrostepPlan } from './configuration.js'
@@ -341,7 +342,7 @@ function beginInvoking(ids: readonly string[]): Op {
 /** The children exist now: deferred sends get their references. */
 function endInvoking(step: RunningStep): void {
   step.invoked = undefined
-  for (const send of step.deferredSends.splice(0)) send.to = step.children[send.to as string]
+  for (const send of step.deferredSends.splice(0)) send.to = childIn(step.children, send.to as string)
 }
 
 function doneState(id: string, output: unknown): RunningStep['event'] {

@@ -5,7 +5,9 @@
 
 import { setOwn } from '../../../actors/codec/special.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import type { SelfReference } from '../interpreter/references.js'
+import { type AnyChildren, manyChildrenOf } from '../interpreter/stored-children.js'
 import type { StepSystem } from '../interpreter/system.js'
 import type { OpenSnapshot, SpawnedActor } from '../interpreter/types.js'
 import type { ActiveStates, HistoryValue } from './state-tree.js'
@@ -33,7 +35,7 @@ const nothing = { context: undefined, event: { type: '' } }
 export class RunningStep {
   event: ActorEvent
   context: unknown
-  children: Record<string, unknown>
+  children: AnyChildren
   configuration: ActiveStates
   historyValue: HistoryValue
   status: OpenSnapshot['status'] = 'active'
@@ -47,8 +49,8 @@ export class RunningStep {
   invoked: readonly string[] | undefined
   readonly deferredSends: DeferredSend[] = []
   #childChanges = 0
-  /** Ids of the children that the step has started; undefined when it has changed other children too. */
-  added: string[] | undefined = []
+  /** Of `ManyChildren`: the ids that the step has added or removed. */
+  changedIds: Set<string> | undefined
   readonly self: SelfReference
   readonly system: StepSystem
 
@@ -61,7 +63,7 @@ export class RunningStep {
   ) {
     this.event = event
     this.context = from.context
-    this.children = from.children
+    this.children = manyChildrenOf(from)?.byId ?? from.children
     this.historyValue = from.historyValue
     this.configuration = configuration
     this.self = self
@@ -92,19 +94,23 @@ export class RunningStep {
 
   /** The first change of a step copies the children and later ones change that copy, so that the time grows linearly. */
   addChild(id: string, child: unknown): void {
-    if (Object.hasOwn(this.children, id)) this.added = undefined
-    else this.added?.push(id)
-    if (this.#childChanges++ === 0) this.children = withEntry(this.children, id, child)
+    if (this.children instanceof VersionedMap) this.#changeMany(id, this.children.with(id, child))
+    else if (this.#childChanges++ === 0) this.children = withEntry(this.children, id, child)
     else setOwn(this.children, id, child)
     this.changed = true
   }
 
   removeChild(id: string): void {
-    this.added = undefined
+    if (this.children instanceof VersionedMap) this.#changeMany(id, this.children.without(id))
     // `delete` slows down later accesses to the object, so it is used only for many removals.
-    if (this.#childChanges++ < COPIED_REMOVALS_MAX) this.children = withoutEntry(this.children, id)
+    else if (this.#childChanges++ < COPIED_REMOVALS_MAX) this.children = withoutEntry(this.children, id)
     else delete this.children[id]
     this.changed = true
+  }
+
+  #changeMany(id: string, children: VersionedMap<string, unknown>): void {
+    this.children = children
+    this.changedIds = (this.changedIds ?? new Set<string>()).add(id)
   }
 }
 

@@ -20,6 +20,7 @@ import {
   SelfReference,
 } from './references.js'
 import type { Release, SpawnEpochs } from './spawned-children.js'
+import { type AnyChildren, childIn, hasChildIn } from './stored-children.js'
 import type { StepSystem } from './system.js'
 import type { ListedAction, SpawnedActor } from './types.js'
 
@@ -29,7 +30,7 @@ export interface EffectContext {
   readonly self: Address
   readonly system: StepSystem
   /** The children before the step, by id. */
-  readonly children: Readonly<Record<string, unknown>>
+  readonly children: AnyChildren
   /** Epochs of the children that the step starts, when references name a specific instance. */
   readonly epochs: SpawnEpochs | undefined
   /** Whether `src` is an activity, ask or `each` rather than a child. */
@@ -83,7 +84,7 @@ function isArranged(
     if (spawn === undefined && !isStop) continue
     const id = spawn === undefined ? (effect as { id: string }).id : spawn.id
     // A stopped child must have existed before the step and a started one must not, and each id may occur only once.
-    if (Object.hasOwn(children, id) !== isStop || startsOrStops(id, drafts, at)) return false
+    if (hasChildIn(children, id) !== isStop || startsOrStops(id, drafts, at)) return false
   }
   return true
 }
@@ -160,7 +161,7 @@ class UsedIds {
 
   /** Returns whether the id was in use. */
   remove(id: string): boolean {
-    const wasUsed = this.#changed.get(id) ?? Object.hasOwn(this.#before, id)
+    const wasUsed = this.#changed.get(id) ?? hasChildIn(this.#before, id)
     this.#changed.set(id, false)
     return wasUsed
   }
@@ -262,7 +263,7 @@ function stop(
 
 /** Whether the reference names a child whose id now belongs to another one. */
 function isGone({ children }: EffectContext, id: string, { instance }: Reference): boolean {
-  const current = Object.hasOwn(children, id) ? (children[id] as ChildReference) : undefined
+  const current = hasChildIn(children, id) ? (childIn(children, id) as ChildReference) : undefined
   return instance !== undefined && current !== undefined && current.instance !== instance
 }
 

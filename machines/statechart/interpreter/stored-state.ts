@@ -6,12 +6,20 @@
  */
 
 import * as codec from '../../../actors/codec/codec.js'
+import { NO_HEAD, SplitBytes } from '../../../actors/codec/split-bytes.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type Address, childIdOf, parentOf } from '../../../actors/model/address.js'
+import type { FormatGate } from '../../../actors/model/formats.js'
 import { Reference } from '../../../actors/model/reference.js'
 import { normalizeConfiguration } from './configuration.js'
 import { ChildReference, replaceReferences } from './references.js'
-import { type EncodedChildren, encodeManyChildren, type StoredChild, storedChild } from './stored-children.js'
+import {
+  childrenSummary,
+  encodeManyChildren,
+  manyChildrenOf,
+  type StoredChild,
+  storedChild,
+} from './stored-children.js'
 import { type AnyStateMachine, type AnyStateNode, home, type OpenSnapshot, statesById } from './types.js'
 
 export interface Rest {
@@ -29,18 +37,30 @@ export interface Rest {
 export type Stored = readonly [value: unknown, context: unknown, rest?: Rest]
 
 export function encodeSnapshot(snapshot: OpenSnapshot): Uint8Array {
-  const many = hasChildren(snapshot) ? encodeManyChildren(snapshot.children) : undefined
-  const bytes = many && encodeAround(snapshot, many)
-  if (bytes !== undefined) return bytes
+  const many = hasChildren(snapshot)
+    ? (manyChildrenOf(snapshot)?.encoded ?? encodeManyChildren(snapshot.children))
+    : undefined
+  const around = many && encodeAround(snapshot, many.count)
+  if (around !== undefined) return withItems(around, many!.items)
   const rest = restOf(snapshot)
   const stored: Stored =
     rest === undefined ? [snapshot.value, snapshot.context] : [snapshot.value, snapshot.context, rest]
   return codec.encode(stored)
 }
 
+/** The bytes of `encodeSnapshot`, with `ManyChildren` left for later. Undefined without those, or if the rest is not plain. */
+export function splitSnapshot(snapshot: OpenSnapshot): SplitBytes | undefined {
+  const many = manyChildrenOf(snapshot)
+  const around = many && encodeAround(snapshot, many.byId.size)
+  if (many === undefined || around === undefined) return undefined
+  const ownLength = around.bytes.length
+  const encode = () => withItems(around, many.encoded.items)
+  return new SplitBytes(NO_HEAD, { lengthMax: ownLength + many.bytes, ownLength, encode })
+}
+
 /** Only the fields that exist, in a fixed order, so that equal states have equal bytes. Undefined when there are none. */
-function restOf(snapshot: OpenSnapshot): Rest | undefined {
-  const { status, output, error, children, historyValue, [home]: address } = snapshot
+function restOf(snapshot: OpenSnapshot, children = snapshot.children): Rest | undefined {
+  const { status, output, error, historyValue, [home]: address } = snapshot
   const hasHistory = !isEmpty(historyValue)
   const bare = status === 'active' && output === undefined && error === undefined
   if (bare && !hasHistory && address === undefined && isEmpty(children)) return undefined
@@ -66,10 +86,25 @@ function hasChildren(snapshot: OpenSnapshot): boolean {
   return snapshot[home] !== undefined
 }
 
+/** An encoded state without the items of its list of children, which belong at the offset `at`. */
+interface Around {
+  readonly bytes: Buffer
+  readonly at: number
+}
+
+function withItems({ bytes, at }: Around, items: Buffer): Uint8Array {
+  const whole = Buffer.allocUnsafeSlow(bytes.length + items.length)
+  bytes.copy(whole, 0, 0, at)
+  whole.set(items, at)
+  bytes.copy(whole, at + items.length, at)
+  return whole
+}
+
 /** Encodes these parts exactly as `codec.encode` would. Undefined if one of them is not plain data. */
-function encodeAround(snapshot: OpenSnapshot, { count, items }: EncodedChildren): Uint8Array | undefined {
+function encodeAround(snapshot: OpenSnapshot, count: number): Around | undefined {
   const { value, context } = snapshot
-  const rest = restOf({ ...snapshot, children: placeholder, [home]: snapshot[home] })!
+  const rest = restOf(snapshot, placeholder)!
+  let at = 0
   try {
     writer.list(3)
     if (!writer.write(value, LEVELS, true) || !writer.write(context, LEVELS, true)) return undefined
@@ -78,10 +113,10 @@ function encodeAround(snapshot: OpenSnapshot, { count, items }: EncodedChildren)
       writer.text(key)
       if (key === 'children') {
         writer.list(count)
-        writer.writeBytes(items)
+        at = writer.length
       } else if (!writer.write(part, LEVELS, true)) return undefined
     }
-    return writer.since(0)
+    return { bytes: writer.since(0), at }
   } finally {
     writer.truncate(0)
   }
@@ -190,15 +225,16 @@ function reviveChildren(snapshot: OpenSnapshot, address: Address, children: read
 }
 
 /** Plain data that is equal for equal snapshots. */
-export function canonicalSnapshot(snapshot: OpenSnapshot): unknown {
-  const { value, context, status, output, error, children, historyValue } = snapshot
+export function canonicalSnapshot(snapshot: OpenSnapshot, formats?: FormatGate): unknown {
+  const { value, context, status, output, error, historyValue } = snapshot
+  const summary = formats && childrenSummary(snapshot)
   return {
     value,
     context,
     status,
     output,
     error,
-    children: isEmpty(children) ? nothing : sourcesOf(children),
+    children: summary !== undefined && formats!.mayUse(5) ? summary : sourcesOf(snapshot.children),
     history: isEmpty(historyValue) ? nothing : sorted(historyOf(snapshot)),
   }
 }
@@ -206,6 +242,7 @@ export function canonicalSnapshot(snapshot: OpenSnapshot): unknown {
 const nothing = {}
 
 function sourcesOf(children: OpenSnapshot['children']): object {
+  if (isEmpty(children)) return nothing
   return Object.fromEntries(
     Object.entries(children).map(([id, child]) => [id, (child as ChildReference).src]),
   )

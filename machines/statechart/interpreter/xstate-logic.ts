@@ -8,6 +8,7 @@
  * undefined }` or `{}`) is not handled; an event that a wildcard matches is.
  */
 
+import type { FormatGate } from '../../../actors/model/formats.js'
 import type {
   ActorLogic,
   ActorSnapshot,
@@ -87,8 +88,8 @@ export class ReferenceLogic implements ActorLogic<OpenSnapshot> {
     return this.#sources.get(src)
   }
 
-  canonical(state: OpenSnapshot): unknown {
-    return canonicalSnapshot(state)
+  canonical(state: OpenSnapshot, formats?: FormatGate): unknown {
+    return canonicalSnapshot(state, formats)
   }
 
   #compute(

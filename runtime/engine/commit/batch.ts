@@ -22,7 +22,7 @@ import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/p
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { BatchObserver } from '../shared/observer.js'
 import type { Deploy } from '../shared/shard-host-options.js'
-import type { ActorInstance } from '../step/actor-instance.js'
+import { type ActorInstance, addedBytes, isSnapshotDue } from '../step/actor-instance.js'
 import type { Application, Applied, StepDeps } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
@@ -484,8 +484,10 @@ export class Batch {
     const { version, generation } = instance.record
     if (isRevision(entry.command) || replaced?.version !== version || replaced.generation !== generation)
       this.#snapshots.add(entry.address)
+    const before = this.instances.get(entry.address)
     this.instances.set(entry.address, instance)
-    this.#bytes += instance.weight + outgoingBytes
+    this.#bytes +=
+      (before === undefined ? instance.weight : addedBytes(before, instance, entry)) + outgoingBytes
     this.entries.push(entry)
     if (entry.outcome !== 'held') this.#record(entry.command, entry.seq)
     this.stepped.push(instance)
@@ -493,7 +495,7 @@ export class Batch {
     for (const event of published) this.published.push(event)
     for (const act of acts) this.acts.push(act)
     if (deadLetter !== undefined) this.#letters.dead.push(deadLetter)
-    if (entry.seq % instance.binding.behavior.snapshotEvery === 0) this.#snapshots.add(entry.address)
+    if (isSnapshotDue(instance)) this.#snapshots.add(entry.address)
   }
 
   #inFormat(command: Command): Command {

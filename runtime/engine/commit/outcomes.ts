@@ -17,7 +17,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, Operation, ResultCommand } from '../../../actors/model/command.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
-import { type ActorInstance, snapshotOf } from '../step/actor-instance.js'
+import { type ActorInstance, NO_STATE, snapshotOf, withState } from '../step/actor-instance.js'
 import type { Application, Applied, StepDeps } from '../step/application.js'
 import { holdCommand } from '../step/apply-command.js'
 import { carried } from '../step/carried-trace.js'
@@ -40,19 +40,22 @@ export function outcomeOf(application: Applied, isCreated = false): CommandOutco
   if (thrown !== undefined) return { ok: false, error: stepFailed(entry.address, entry.seq, thrown) }
   return {
     ok: true,
-    applied: {
-      commandId: entry.command.commandId,
-      position: entry.position,
-      seq: entry.seq,
-      version: instance.record.version,
-      at: entry.at,
-      state: instance.record.state,
-      logic: instance.binding.logic,
-      duplicate: false,
-      handled: entry.outcome === 'applied',
-      created: isCreated || entry.command.kind === 'start',
-      snapshot: snapshotOf(instance),
-    },
+    applied: withState(
+      {
+        commandId: entry.command.commandId,
+        position: entry.position,
+        seq: entry.seq,
+        version: instance.record.version,
+        at: entry.at,
+        state: NO_STATE,
+        logic: instance.binding.logic,
+        duplicate: false,
+        handled: entry.outcome === 'applied',
+        created: isCreated || entry.command.kind === 'start',
+        snapshot: snapshotOf(instance),
+      },
+      instance.record,
+    ),
   }
 }
 
@@ -68,20 +71,23 @@ export function wasCreatedBy(
 
 /** The reply to a command that changed nothing: the actor's current state. */
 export function unchangedResult({ commandId }: Command, instance: ActorInstance): AppliedCommand {
-  const { position, seq, version, at, state } = instance.record
-  return {
-    commandId,
-    position,
-    seq,
-    version,
-    at,
-    state,
-    logic: instance.binding.logic,
-    duplicate: false,
-    handled: true,
-    created: false,
-    snapshot: snapshotOf(instance),
-  }
+  const { position, seq, version, at } = instance.record
+  return withState(
+    {
+      commandId,
+      position,
+      seq,
+      version,
+      at,
+      state: NO_STATE,
+      logic: instance.binding.logic,
+      duplicate: false,
+      handled: true,
+      created: false,
+      snapshot: snapshotOf(instance),
+    },
+    instance.record,
+  )
 }
 
 const ENGINE_OPERATIONS: ReadonlySet<Operation['type']> = new Set([

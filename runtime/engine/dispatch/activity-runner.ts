@@ -16,6 +16,7 @@ import type {
   MemberSession,
   Outcome,
 } from '../../../actors/model/command.js'
+import { invocationIn, partsOf } from '../../../actors/model/large-record.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -76,6 +77,7 @@ export interface RunnerDeps extends Pick<AttemptDeps, 'logger' | 'hooks'> {
 
 /** Attempts of one actor. There is usually only one, so a linear search is fast enough. */
 type Attempts = Attempt[]
+const SEARCHED_ATTEMPTS_MAX = 8
 
 export class ActivityRunner {
   readonly #deps: RunnerDeps
@@ -164,8 +166,11 @@ export class ActivityRunner {
     if (attempts === undefined && invocations.length === 0) return
     if (attempts !== undefined) this.#cancelObsolete(instance, attempts)
     // In quarantine, running attempts may end and their results are held, but none begins.
-    if (quarantine === undefined)
-      for (const invocation of invocations) this.#dispatch(instance, invocation, attempts, now)
+    if (quarantine === undefined) {
+      const areMany = attempts !== undefined && attempts.length > SEARCHED_ATTEMPTS_MAX
+      const begun = areMany ? new Set(attempts.map(({ request }) => request.task)) : undefined
+      for (const invocation of invocations) this.#dispatch(instance, invocation, attempts, begun, now)
+    }
     // The list is removed only now, since the next attempt of the actor would need it again.
     if (attempts?.length === 0) this.#attempts.delete(address)
     this.#fill(this.#pools.of(address))
@@ -203,7 +208,14 @@ export class ActivityRunner {
     }
   }
 
-  #dispatch(instance: ActorWork, invocation: Invocation, attempts: Attempts | undefined, now: number): void {
+  /** @param begun tasks that are known to be among the attempts */
+  #dispatch(
+    instance: ActorWork,
+    invocation: Invocation,
+    attempts: Attempts | undefined,
+    begun: ReadonlySet<Task> | undefined,
+    now: number,
+  ): void {
     const { address: actor, incarnation } = instance.record
     const source = this.#activityOf(instance, invocation)
     if (source === undefined) return
@@ -212,7 +224,7 @@ export class ActivityRunner {
     for (let index = 0; index < tasks.length; index++) {
       const task = tasks[index]!
       if (task.state === 'offered') this.#deps.queues.activate()
-      if (task.state !== 'ready' && task.state !== 'started') continue
+      if ((task.state !== 'ready' && task.state !== 'started') || begun?.has(task) === true) continue
       if (task.away !== undefined) {
         if (!this.#stopping && this.#deps.isGone(task.away)) this.#lose(actor, task.away)
         continue
@@ -241,7 +253,7 @@ export class ActivityRunner {
   /** The task of an attempt; undefined when the record does not contain exactly this attempt. */
   #taskOf(instance: ActorWork, token: InvocationToken): Task | undefined {
     if (instance.record.incarnation !== token.incarnation) return undefined
-    const invocation = instance.record.invocations.find(one => one.epoch === token.epoch)
+    const invocation = invocationIn(partsOf(instance.record).invocations, token)
     const task = invocation?.tasks[token.task]
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
     const source = this.#activityOf(instance, invocation)
@@ -293,7 +305,7 @@ export class ActivityRunner {
     const instance = committed && this.#deps.counted(committed)
     if (instance === undefined || instance.record.incarnation !== token.incarnation) return undefined
     if (instance.record.quarantine !== undefined) return undefined
-    const invocation = instance.record.invocations.find(one => one.epoch === token.epoch)
+    const invocation = invocationIn(partsOf(instance.record).invocations, token)
     const task = invocation?.tasks[token.task]
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
     if (invocation.isStopping === true) return undefined
@@ -453,9 +465,9 @@ function isDispatchable(task: Task, token: InvocationToken): boolean {
   return task.attempt === token.attempt && (task.state === 'ready' || task.state === 'started')
 }
 
-function isElsewhere({ record }: ActorWork, { epoch, task, attempt }: InvocationToken): boolean {
-  const found = record.invocations.find(one => one.epoch === epoch)?.tasks[task]
-  return found?.state === 'elsewhere' && found.attempt === attempt
+function isElsewhere({ record }: ActorWork, token: InvocationToken): boolean {
+  const found = invocationIn(partsOf(record).invocations, token)?.tasks[token.task]
+  return found?.state === 'elsewhere' && found.attempt === token.attempt
 }
 
 /** Whether two tokens of one actor name the same attempt. */

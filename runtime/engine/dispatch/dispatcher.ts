@@ -25,7 +25,7 @@ import type { FollowedStep, Followers } from '../shared/followers.js'
 import type { Hooks } from '../shared/hooks.js'
 import { PoisonLock } from '../shared/poison-lock.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
-import { snapshotOf } from '../step/actor-instance.js'
+import { snapshotOf, withState } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
 import type { Act } from '../step/draft.js'
 import { instanceAt } from '../step/history.js'
@@ -93,11 +93,11 @@ export class Dispatcher {
     if (isFar) return outcome
     const then = instanceAt(repeatOf.address, repeatOf.seq, journal, bindings, limits)
     if (then === undefined || then.record.seq !== repeatOf.seq) return outcome
-    const { version, at, state } = then.record
+    const { version, at } = then.record
     const { logic } = then.binding
     return {
       ok: true,
-      applied: { ...outcome.applied, version, at, state, logic, snapshot: snapshotOf(then) },
+      applied: withState({ ...outcome.applied, version, at, logic, snapshot: snapshotOf(then) }, then.record),
     }
   }
 
@@ -160,10 +160,11 @@ export class HeldReplies {
     // Keeps only these fields of the delivery: the whole object would keep the buffer of its network message in memory.
     const { until, command, bytes, settle } = delivery
     const matches = until === undefined ? undefined : matchesUntil(command.target, until)
-    const size = bytes + applied.state.length
     const { status } = applied.snapshot
-    if (matches === undefined || matches(applied.snapshot) || status !== 'active' || !this.#hasSpace(size))
+    if (matches === undefined || matches(applied.snapshot) || status !== 'active')
       return settle({ ok: true, applied })
+    const size = bytes + applied.state.length
+    if (!this.#hasSpace(size)) return settle({ ok: true, applied })
     const { followers, clock, limits } = this.#deps
     this.#held++
     this.#bytes += size
@@ -175,11 +176,16 @@ export class HeldReplies {
     }
     const giveUp = () => end(applied)
     const onStep = ({ entry, instance }: FollowedStep) => {
-      const { seq, version, at, state } = instance.record
+      const { seq, version, at } = instance.record
       if (seq <= applied.seq) return
       const snapshot = snapshotOf(instance)
       if (matches(snapshot))
-        end({ ...applied, seq, version, at, state, logic: instance.binding.logic, snapshot })
+        end(
+          withState(
+            { ...applied, seq, version, at, logic: instance.binding.logic, snapshot },
+            instance.record,
+          ),
+        )
       else if (
         snapshot.status !== 'active' ||
         entry.outcome === 'failed' ||

@@ -6,11 +6,15 @@
  * state that a step keeps is compared with the record, and decoded again if it differs.
  */
 
-import { encode } from '../../../actors/codec/codec.js'
+import { encode, encodedLength } from '../../../actors/codec/codec.js'
+import { SplitBytes } from '../../../actors/codec/split-bytes.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Behavior } from '../../../actors/model/definition.js'
+import { isLarge, partsOf, type RecordParts } from '../../../actors/model/large-record.js'
 import type { ActorLogic, ActorSnapshot, Parser } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
+import { withoutRecordedSteps } from '../../../machines/index.js'
 import type { ChangedPolicies } from './policies.js'
 
 export interface ActorInstance {
@@ -68,9 +72,50 @@ export function snapshotOf({ record, state, binding }: ActorInstance): ActorSnap
   return Object.create(snapshot, { status: { value: record.status, enumerable: true } })
 }
 
+/** Sets the encoded state of a reply. That of a large record is built when it is first read, since most replies need none. */
+export function withState<Reply extends { state: Uint8Array }>(reply: Reply, record: ActorRecord): Reply {
+  const { state } = partsOf(record)
+  if (!(state instanceof SplitBytes)) {
+    reply.state = withoutRecordedSteps(state)
+    return reply
+  }
+  let bytes: Uint8Array | undefined
+  const get = () => {
+    bytes ??= withoutRecordedSteps(state)
+    return bytes
+  }
+  return Object.defineProperty(reply, 'state', { get, enumerable: true })
+}
+
+/** For the field that `withState` sets. */
+export const NO_STATE: Uint8Array = new Uint8Array()
+
+/** The recorded steps of a workflow may add that many bytes to its snapshots for each entry. */
+const SNAPSHOT_BYTES_PER_ENTRY = 1024
+const THINNED_BYTES_MIN = 64 * 1024
+
+/** Whether the record is persisted as a snapshot. The interval doubles as the recorded steps grow, so that the cost of an entry does not. */
+export function isSnapshotDue({ record, binding }: ActorInstance): boolean {
+  let every = binding.behavior.snapshotEvery
+  if (record.seq % every !== 0) return false
+  const { state } = partsOf(record)
+  if (state instanceof SplitBytes && state.head.length >= THINNED_BYTES_MIN)
+    while (every * SNAPSHOT_BYTES_PER_ENTRY < state.head.length && every * 2 <= record.seq) every *= 2
+  return record.seq % every === 0
+}
+
+/** What a step adds to the memory and the commit of a batch that holds `before` already. */
+export function addedBytes(before: ActorInstance, after: ActorInstance, entry: JournalEntry): number {
+  if (!isLarge(after.record)) return after.weight
+  const { state } = partsOf(after.record)
+  const own = state instanceof SplitBytes ? state.ownLength : state.length
+  return own + Math.max(0, after.weight - before.weight) + encodedLength(entry)
+}
+
 /** Bytes of the record's fields that may be large: state, timers, invocations and held commands. */
 export function recordBytesOf(
-  record: Pick<ActorRecord, 'state' | 'timers' | 'invocations' | 'quarantine' | 'successor'>,
+  record: Pick<ActorRecord, 'timers' | 'invocations' | 'quarantine' | 'successor'> &
+    Pick<RecordParts, 'state'>,
 ): number {
   const { state, timers, invocations, quarantine, successor } = record
   if (successor !== undefined)

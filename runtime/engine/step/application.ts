@@ -4,6 +4,7 @@ import type { PerdureError, TracedErrorValue } from '../../../actors/errors/erro
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { DeadLetter, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import type { Capacity } from '../../../actors/model/formats.js'
 import type { Policies } from '../../../actors/model/logic.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
@@ -36,6 +37,8 @@ export interface StepDeps {
   readonly patches?: readonly string[]
   /** The changed policies that the recorded step read. Absent in a live step. */
   readonly policies?: Policies
+  /** As in the entry that is replayed. */
+  readonly capacity?: Capacity | undefined
 }
 
 export interface Applied {

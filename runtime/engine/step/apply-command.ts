@@ -27,7 +27,7 @@ import { FIRST_FORMAT } from '../../../actors/model/formats.js'
 import type { EventStimulus } from '../../../actors/model/logic.js'
 import { isInstance } from '../../../actors/model/record.js'
 import { isRevision, type RevisionCommand } from '../../../actors/model/revision.js'
-import { isReservedType, runDeterministically } from '../../../machines/index.js'
+import { isReservedType, runDeterministically, withoutRecordedSteps } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, sendResult } from './apply-effects.js'
@@ -36,7 +36,7 @@ import { applyResult, awaits } from './apply-result.js'
 import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
 import { childCreation, mayReopen, rootCreation } from './create-actor.js'
-import { type Creation, Draft, type Writable } from './draft.js'
+import { type Creation, DELAYED, Draft, type Writable } from './draft.js'
 import { failed } from './failed-step.js'
 import { duringQuarantine, hold, isForSuccessor } from './held-commands.js'
 import { parseCommand } from './parse-command.js'
@@ -56,8 +56,17 @@ export function applyCommand(
   const of = subject(before, command, deps)
   if ('kind' in of) return of
   const at = stamp(of, command, deps)
-  const { position, limits, format, patches, policies } = deps
-  const draft = new Draft(of, { position, at, limits, format, trace: command.trace, patches, policies })
+  const { position, limits, format, patches, policies, capacity } = deps
+  const draft = new Draft(of, {
+    position,
+    at,
+    limits,
+    format,
+    trace: command.trace,
+    patches,
+    policies,
+    capacity,
+  })
   // The ids of an ended actor's commands stay known, so that a repeated start does not begin yet another one.
   if (command.kind === 'start' && before !== undefined && draft.mayUse(4)) draft.recent = before.record.recent
   let parsed = command
@@ -213,6 +222,7 @@ export function replay(
     isReplay: true,
     patches: entry.patches ?? [],
     policies: entry.policies ?? {},
+    capacity: entry.capacity,
   }
   const version = versionBegunBy(entry)
   if (version !== undefined)
@@ -335,7 +345,7 @@ function performMessage(draft: Draft, command: MessageCommand): void {
   else if (command.delayMs === undefined) applyEffects(draft, draft.step(stimulusOf(command)))
   else
     applyEffects(draft, [
-      { type: 'timer', id: `delayed.${command.commandId}`, delayMs: command.delayMs, event: command.event },
+      { type: 'timer', id: DELAYED + command.commandId, delayMs: command.delayMs, event: command.event },
     ])
   const { ask } = command
   if (ask !== undefined)
@@ -349,7 +359,7 @@ function select(draft: Draft, name: string, argument: unknown): unknown {
     throw new Error(`no selector '${name}': expected one of ${Object.keys(selectors).join(', ') || 'none'}`)
   // A selector may change its argument, so it gets a copy of the state.
   const { logic } = draft.binding
-  const snapshot = logic.snapshot(logic.decode(draft.bytes))
+  const snapshot = logic.snapshot(logic.decode(withoutRecordedSteps(draft.bytes)))
   return draft.stored(
     `what '${name}' selects`,
     runDeterministically(draft.context, () => selector(snapshot, draft.at, normalize(argument))),
@@ -428,7 +438,7 @@ function stepDigest(draft: Draft): string {
     if (effect.type === 'act') return { type: 'act', name: effect.name }
     return effect.type === 'log' ? { ...effect, value: loggedDigest(effect.value) } : effect
   })
-  return digest({ state: draft.binding.logic.canonical(draft.state), effects })
+  return digest({ state: draft.binding.logic.canonical(draft.state, draft), effects })
 }
 
 /** Logged values are not stored, so one that cannot be encoded must not fail the command. */

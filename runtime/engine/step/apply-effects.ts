@@ -14,6 +14,7 @@ import type {
   Operation,
   Outcome,
 } from '../../../actors/model/command.js'
+import { itemIn, itemsOf, sizeOf, taskAt, withItem, withoutItem } from '../../../actors/model/large-record.js'
 import type { Effect, TaskSource } from '../../../actors/model/logic.js'
 import type { Child, Invocation, Task, Timer } from '../../../actors/model/record.js'
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
@@ -26,7 +27,7 @@ import { taskSource } from './policies.js'
 
 /** @throws Error when an effect is malformed or exceeds a limit, which fails the step. */
 export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
-  if (effects.length > draft.effectsMax)
+  if (effects.length > draft.effectsMax && !fitByKind(draft, effects))
     throw new Error(`one step has ${effects.length} effects, at most ${draft.effectsMax} are allowed`)
   const sortKey = sortKeyOfStep(draft, effects)
   for (const [index, effect] of effects.entries()) {
@@ -36,6 +37,17 @@ export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
   }
   if (draft.status !== 'active') release(draft)
   reportOutcome(draft)
+}
+
+/**
+ * A workflow, the logic that has `cancel`, fills its step with the calls that it has queued. So these count apart from its
+ * messages and events. Its timers and what it stops are bounded by the limits of the record.
+ */
+function fitByKind(draft: Draft, effects: readonly Effect[]): boolean {
+  if (draft.binding.logic.cancel === undefined) return false
+  const starts = effects.filter(({ type }) => type === 'invoke' || type === 'spawn')
+  const sent = effects.filter(({ type }) => type === 'send' || type === 'publish')
+  return Math.max(starts.length, sent.length) <= draft.effectsMax && draft.mayUse(5)
 }
 
 /**
@@ -127,14 +139,14 @@ function nextEpoch(draft: Draft, given: number | undefined): number {
 function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void {
   const { id, src, input } = effect
   stop(draft, id)
-  if (draft.invocations.length >= draft.limits.actorInvocationsMax)
+  if (sizeOf(draft.invocationsById) >= draft.limits.actorInvocationsMax)
     throw new Error(`more than ${draft.limits.actorInvocationsMax} invocations at once`)
   const source = draft.binding.logic.source(src)
   if (source === undefined || source.kind === 'child')
     throw new Error(`'${src}' cannot be invoked: it is no activity, ask, started actor or 'each'`)
   const epoch = nextEpoch(draft, effect.epoch)
   const stored = draft.stored(`the input of '${id}'`, input)
-  const inputs = source.kind === 'each' ? itemsOf(draft, id, stored) : [stored]
+  const inputs = source.kind === 'each' ? inputsOf(draft, id, stored) : [stored]
   const of = source.kind === 'each' ? source.of : source
   const startable = source.kind === 'each' ? source.concurrency : 1
   const invocation: Invocation = {
@@ -153,7 +165,7 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
     ),
     ...traced(draft),
   }
-  draft.invocations = draft.invocations.length === 0 ? [invocation] : [...draft.invocations, invocation]
+  draft.invocationsById = withItem(draft.invocationsById, invocation)
   if (invocation.tasks.length === 0)
     return sendResult(draft, draft.token(id, epoch, 0, 1), { status: 'done', output: [] })
   for (let index = 0; index < Math.min(startable, invocation.tasks.length); index++)
@@ -168,7 +180,7 @@ function overallTimeoutMs(source: TaskSource): number {
   return source.kind === 'ask' ? source.timeoutMs : source.policy.overallMs
 }
 
-function itemsOf(draft: Draft, id: string, input: unknown): readonly unknown[] {
+function inputsOf(draft: Draft, id: string, input: unknown): readonly unknown[] {
   if (!Array.isArray(input)) throw new Error(`'${id}' expects an array as its input, found ${typeof input}`)
   if (input.length > draft.limits.eachItemsMax)
     throw new Error(
@@ -187,7 +199,7 @@ export function startState(source: TaskSource, draft: Draft): 'ready' | 'offered
 export function beginTask(draft: Draft, invocation: Invocation, index: number, source: TaskSource): void {
   if (source.kind === 'start') return startLinked(draft, invocation, index, source)
   if (source.kind !== 'ask') return
-  const task = invocation.tasks[index]!
+  const task = taskAt(invocation, index)!
   const token = draft.token(invocation.id, invocation.epoch, index, task.attempt)
   try {
     const { key, event } = question(task.input)
@@ -236,13 +248,13 @@ function spawn(
 ): void {
   const { id, src, input, syncSnapshot } = effect
   stop(draft, id)
-  if (draft.children.size >= draft.limits.actorChildrenMax)
+  if (sizeOf(draft.children) >= draft.limits.actorChildrenMax)
     throw new Error(`more than ${draft.limits.actorChildrenMax} children at once`)
   const srcs = [...(draft.child?.srcs ?? []), src]
   if (srcs.length > draft.limits.childDepthMax)
     throw new Error(`children nest deeper than ${draft.limits.childDepthMax}`)
   const epoch = nextEpoch(draft, effect.epoch)
-  draft.children.add({ id, src, epoch })
+  draft.children = withItem(draft.children, { id, src, epoch })
   sendOperation(draft, id, {
     type: 'spawn',
     srcs,
@@ -267,13 +279,14 @@ function sendOperation(draft: Draft, child: string, order: Operation): void {
 
 /** @param cleansUp whether a child may run its clean-up */
 export function stop(draft: Draft, id: string, cleansUp = true): void {
-  if (draft.invocations.length > 0 && draft.invocations.some(one => one.id === id)) {
-    cancelStarted(draft, id)
-    draft.invocations = draft.invocations.filter(one => one.id !== id)
+  const invocation = itemIn(draft.invocationsById, id)
+  if (invocation !== undefined) {
+    cancelLinked(draft, invocation)
+    draft.invocationsById = withoutItem(draft.invocationsById, invocation)
   }
-  const child = draft.children.get(id)
+  const child = itemIn(draft.children, id)
   if (child === undefined) return
-  draft.children.remove(child)
+  draft.children = withoutItem(draft.children, child)
   sendStop(draft, child, cleansUp)
 }
 
@@ -286,11 +299,11 @@ function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
 }
 
 function requestStop(draft: Draft, id: string): void {
-  const child = draft.children.get(id)
+  const child = itemIn(draft.children, id)
   if (child !== undefined) return sendStop(draft, child, true)
-  cancelStarted(draft, id)
-  const invocation = draft.invocations.find(one => one.id === id)
+  const invocation = itemIn(draft.invocationsById, id)
   if (invocation === undefined) return
+  cancelLinked(draft, invocation)
   const source = draft.binding.logic.source(invocation.src)
   const isActivity = taskSource(source)?.kind === 'activity'
   if (!isActivity && source?.kind !== 'each') return
@@ -298,7 +311,7 @@ function requestStop(draft: Draft, id: string): void {
   if (invocation.tasks.length === 0) return
   const tasks = awaitedTasks(invocation, isActivity ? mayBeRunning : isCancelled)
   const stopped = { ...invocation, tasks, ...(isActivity && { isStopping: true as const }) }
-  draft.invocations = draft.invocations.map(one => (one === invocation ? stopped : one))
+  draft.invocationsById = withItem(draft.invocationsById, stopped)
   if (tasks.length === 0)
     sendResult(draft, draft.token(id, invocation.epoch, 0, 1), { status: 'done', output: [] })
 }
@@ -314,10 +327,6 @@ function awaitedTasks({ tasks }: Invocation, isAwaited: (task: Task) => boolean)
 /** Only the activity runner knows whether a ready attempt has begun. It ends those that have not. */
 function mayBeRunning({ state }: Task): boolean {
   return state === 'ready' || state === 'started' || state === 'elsewhere'
-}
-
-function cancelStarted(draft: Draft, id: string): void {
-  for (const invocation of draft.invocations) if (invocation.id === id) cancelLinked(draft, invocation)
 }
 
 function setTimer(
@@ -363,7 +372,7 @@ export function release(draft: Draft, cleansUp = true): void {
   draft.timers = []
   for (const invocation of draft.invocations) cancelLinked(draft, invocation)
   draft.invocations = []
-  for (const child of draft.children.toArray()) stop(draft, child.id, cleansUp)
+  for (const child of itemsOf(draft.children)) stop(draft, child.id, cleansUp)
   if (draft.successor !== undefined) draft.released = [...draft.released, ...draft.successor]
   draft.successor = undefined
 }

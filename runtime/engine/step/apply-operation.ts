@@ -10,6 +10,7 @@ import type {
   Operation,
   RecoverOperation,
 } from '../../../actors/model/command.js'
+import { invocationIn, itemsOf, partsOf, taskAt, withItem } from '../../../actors/model/large-record.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
@@ -35,18 +36,18 @@ export function affects(instance: ActorInstance, order: Operation): boolean {
   if (order.type === 'attempt')
     return (
       order.token.incarnation === instance.record.incarnation &&
-      canBegin(currentTask(instance.record.invocations, order.token), order)
+      canBegin(currentTask(partsOf(instance.record).invocations, order.token), order)
     )
   if (order.type === 'handOff' || order.type === 'beat')
     return (
       order.token.incarnation === instance.record.incarnation &&
-      IN_PROGRESS.has(currentTask(instance.record.invocations, order.token)?.state)
+      IN_PROGRESS.has(currentTask(partsOf(instance.record).invocations, order.token)?.state)
     )
   if (order.type === 'claim' || order.type === 'unclaim')
     return (
       order.token.incarnation === instance.record.incarnation &&
       !(order.type === 'claim' && isStopping(instance.record, order.token)) &&
-      isClaimable(currentTask(instance.record.invocations, order.token), order)
+      isClaimable(currentTask(partsOf(instance.record).invocations, order.token), order)
     )
   if (order.type === 'recover') return instance.record.invocations.some(one => one.position <= order.until)
   if (order.type === 'retry') return hasTask(instance, task => task.state === 'waiting')
@@ -157,10 +158,10 @@ export function applyOperation(draft: Draft, order: Operation): void {
 }
 
 function beginAttempt(draft: Draft, { token, begunWith }: AttemptRequest): void {
-  const invocation = draft.invocations.find(one => one.epoch === token.epoch)!
+  const invocation = invocationIn(draft.invocationsById, token)!
   const of = taskSource(draft.binding.logic.source(invocation.src))
   if (of?.kind === 'start') return startLinked(draft, invocation, token.task, of)
-  const { dueAt: _, ...task } = invocation.tasks[token.task]!
+  const { dueAt: _, ...task } = taskAt(invocation, token.task)!
   let begun: Task = { ...task, state: of?.kind === 'activity' && of.policy.once ? 'started' : 'ready' }
   if (isSuspect(task)) begun = markInTrial(task, begunWith)
   else if (task.state === 'waiting' && of !== undefined && startState(of, draft) === 'offered')
@@ -185,7 +186,7 @@ function returnToOwner({ away: _, ...task }: Task): Task {
  * with the other commands to a child, so that it does not reach a child started later.
  */
 function sendToChildren(draft: Draft, order: Operation): void {
-  for (const { id } of draft.children.toArray())
+  for (const { id } of itemsOf(draft.children))
     draft.send({
       kind: 'operator',
       commandId: draft.mintCommandId(),
@@ -244,7 +245,7 @@ function cleanUp(draft: Draft): boolean {
  * begin again.
  */
 function detachAttempts(draft: Draft, { at, running }: Extract<Operation, { type: 'away' }>): void {
-  for (const { epoch, tasks } of draft.invocations)
+  for (const { id, epoch, tasks } of draft.invocations)
     for (const [index, task] of tasks.entries()) {
       if (!isHere(task)) continue
       const runs = running.some(
@@ -254,7 +255,7 @@ function detachAttempts(draft: Draft, { at, running }: Extract<Operation, { type
           one.task === index &&
           one.attempt === task.attempt,
       )
-      const now = draft.invocations.find(one => one.epoch === epoch)!
+      const now = invocationIn(draft.invocationsById, { id, epoch })!
       if (runs) replaceTask(draft, now, index, { ...task, away: at })
       else if (task.state === 'started') replaceTask(draft, now, index, { ...task, state: 'ready' })
     }
@@ -267,7 +268,7 @@ function lossesOf({ until, earlier = [] }: RecoverOperation, { position }: Invoc
 /** Counts attempts whose processes ended. Every attempt that may have begun counts as lost. */
 function recoverInvocation(draft: Draft, invocation: Invocation, lost: number): void {
   const now: Invocation = { ...invocation, position: draft.position }
-  draft.invocations = draft.invocations.map(one => (one === invocation ? now : one))
+  draft.invocationsById = withItem(draft.invocationsById, now)
   loseAttempts(draft, now, (task, policy) => afterLosses(task, lost, policy, draft))
 }
 

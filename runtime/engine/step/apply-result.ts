@@ -6,10 +6,21 @@
 import { createHash } from 'node:crypto'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../actors/model/command.js'
+import {
+  type ById,
+  firstQueued,
+  hasUnfinishedTask,
+  invocationIn,
+  itemIn,
+  partsOf,
+  taskAt,
+  taskCount,
+  withoutItem,
+} from '../../../actors/model/large-record.js'
 import type { ActivityPolicy, Source, Stimulus } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import { defined } from '../../../actors/util/defined.js'
-import { endingIn } from '../../../machines/index.js'
+import { endingIn, withoutRecordedSteps } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import { beginTask, startState } from './apply-effects.js'
 import { type Draft, replaceTask } from './draft.js'
@@ -37,25 +48,22 @@ export function awaits(
 ): boolean {
   const { record } = instance
   if (record.status !== 'active' || token.incarnation !== record.incarnation) return false
-  if (record.children.some(one => one.id === token.id && one.epoch === token.epoch)) return true
-  return currentTask(record.invocations, token) !== undefined
+  const { children, invocations } = partsOf(record)
+  return itemIn(children, token.id)?.epoch === token.epoch || currentTask(invocations, token) !== undefined
 }
 
 /** The task of a token, if the token names its current attempt. */
-export function currentTask(invocations: readonly Invocation[], token: InvocationToken): Task | undefined {
-  const invocation = invocations.find(one => one.epoch === token.epoch)
+export function currentTask(invocations: ById<Invocation>, token: InvocationToken): Task | undefined {
+  const invocation = invocationIn(invocations, token)
   if (invocation === undefined) return undefined
-  if (invocation.tasks.length === 0) return EMPTY
-  const task = invocation.tasks[token.task]
+  if (taskCount(invocation) === 0) return EMPTY
+  const task = taskAt(invocation, token.task)
   return task !== undefined && task.attempt === token.attempt && AWAITED.has(task.state) ? task : undefined
 }
 
 /** Whether the invocation of a token was stopped, and only waits for the end of its attempts. */
-export function isStopping(
-  { invocations }: Pick<ActorRecord, 'invocations'>,
-  token: InvocationToken,
-): boolean {
-  return invocations.some(one => one.epoch === token.epoch && one.isStopping === true)
+export function isStopping(record: Pick<ActorRecord, 'invocations'>, token: InvocationToken): boolean {
+  return invocationIn(partsOf(record).invocations, token)?.isStopping === true
 }
 
 const EMPTY: Task = { input: undefined, attempt: 1, state: 'done' }
@@ -64,14 +72,14 @@ export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning
   const { token, outcome } = command
   if (outcome.status === 'error' && outcome.ends !== undefined && draft.mayUse(2))
     return endAll(draft, token, outcome)
-  const child = draft.children.get(token.id)
+  const child = itemIn(draft.children, token.id)
   if (child?.epoch === token.epoch) {
     if (outcome.status === 'snapshot')
       return { stimulus: { type: 'snapshot', id: child.id, snapshot: outcome.snapshot } }
-    draft.children.remove(child)
+    draft.children = withoutItem(draft.children, child)
     return { stimulus: ended(child.id, outcome) }
   }
-  const invocation = draft.invocations.find(one => one.epoch === token.epoch)!
+  const invocation = invocationIn(draft.invocationsById, token)!
   const source = draft.binding.logic.source(invocation.src)
   if (outcome.status === 'error' && taskSource(source)?.kind === 'activity' && !invocation.isStopping) {
     const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome)
@@ -79,7 +87,7 @@ export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning
     if (isRetried) return 'bookkeeping'
   }
   if (source?.kind !== 'each') {
-    draft.invocations = draft.invocations.filter(one => one !== invocation)
+    draft.invocationsById = withoutItem(draft.invocationsById, invocation)
     return { stimulus: ended(invocation.id, outcome) }
   }
   return applyItem(draft, invocation, token.task, outcome, source)
@@ -87,8 +95,8 @@ export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning
 
 /** Ends the child or invocation of the token, with all its tasks and attempts. */
 function endAll(draft: Draft, { id, epoch }: InvocationToken, { error, ends }: Failure): ResultMeaning {
-  const child = draft.children.get(id)
-  if (child?.epoch === epoch) draft.children.remove(child)
+  const child = itemIn(draft.children, id)
+  if (child?.epoch === epoch) draft.children = withoutItem(draft.children, child)
   draft.invocations = draft.invocations.filter(one => one.epoch !== epoch)
   return { stimulus: ends === 'actor' ? { type: 'fatal', error } : { type: 'error', id, error } }
 }
@@ -103,7 +111,7 @@ function retry(draft: Draft, invocation: Invocation, index: number, failure: Fai
   const of = draft.taskSource(invocation.src, ['attempts', 'initialMs', 'factor', 'maxMs', 'nonRetryable'])
   if (of?.kind !== 'activity') return false
   // These three fields belong to the attempt that has failed.
-  const { away: _, endsAt: __, lease: ___, ...task } = withoutCrashCount(invocation.tasks[index]!)
+  const { away: _, endsAt: __, lease: ___, ...task } = withoutCrashCount(taskAt(invocation, index)!)
   if (task.attempt >= of.policy.attempts || isFinal(of.policy, failure.error)) return false
   const { retryAfterMs = 0 } = failure
   const key = `${draft.address}.${draft.incarnation}.${invocation.epoch}.${index}`
@@ -130,9 +138,10 @@ function applyItem(
   outcome: Outcome,
   source: Extract<Source, { kind: 'each' }>,
 ): ResultMeaning {
-  const task = invocation.tasks[index]
+  const task = taskAt(invocation, index)
   // Of a cancelled `each`, only the error of a clean-up counts.
-  const isEnding = () => source.of.kind === 'start' && endingIn(draft.bytes).includes(invocation.id)
+  const isEnding = () =>
+    source.of.kind === 'start' && endingIn(withoutRecordedSteps(draft.bytes)).includes(invocation.id)
   let now = invocation
   if (task !== undefined) {
     const done: Task =
@@ -146,16 +155,16 @@ function applyItem(
           }
     draft.addSize(done)
     now = replaceTask(draft, invocation, index, done)
-    const next = now.tasks.findIndex(one => one.state === 'queued')
+    const next = firstQueued(now)
     if (next !== -1) {
       const state = startState(source.of, draft)
-      const begun: Task = { ...now.tasks[next]!, state }
+      const begun: Task = { ...taskAt(now, next)!, state }
       now = replaceTask(draft, now, next, state === 'offered' ? { ...begun, dueAt: draft.at } : begun)
       beginTask(draft, now, next, source.of)
     }
   }
-  if (now.tasks.some(one => one.state !== 'done' && one.state !== 'failed')) return 'bookkeeping'
-  draft.invocations = draft.invocations.filter(one => one !== now)
+  if (hasUnfinishedTask(now)) return 'bookkeeping'
+  draft.invocationsById = withoutItem(draft.invocationsById, now)
   const error = isEnding() ? now.tasks.findLast(one => one.state === 'failed')?.error : undefined
   if (error !== undefined) return { stimulus: { type: 'error', id: now.id, error, isOfCleanUp: true } }
   return { stimulus: { type: 'done', id: now.id, output: now.tasks.map(settled) } }
@@ -169,7 +178,7 @@ function settled(task: Task): PromiseSettledResult<unknown> {
 
 /** Marks an attempt whose result is stored elsewhere, so that it is not run again. */
 export function parkResult(draft: Draft, token: InvocationToken): void {
-  const invocation = draft.invocations.find(one => one.epoch === token.epoch)
+  const invocation = invocationIn(draft.invocationsById, token)
   const task = invocation?.tasks[token.task]
   if (invocation !== undefined && task !== undefined)
     replaceTask(draft, invocation, token.task, { ...task, state: 'parked' })

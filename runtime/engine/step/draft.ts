@@ -5,13 +5,24 @@
 
 import { copyKnown, encodedLength, takePayload } from '../../../actors/codec/codec.js'
 import { ERROR_BYTES_MAX } from '../../../actors/codec/error-value.js'
+import { joined, lengthMaxOf, SplitBytes, type StateBytes } from '../../../actors/codec/split-bytes.js'
 import { ValueTooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
 import type { ActorEvent, Command, InvocationToken } from '../../../actors/model/command.js'
 import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
-import { FIRST_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
+import { type Capacity, FIRST_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
+import {
+  areShared,
+  type ById,
+  itemsOf,
+  largeRecord,
+  partsOf,
+  type RecordParts,
+  withItem,
+  withTask,
+} from '../../../actors/model/large-record.js'
 import type {
   ActorStatus,
   Effect,
@@ -35,7 +46,7 @@ import type {
 } from '../../../actors/model/record.js'
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { defined } from '../../../actors/util/defined.js'
-import { runDeterministically, seedWithActor } from '../../../machines/index.js'
+import { runDeterministically, seedWithActor, withoutRecordedSteps } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, keptState, recordBytesOf } from './actor-instance.js'
 import { pickValues, taskSource, withValues } from './policies.js'
 
@@ -77,10 +88,11 @@ export class Draft implements FormatGate {
   readonly trace: string | undefined
   status: ActorStatus = 'active'
   state: unknown
-  bytes: Uint8Array = NO_BYTES
+  bytes: StateBytes = NO_BYTES
   timers: readonly Timer[] = NONE
-  invocations: readonly Invocation[] = NONE
-  readonly children: ChildList
+  /** Read and changed one at a time with the functions of large-record.ts. */
+  invocationsById: ById<Invocation> = NONE
+  children: ById<Child> = NONE
   epoch = 0
   timer = 0
   recent: readonly RecentCommand[] = NONE
@@ -110,6 +122,8 @@ export class Draft implements FormatGate {
   #patches: readonly string[] = NONE
   readonly #recordedPolicies: Policies | undefined
   #policies: Policies | undefined
+  readonly #recordedCapacity: Capacity | undefined
+  #capacity: Capacity | undefined
   /** Estimated size of the record in bytes; measured exactly when the estimate exceeds the limit. */
   #weight = 0
   readonly #before: ActorInstance | undefined
@@ -125,6 +139,7 @@ export class Draft implements FormatGate {
       trace: string | undefined
       patches?: readonly string[] | undefined
       policies?: Policies | undefined
+      capacity?: Capacity | undefined
     },
   ) {
     const before = 'record' in of ? of.record : of
@@ -139,6 +154,7 @@ export class Draft implements FormatGate {
     this.#format = step.format
     this.#recordedPatches = step.patches
     this.#recordedPolicies = step.policies
+    this.#recordedCapacity = step.capacity
     this.trace = step.trace
     this.#before = 'record' in of ? of : undefined
     if ('record' in of) {
@@ -147,10 +163,11 @@ export class Draft implements FormatGate {
       this.seq = record.seq + 1
       this.status = record.status
       this.state = of.state
-      this.bytes = record.state
+      const parts = partsOf(record)
+      this.bytes = parts.state
       this.timers = record.timers
-      this.invocations = record.invocations
-      this.children = new ChildList(record.children)
+      this.invocationsById = parts.invocations
+      this.children = parts.children
       this.epoch = record.epoch
       this.timer = record.timer
       this.recent = record.recent
@@ -164,8 +181,16 @@ export class Draft implements FormatGate {
     } else {
       this.incarnation = step.position
       this.seq = of.seqBefore + 1
-      this.children = new ChildList(NONE)
     }
+  }
+
+  /** Takes time in proportion to their number. */
+  get invocations(): readonly Invocation[] {
+    return itemsOf(this.invocationsById)
+  }
+
+  set invocations(invocations: readonly Invocation[]) {
+    this.invocationsById = invocations
   }
 
   get context(): StepContext {
@@ -217,6 +242,19 @@ export class Draft implements FormatGate {
     return true
   }
 
+  capacity(): Capacity | undefined {
+    // Only a replay has recorded patches.
+    if (this.#recordedPatches !== undefined) return this.#recordedCapacity
+    const { actorInvocationsMax, actorChildrenMax, actorTimersMax } = this.limits
+    // Events that were sent with a delay are timers too, which the logic does not know.
+    const delayed = this.timers.length === 0 ? 0 : this.timers.reduce(countDelayed, 0)
+    return [actorInvocationsMax, actorChildrenMax, actorTimersMax - delayed, this.effectsMax]
+  }
+
+  recordCapacity(): void {
+    this.#capacity = this.capacity()
+  }
+
   /** The source of an invocation's tasks, in which `fields` have the values that are in force for this step (policies.ts). */
   taskSource(src: string, fields: readonly PolicyField[]): TaskSource | undefined {
     const source = taskSource(this.binding.logic.source(src))
@@ -252,19 +290,19 @@ export class Draft implements FormatGate {
     return this.#take(this.binding.logic.cancel!(this.state, this.context))
   }
 
-  #take({ state, effects, isUntouched, thrown, logs }: Step<unknown>): readonly Effect[] {
+  #take({ state, effects, isUntouched, thrown, logs, encoded }: Step<unknown>): readonly Effect[] {
     if (logs !== undefined) for (const line of logs) this.act({ address: this.address, line })
     this.thrown = thrown
     const { logic } = this.binding
     const before = this.#before
     if (state !== this.state) {
       this.state = state
-      this.#weight -= this.bytes.length
-      this.bytes = logic.encode(state)
-      this.#weight += this.bytes.length
+      this.#weight -= lengthMaxOf(this.bytes)
+      this.bytes = encoded ?? logic.encode(state)
+      const lengthMax = lengthMaxOf(this.bytes)
+      this.#weight += lengthMax
       this.status = logic.status(state)
-      if (this.bytes.length > this.#stateBytesMax)
-        throw new ValueTooLargeError(this.address, 'its state', this.bytes.length, this.limits.stateBytesMax)
+      if (lengthMax > this.limits.stateBytesMax) this.#assertStateFits()
     } else if (isUntouched !== true && before !== undefined && before.state === state)
       this.state = keptState(before)
     // There is one set of effects in each step, so the lists are rarely joined.
@@ -272,11 +310,21 @@ export class Draft implements FormatGate {
     return effects
   }
 
-  /** An actor may always end in an error, so the error's size is allowed on top of the limit. */
-  get #stateBytesMax(): number {
+  /** The head of a split state, a workflow's recorded steps, counts only toward the limit of the record. */
+  #assertStateFits(): void {
+    const { bytes } = this
     const { stateBytesMax } = this.limits
-    const isEnding = this.status === 'error' && this.bytes.length > stateBytesMax && this.mayUse(2)
-    return isEnding ? stateBytesMax + ERROR_BYTES_MAX : stateBytesMax
+    const exempt =
+      bytes instanceof SplitBytes && bytes.head.length > 0 && this.mayUse(5) ? bytes.head.length : 0
+    if (lengthMaxOf(bytes) - exempt <= stateBytesMax) return
+    const length = bytes.length - exempt
+    if (length > stateBytesMax && length > stateBytesMax + this.#errorBytesMax(2))
+      throw new ValueTooLargeError(this.address, 'its state', length, stateBytesMax)
+  }
+
+  /** An actor may always end in an error, so the error's size is allowed on top of a limit. */
+  #errorBytesMax(format: number): number {
+    return this.status === 'error' && this.mayUse(format) ? ERROR_BYTES_MAX : 0
   }
 
   /** Encodes and decodes a value, so that a live step and a replay see the same. @throws TooLargeError */
@@ -325,8 +373,10 @@ export class Draft implements FormatGate {
       invocations,
       ...defined({ quarantine, successor }),
     })
-    if (this.#weight > recordBytesMax)
-      throw new ValueTooLargeError(this.address, 'its record', this.#weight, recordBytesMax)
+    if (this.#weight <= recordBytesMax || this.#weight <= recordBytesMax + this.#errorBytesMax(5)) return
+    const isMostlyRecorded = state instanceof SplitBytes && 2 * state.head.length > this.#weight
+    const advice = isMostlyRecorded ? 'call continueAsNew to drop the recorded steps' : undefined
+    throw new ValueTooLargeError(this.address, 'its record', this.#weight, recordBytesMax, advice)
   }
 
   send(command: Command): void {
@@ -352,11 +402,11 @@ export class Draft implements FormatGate {
     const { attributes } = behavior
     if (attributes === undefined) this.#attributes = undefined
     if (attributes === undefined || this.child !== undefined) return
-    const isSame = this.#before?.record.state === this.bytes
+    const isSame = this.#before !== undefined && partsOf(this.#before.record).state === this.bytes
     if ((isSame && this.#attributes !== undefined) || !this.mayUse(3)) return
     try {
       // The function may change its argument, so it gets a copy of the state.
-      const snapshot = logic.snapshot(logic.decode(this.bytes))
+      const snapshot = logic.snapshot(logic.decode(withoutRecordedSteps(this.bytes)))
       const computed = runDeterministically(this.context, () => attributes.of(snapshot))
       this.#attributes = storedAttributes(computed, this.limits)
     } catch (error) {
@@ -379,26 +429,30 @@ export class Draft implements FormatGate {
     if (this.#patches.length > 0) entry.patches = this.#patches
     if (this.#policies !== undefined) entry.policies = this.#policies
     if (this.binding.generation !== undefined) entry.generation = this.binding.generation
+    if (this.#capacity !== undefined) entry.capacity = this.#capacity
     return entry
   }
 
   finish(): ActorInstance {
-    const record: Writable<ActorRecord> = {
-      address: this.address,
-      incarnation: this.incarnation,
-      version: this.version,
-      seq: this.seq,
-      position: this.position,
-      at: this.at,
-      status: this.status,
-      state: this.bytes,
-      timers: this.timers,
-      invocations: this.invocations,
-      children: this.children.toArray(),
-      epoch: this.epoch,
-      timer: this.timer,
-      recent: this.recent,
-    }
+    const parts = { state: this.bytes, invocations: this.invocationsById, children: this.children }
+    const record: Writable<ActorRecord> = areShared(parts)
+      ? this.#largeRecord(parts)
+      : {
+          address: this.address,
+          incarnation: this.incarnation,
+          version: this.version,
+          seq: this.seq,
+          position: this.position,
+          at: this.at,
+          status: this.status,
+          state: joined(parts.state),
+          timers: this.timers,
+          invocations: itemsOf(parts.invocations),
+          children: itemsOf(parts.children),
+          epoch: this.epoch,
+          timer: this.timer,
+          recent: this.recent,
+        }
     if (this.binding.generation !== undefined) record.generation = this.binding.generation
     if (this.child !== undefined) record.child = this.child
     if (this.terminated !== undefined) record.terminated = this.terminated
@@ -410,6 +464,19 @@ export class Draft implements FormatGate {
     if (this.successor !== undefined) record.successor = this.successor
     return { record, state: this.state, binding: this.binding, weight: this.#weight }
   }
+
+  #largeRecord(parts: RecordParts): ActorRecord {
+    const { address, incarnation, version, seq, position, at, status, timers, epoch, timer, recent } = this
+    const fields = { address, incarnation, version, seq, position, at, status, timers, epoch, timer, recent }
+    return largeRecord(fields, parts)
+  }
+}
+
+/** The beginning of the id of a timer for an event that was sent with a delay. */
+export const DELAYED = 'delayed.'
+
+function countDelayed(count: number, { id }: Timer): number {
+  return id.startsWith(DELAYED) ? count + 1 : count
 }
 
 /** For building a value whose fields are otherwise read-only. */
@@ -444,62 +511,16 @@ function seedOf(incarnation: number, seq: number): number {
   return (h ^ (h >>> 15)) >>> 0
 }
 
-const COPIES_MAX = 8
-
-/**
- * An actor's children during a step. The first changes copy the record's list. After `COPIES_MAX` changes it uses a
- * Map instead, so that time grows linearly with the number of changes.
- */
-export class ChildList {
-  #list: readonly Child[]
-  /** By id, in the order of the list. */
-  #many: Map<string, Child> | undefined
-  #copies = 0
-
-  constructor(list: readonly Child[]) {
-    this.#list = list
-  }
-
-  get size(): number {
-    return this.#many?.size ?? this.#list.length
-  }
-
-  toArray(): readonly Child[] {
-    return this.#many === undefined ? this.#list : [...this.#many.values()]
-  }
-
-  get(id: string): Child | undefined {
-    if (this.#many !== undefined) return this.#many.get(id)
-    return this.#list.length === 0 ? undefined : this.#list.find(one => one.id === id)
-  }
-
-  /** The id must not be in the list. */
-  add(child: Child): void {
-    if (this.#isForMany()) this.#many!.set(child.id, child)
-    else this.#list = this.#list.length === 0 ? [child] : [...this.#list, child]
-  }
-
-  remove({ id }: Child): void {
-    if (this.#isForMany()) this.#many!.delete(id)
-    else this.#list = this.#list.filter(one => one.id !== id)
-  }
-
-  #isForMany(): boolean {
-    if (this.#copies++ === COPIES_MAX) this.#many = new Map(this.#list.map(one => [one.id, one]))
-    return this.#many !== undefined
-  }
-}
-
 /**
  * Replaces one task of an invocation in the draft.
  */
 export function replaceTask(
-  draft: Pick<Draft, 'invocations'>,
+  draft: Pick<Draft, 'invocationsById'>,
   invocation: Invocation,
   index: number,
   task: Task,
 ): Invocation {
-  const changed: Invocation = { ...invocation, tasks: invocation.tasks.with(index, task) }
-  draft.invocations = draft.invocations.map(one => (one === invocation ? changed : one))
+  const changed = withTask(invocation, index, task)
+  draft.invocationsById = withItem(draft.invocationsById, changed)
   return changed
 }

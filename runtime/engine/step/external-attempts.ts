@@ -5,6 +5,7 @@
 
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Command, Operation } from '../../../actors/model/command.js'
+import { invocationIn, taskAt } from '../../../actors/model/large-record.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import { type Draft, replaceTask } from './draft.js'
@@ -19,10 +20,10 @@ export function isHeartbeat(command: Command): boolean {
 }
 
 export function applyExternalAttempt(draft: Draft, order: ExternalAttemptOperation): void {
-  const invocation = draft.invocations.find(one => one.epoch === order.token.epoch)!
+  const invocation = invocationIn(draft.invocationsById, order.token)!
   const of = draft.taskSource(invocation.src, ['attemptMs', 'heartbeatMs'])
   if (of?.kind !== 'activity') return
-  const held = invocation.tasks[order.token.task]!
+  const held = taskAt(invocation, order.token.task)!
   const before = order.type === 'handOff' ? withoutLease(held) : held
   const hasDetails = order.type === 'beat' && order.details !== undefined
   const task: Task = hasDetails
@@ -45,10 +46,10 @@ export function isClaimable(task: Task | undefined, order: ClaimOperation): bool
 }
 
 export function applyClaim(draft: Draft, order: ClaimOperation): void {
-  const invocation = draft.invocations.find(one => one.epoch === order.token.epoch)!
+  const invocation = invocationIn(draft.invocationsById, order.token)!
   const of = draft.taskSource(invocation.src, ['attemptMs', 'heartbeatMs'])
   if (of?.kind !== 'activity') return
-  const { dueAt: _, endsAt: __, ...task } = withoutLease(invocation.tasks[order.token.task]!)
+  const { dueAt: _, endsAt: __, ...task } = withoutLease(taskAt(invocation, order.token.task)!)
   let next: Task
   if (order.type === 'unclaim') next = { ...task, state: 'offered', dueAt: draft.at }
   else if (order.leaseMs === undefined) next = { ...task, state: 'ready' }

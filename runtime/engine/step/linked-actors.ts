@@ -9,6 +9,7 @@
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
 import type { InvocationToken } from '../../../actors/model/command.js'
+import { invocationIn, taskAt } from '../../../actors/model/large-record.js'
 import type { StartSource } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
@@ -31,8 +32,8 @@ export function startLinked(
   index: number,
   { actorType, isWatch, isDetached }: StartSource,
 ): void {
-  const invocation = draft.invocations.find(one => one.epoch === epoch)!
-  const task = invocation.tasks[index]!
+  const invocation = invocationIn(draft.invocationsById, { id, epoch })!
+  const task = taskAt(invocation, index)!
   const link = draft.token(id, epoch, index, task.attempt)
   try {
     const { key, input, cancel } = requestIn(task.input)

@@ -118,7 +118,7 @@ function scheduleLogic(machine: ActorLogic, access: () => ScheduleAccess): Actor
     encode: state => machine.encode(state),
     decode: bytes => machine.decode(bytes),
     snapshot: state => machine.snapshot(state),
-    canonical: state => machine.canonical(state),
+    canonical: (state, formats) => machine.canonical(state, formats),
     source: src =>
       src.startsWith(WATCH)
         ? { kind: 'start', actorType: src.slice(WATCH.length), isWatch: true }

@@ -1,8 +1,11 @@
 /** Binary patches reproduce the exact bytes, and are small when little changed. */
+
 import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
-import { patched, patchOf } from '../../../journal/segment/patch.js'
+import { joined, NO_HEAD, SplitBytes, type StateBytes } from '../../../actors/codec/split-bytes.js'
+import { patched, patchedState, patchOf } from '../../../journal/segment/patch.js'
 import { runs } from '../../support/effort.js'
 
 const text = (length: number) => Buffer.alloc(length, Array.from({ length: 900 }, (_, n) => `${n},`).join(''))
@@ -55,6 +58,31 @@ describe('a patch', () => {
     const patch = patchOf(before, after)
     assert.ok(patch !== undefined && patch.length < 400, `${patch?.length} bytes`)
     assert.deepEqual(patched(before, patch), after)
+  })
+
+  it('between split states gives the same bytes from a split and from a whole base, also after a discarded step', () => {
+    const step = fc.record({ appended: fc.uint8Array({ maxLength: 300 }), edit, isDiscarded: fc.boolean() })
+    const property = fc.property(fc.array(step, { minLength: 5 }), steps => {
+      let before = new SplitBytes(NO_HEAD.with(text(8_000)), text(600))
+      let copy: StateBytes = Buffer.from(before.bytes)
+      for (const { appended, edit, isDiscarded } of steps) {
+        const at = edit.at % 600
+        const tail = Buffer.concat([
+          before.tail.subarray(0, at),
+          edit.added,
+          before.tail.subarray(at + edit.removed),
+        ])
+        const after = new SplitBytes(before.head.with(appended), tail)
+        const expected = Buffer.concat([before.head.bytes, appended, tail])
+        const patch = patchOf(before, after)!
+        const made = patchedState(copy, patch)
+        for (const one of [after, made, patched(Buffer.from(before.bytes), patch)])
+          assert.equal(Buffer.compare(joined(one), expected), 0)
+        assert.equal(after.head.sha256(tail), hash('sha256', expected))
+        if (!isDiscarded) [before, copy] = [after, made]
+      }
+    })
+    fc.assert(property, { seed: 1, numRuns: runs(50) })
   })
 
   it('is not made when the bytes have little in common', () => {

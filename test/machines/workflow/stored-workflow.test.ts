@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { RecordedSteps } from '../../../machines/workflow/recorded-steps.js'
 import { RowWriter } from '../../../machines/workflow/row-writer.js'
 import {
   callsIn,
@@ -10,7 +11,7 @@ import {
 } from '../../../machines/workflow/stored-workflow.js'
 
 const EMPTY: WorkflowData = { status: 'active', waits: [], receives: [], context: {}, events: [] }
-const RECORDED = Buffer.from('recorded')
+const RECORDED = RecordedSteps.none().head
 
 test('a state has the same bytes and calls, whichever states were encoded before it', () => {
   const change = fc.record({

@@ -1,28 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Child } from '../../../../actors/model/record.js'
-import { ChildList } from '../../../../runtime/engine/step/draft.js'
 import { type Committed, countCommitted } from '../../../support/committed.js'
 import { engineWorld } from '../../../support/engine-world.js'
 import { limitsFor, parent } from '../../../support/parent-machine.js'
-
-const childAt = (index: number): Child => ({ id: `c${index}`, src: 'child', epoch: index })
-
-test('few and many changes both give the right list, and leave the original array intact', () => {
-  for (const count of [3, 50]) {
-    const before = Array.from({ length: count }, (_, index) => childAt(index))
-    const list = new ChildList(before)
-    for (let index = 0; index < count; index += 2) list.remove(childAt(index))
-    for (let index = 0; index < count; index++) list.add(childAt(count + index))
-    const expected = [
-      ...before.filter(({ epoch }) => epoch % 2 === 1),
-      ...before.map((_, at) => childAt(count + at)),
-    ]
-    assert.deepEqual(list.toArray(), expected)
-    assert.deepEqual([list.size, list.get('c0'), list.get('c1')], [expected.length, undefined, childAt(1)])
-    assert.equal(before.length, count)
-  }
-})
 
 /** The amounts committed when one event starts `children` children and another stops them. */
 async function written(children: number): Promise<readonly Committed[]> {

@@ -1,0 +1,142 @@
+/**
+ * Encoded states that a step does not copy. `GrowingBytes` are only appended to, and successive values share a buffer.
+ * `SplitBytes` are such a head, followed by a tail that is encoded when it is first read. Only their form in memory differs
+ * from other states: what is stored and sent is the concatenation.
+ */
+import { createHash, type Hash } from 'node:crypto'
+
+interface Shared {
+  buffer: Buffer
+  /** Only the value that ends here may append in place. */
+  filled: number
+  /** The hash of the first `hashed` bytes. */
+  hash: Hash | undefined
+  hashed: number
+}
+
+const FIRST_BYTES = 512
+const NO_BYTES = new Uint8Array()
+
+export class GrowingBytes {
+  readonly length: number
+  readonly #shared: Shared
+
+  private constructor(shared: Shared, length: number) {
+    this.#shared = shared
+    this.length = length
+  }
+
+  /** Never writes to `bytes`, and shares nothing with the values that are appended to it. So the result may be a constant. */
+  static of(bytes: Uint8Array): GrowingBytes {
+    const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+    return new GrowingBytes({ buffer, filled: -1, hash: undefined, hashed: 0 }, bytes.length)
+  }
+
+  get bytes(): Buffer {
+    return this.#shared.buffer.subarray(0, this.length)
+  }
+
+  copyTo(target: Uint8Array): void {
+    this.#shared.buffer.copy(target, 0, 0, this.length)
+  }
+
+  /** Appends `bytes`, after their length as a 32-bit integer if `hasLength`. */
+  with(bytes: Uint8Array, hasLength = false): GrowingBytes {
+    const start = hasLength ? this.length + Uint32Array.BYTES_PER_ELEMENT : this.length
+    const length = start + bytes.length
+    const shared = this.#withCapacity(length)
+    if (hasLength) shared.buffer.writeUInt32LE(bytes.length, this.length)
+    shared.buffer.set(bytes, start)
+    shared.filled = length
+    return new GrowingBytes(shared, length)
+  }
+
+  /** True only if these bytes begin with the others. Does not compare them, so it is false for an equal copy. */
+  continues(other: GrowingBytes): boolean {
+    return this.#shared === other.#shared && this.length >= other.length
+  }
+
+  /** The SHA-256 of these bytes and then `more`, in hex. Reads only what was appended since the last call. */
+  sha256(more: Uint8Array = NO_BYTES): string {
+    const shared = this.#shared
+    if (shared.hashed > this.length) return createHash('sha256').update(this.bytes).update(more).digest('hex')
+    shared.hash ??= createHash('sha256')
+    shared.hash.update(shared.buffer.subarray(shared.hashed, this.length))
+    shared.hashed = this.length
+    return shared.hash.copy().update(more).digest('hex')
+  }
+
+  #withCapacity(length: number): Shared {
+    const shared = this.#shared
+    const isNewest = shared.filled === this.length
+    if (isNewest && length <= shared.buffer.length) return shared
+    const buffer = Buffer.allocUnsafeSlow(Math.max(FIRST_BYTES, length * 2))
+    this.copyTo(buffer)
+    if (!isNewest) return { buffer, filled: this.length, hash: undefined, hashed: 0 }
+    shared.buffer = buffer
+    return shared
+  }
+}
+
+export const NO_HEAD = GrowingBytes.of(NO_BYTES)
+
+/** A tail that is not encoded yet. */
+export interface LaterBytes {
+  /** Not less than its length. */
+  readonly lengthMax: number
+  /** The size of the parts that it does not share with the state before it. */
+  readonly ownLength: number
+  /** Never throws: the step has checked the values. */
+  encode(): Uint8Array
+}
+
+export class SplitBytes {
+  readonly head: GrowingBytes
+  /** Not less than `length`, and known without encoding. */
+  readonly lengthMax: number
+  /** The memory that it needs besides that of the state before it. */
+  readonly ownLength: number
+  #tail: Uint8Array | LaterBytes
+  #bytes: Uint8Array | undefined
+
+  constructor(head: GrowingBytes, tail: Uint8Array | LaterBytes) {
+    this.head = head
+    this.#tail = tail
+    this.lengthMax = head.length + ('encode' in tail ? tail.lengthMax : tail.length)
+    this.ownLength = 'encode' in tail ? tail.ownLength : tail.length
+  }
+
+  get tail(): Uint8Array {
+    if ('encode' in this.#tail) this.#tail = this.#tail.encode()
+    return this.#tail
+  }
+
+  get length(): number {
+    return this.head.length + this.tail.length
+  }
+
+  get bytes(): Uint8Array {
+    this.#bytes ??= this.#join()
+    return this.#bytes
+  }
+
+  #join(): Uint8Array {
+    const { head, tail } = this
+    if (head.length === 0) return tail
+    const bytes = Buffer.allocUnsafeSlow(head.length + tail.length)
+    head.copyTo(bytes)
+    bytes.set(tail, head.length)
+    return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
+  }
+}
+
+/** An encoded state in either form. */
+export type StateBytes = Uint8Array | SplitBytes
+
+export function joined(state: StateBytes): Uint8Array {
+  return state instanceof SplitBytes ? state.bytes : state
+}
+
+export function lengthMaxOf(state: StateBytes): number {
+  return state instanceof SplitBytes ? state.lengthMax : state.length
+}

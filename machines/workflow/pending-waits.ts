@@ -1,0 +1,104 @@
+/** The waits of a body by id, in the order in which they began. No change takes longer when there are many. */
+import type { SharedWaits } from './long-data.js'
+import { LongList } from './long-list.js'
+
+export interface Wait {
+  readonly id: string
+  /** The event types of a `receive`. */
+  readonly types?: readonly string[] | undefined
+  /** Rises in the order in which the waits began. */
+  number: number
+}
+
+export class PendingWaits<Waiting extends Wait> {
+  readonly #byId = new LongList<string, Waiting>(({ id }) => idBytes(id))
+  /** The pending `receive`s for each type. */
+  #receivers: Groups<Waiting> | undefined
+  /** The waits with each name, from the first call of `share`. */
+  #named: Groups<Waiting> | undefined
+  #begun = 0
+
+  get size(): number {
+    return this.#byId.size
+  }
+
+  get all(): readonly Waiting[] {
+    return [...this.#byId.values()]
+  }
+
+  get ids(): readonly string[] {
+    return [...this.#byId.keys()]
+  }
+
+  /** The event types that would be received, in the order of the waits. */
+  get receives(): readonly string[] {
+    if (this.#receivers === undefined) return []
+    return [...new Set(firstOfEach(this.#receivers).flatMap(({ types }) => types!))]
+  }
+
+  get hasReceivers(): boolean {
+    return this.#receivers !== undefined && this.#receivers.size > 0
+  }
+
+  get(id: string): Waiting | undefined {
+    return this.#byId.get(id)
+  }
+
+  /** The `receive` for that type that began first. */
+  receiverOf(type: string): Waiting | undefined {
+    return this.#receivers?.get(type)?.values().next().value
+  }
+
+  add(waiting: Waiting): void {
+    waiting.number = ++this.#begun
+    this.#byId.set(waiting.id, waiting)
+    if (this.#named !== undefined) join(this.#named, nameOf(waiting.id), waiting)
+    if (waiting.types === undefined) return
+    this.#receivers ??= new Map()
+    for (const type of waiting.types) join(this.#receivers, type, waiting)
+  }
+
+  delete(waiting: Waiting): void {
+    this.#byId.delete(waiting.id)
+    if (this.#named !== undefined) leave(this.#named, nameOf(waiting.id), waiting)
+    if (waiting.types !== undefined) for (const type of waiting.types) leave(this.#receivers!, type, waiting)
+  }
+
+  share(): SharedWaits {
+    if (this.#named === undefined) {
+      this.#named = new Map()
+      for (const waiting of this.#byId.values()) join(this.#named, nameOf(waiting.id), waiting)
+    }
+    const byId = this.#byId.share()
+    const names =
+      this.#named.size < 2 ? [...this.#named.keys()] : firstOfEach(this.#named).map(({ id }) => nameOf(id))
+    return { byId, names, bytes: this.#byId.bytes }
+  }
+}
+
+/** The name of a step without its number: `charge` for `charge.2`. */
+export function nameOf(id: string): string {
+  return id.replace(/\.\d+$/, '')
+}
+
+/** Not less than the encoded size of an id. */
+export function idBytes(id: string): number {
+  return 3 * id.length + 5
+}
+
+/** No group is empty. */
+type Groups<Waiting> = Map<string, Set<Waiting>>
+
+function join<Waiting>(groups: Groups<Waiting>, key: string, waiting: Waiting): void {
+  groups.set(key, (groups.get(key) ?? new Set<Waiting>()).add(waiting))
+}
+
+function leave<Waiting>(groups: Groups<Waiting>, key: string, waiting: Waiting): void {
+  const group = groups.get(key)
+  if (group?.delete(waiting) === true && group.size === 0) groups.delete(key)
+}
+
+function firstOfEach<Waiting extends Wait>(groups: Groups<Waiting>): readonly Waiting[] {
+  const firsts = Array.from(groups.values(), group => group.values().next().value!)
+  return firsts.sort((one, other) => one.number - other.number)
+}
