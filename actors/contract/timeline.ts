@@ -1,6 +1,7 @@
 /** The response of the verb `timeline`: a window of an actor's history as rows of states, steps, timers, children and events. */
 
 import type { TracedErrorValue } from '../errors/errors.js'
+import { CALLER_CHANNELS } from '../model/caller.js'
 import {
   anything,
   array,
@@ -63,6 +64,10 @@ const TimelineRow = object(
     task: described(integer, 'Index of the item, within an `each`.'),
     actor: described(string, 'The child, the actor that was started or asked, or the sender of an event.'),
     dueAt: described(number, 'When the timer or the next attempt is due.'),
+    caller: described(
+      object({ via: oneOf(...CALLER_CHANNELS) }, { name: string, reason: string }),
+      'Who asked for the event or operation.',
+    ),
     input: anything,
     output: anything,
     isShortened: described(

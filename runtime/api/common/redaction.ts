@@ -83,6 +83,7 @@ function along(schema: Schema, value: unknown, names: Names): unknown {
         [name, names.has(name) ? REDACTED : along(typeof others === 'object' ? others : {}, field, names)],
       ]
     if (name === STATE_FIELD && field instanceof Uint8Array) return []
+    if (name === 'stack') return [[name, inStack(field, names)]]
     if (name === 'command') return [[name, inCommand(field, names)]]
     const isError = (name === 'error' || name === 'failure') && declared.properties === undefined
     return [[name, isError ? inError(field, names) : along(declared, field, names)]]
@@ -106,6 +107,7 @@ function inCommand(part: unknown, names: Names): unknown {
   if (!isPlain(part)) return redacted(part, names)
   return mapFields(part, (name, field) => {
     if (name === 'error') return inError(field, names)
+    if (name === 'stack') return inStack(field, names)
     if (name === 'event' && isPlain(field)) return { ...(redacted(field, names) as object), type: field.type }
     return PAYLOADS.has(name) ? redacted(field, names) : inCommand(field, names)
   })
@@ -115,7 +117,15 @@ function inCommand(part: unknown, names: Names): unknown {
 function inError(error: unknown, names: Names): unknown {
   const hidden = redacted(error, names)
   if (!isPlain(error) || typeof error.name !== 'string' || typeof error.message !== 'string') return hidden
-  return { ...(hidden as object), name: error.name }
+  const stack = error.stack === undefined ? {} : { stack: inStack(error.stack, names) }
+  return { ...(hidden as object), name: error.name, ...stack }
+}
+
+/** A stack repeats the message of its error. */
+function inStack(stack: unknown, names: Names): unknown {
+  const reveals = (name: string) =>
+    name === 'stack' || name === 'message' || String(stack).includes(JSON.stringify(name))
+  return stack !== undefined && [...names].some(reveals) ? REDACTED : stack
 }
 
 /** A copy of a user's value, with the fields of those names replaced at every depth. */

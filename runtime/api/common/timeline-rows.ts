@@ -57,6 +57,7 @@ export class TimelineRows {
   /** The entry that is being added; undefined for a record whose entries were not seen. */
   #entry: JournalEntry | undefined
   #wasActive = true
+  #retrySeq: number | undefined
   #bytesLeft: number
 
   /** @param hasStates false for workflows, whose value only repeats their steps. @param bytesMax of all inputs and results */
@@ -111,9 +112,7 @@ export class TimelineRows {
 
   #command(entry: JournalEntry, isReplayed: boolean): void {
     const { command, outcome } = entry
-    const isBookkeeping = command.kind === 'operator' && BOOKKEEPING.has(command.order.type)
-    if (outcome === 'failed' || outcome === 'held' || (command.kind !== 'result' && command.kind !== 'timer'))
-      if (!isBookkeeping) this.#arrival(entry)
+    if (this.#hasRow(entry)) this.#arrival(entry)
     if (outcome === 'held') return
     if (command.kind === 'result') this.#result(command, isReplayed)
     if (outcome === 'failed') return
@@ -124,10 +123,20 @@ export class TimelineRows {
     if (command.kind === 'operator') this.#operation(command.order, isReplayed)
   }
 
+  #hasRow({ seq, command, outcome }: JournalEntry): boolean {
+    if (command.kind === 'result' || command.kind === 'timer') return outcome === 'failed' || outcome === 'held'
+    if (command.kind !== 'operator' || !BOOKKEEPING.has(command.order.type)) return true
+    if (command.order.type !== 'attempt' || command.caller === undefined) return false
+    // One request to retry makes an entry for each waiting attempt.
+    const isSameRequest = this.#retrySeq === seq - 1
+    this.#retrySeq = seq
+    return !isSameRequest
+  }
+
   /** An event, an operation, or any command whose step has failed. */
   #arrival({ seq, command, outcome, error }: JournalEntry): void {
-    const { type, ...fields } = commandAsEvent(command)
     const order = command.kind === 'operator' ? command.order : undefined
+    const { type, ...fields } = order?.type === 'attempt' ? { type: '$retry' } : commandAsEvent(command)
     const start = command.kind === 'start' ? command : order?.type === 'spawn' ? order : undefined
     const isEvent = order === undefined || start !== undefined
     const name = command.kind === 'message' ? type : start === undefined ? type.slice(1) : 'start'
@@ -135,6 +144,7 @@ export class TimelineRows {
     const row = this.#row(`entry.${seq}`, isEvent ? 'event' : 'operation', name, input)
     const actor = order?.type === 'fork' ? order.of : command.sender
     if (actor !== undefined && actor !== this.#address) row.actor = actor
+    if (command.caller !== undefined) row.caller = command.caller
     if (outcome === 'failed' && error !== undefined) row.error = error
     this.#end(row, outcome === 'applied' ? 'done' : outcome)
   }

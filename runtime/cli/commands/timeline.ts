@@ -10,7 +10,7 @@ import type { Address } from '../../../actors/model/address.js'
 import { address, parseInteger, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine, printTable } from '../output/output.js'
-import { formatTime, formatValue } from '../output/text.js'
+import { formatCaller, formatTime, formatValue } from '../output/text.js'
 import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
@@ -94,12 +94,14 @@ function took(ms: number): string {
 }
 
 function detailsOf(row: TimelineRow, hasAttempts: boolean): string {
-  const { kind, actor, input, output, dueAt, endSeq } = row
+  const { kind, actor, caller, input, output, dueAt, endSeq } = row
   const { type: _, ...fields } = Object(input)
   const isEvent = (kind === 'event' || kind === 'timer') && Object(input).type === row.name
   const shown =
     isEvent || kind === 'operation' ? (Object.keys(fields).length === 0 ? undefined : fields) : input
   const parts = [
+    caller && formatCaller(caller),
+    caller?.reason,
     actor,
     formatValue(shown),
     output === undefined ? '' : `-> ${formatValue(output)}`,

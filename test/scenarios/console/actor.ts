@@ -35,6 +35,7 @@ async function retryNow(t: TestContext, world: World): Promise<void> {
   world.failures.delete('ida')
   await tab.click('Retry now')
   await row(tab, /Activity charge\s*×3\s*, Done/).waitFor()
+  await row(tab, /Operation retry.*in the console/).waitFor()
   await row(tab, /State paid\s*, Current/).waitFor()
   assert.equal(await tab.page.getByRole('option', { name: /Activity/ }).count(), 1)
 }

@@ -10,6 +10,7 @@ import type { Api } from '../../../../actors/contract/contract.js'
 import type { TimelineRow } from '../../../../actors/contract/timeline.js'
 import { limits, limitsWith } from '../../../../actors/limits/limits.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
+import { redactingApi } from '../../../../runtime/api/common/redaction.js'
 import { controlApi } from '../../../../runtime/api/control/control-api.js'
 import { offlineApi } from '../../../../runtime/api/offline-api.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
@@ -250,6 +251,21 @@ test('a reset ends the work that it undoes, also a termination, and a fork begin
   const [fork, ...rest] = await rowsOf('order/o-4', api, { limit: 1, after: 0 })
   assert.equal(fork!.actor, address)
   assert.deepEqual(rest.map(line), ['state charging 1- running', 'activity charge 1- running [1- running]'])
+})
+
+test('a retry by hand has a row with its caller, and a stack does not reveal a redacted message', async () => {
+  const address = await charged('o-5', 9)
+  const caller = { name: 'kim', via: 'cli' } as const
+  await api.retry({ address, caller, reason: 'the gateway is back' })
+  await runtime.advance('2m')
+  const retries = (await rowsOf(address)).filter(({ kind }) => kind === 'operation')
+  assert.deepEqual(retries.map(line), ['operation retry 4-4 done'])
+  assert.deepEqual(retries[0]!.caller, { ...caller, reason: 'the gateway is back' })
+  for (const verb of ['get', 'timeline', 'history'] as const) {
+    assert.match(JSON.stringify(await api[verb]({ address })), /declined/)
+    const hidden = await redactingApi(api, new Set(['message']))[verb]({ address })
+    assert.doesNotMatch(JSON.stringify(hidden), /declined/)
+  }
 })
 
 test('an attempt whose process has ended is lost', async () => {

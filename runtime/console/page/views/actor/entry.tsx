@@ -16,7 +16,7 @@ import { ActorLink, formatCount, formatDuration, formatTime, plural, stateText, 
 import { ErrorDetails, Json, valueText } from '../../ui/values.js'
 import { Card } from '../../ui/view.js'
 import { RevisionDialog } from './revision.js'
-import { inputOf, KINDS, nameOf, OUTCOMES, outcomeOf } from './rows.js'
+import { callerText, inputOf, KINDS, nameOf, OUTCOMES, outcomeOf } from './rows.js'
 
 const ATTEMPTS_SHOWN = 5
 const CHANGES_SHOWN = 50
@@ -145,7 +145,7 @@ function Steps({ seq, lastSeq }: { seq: number; lastSeq: number }) {
 
 function RowHeading({ row }: { row: TimelineRow }) {
   const { label, tone } = outcomeOf(row)
-  const { kind, actor } = row
+  const { kind, actor, caller } = row
   return (
     <>
       <div class="row">
@@ -156,6 +156,11 @@ function RowHeading({ row }: { row: TimelineRow }) {
         </strong>
         {kind !== 'end' && <Badge tone={tone}>{label}</Badge>}
       </div>
+      {caller !== undefined && (
+        <p>
+          <Text>{`Requested ${callerText(caller)}${caller.reason === undefined ? '' : `: ${caller.reason}`}`}</Text>
+        </p>
+      )}
       {actor !== undefined && (
         <p>
           {kind === 'event' || kind === 'operation' ? 'From ' : ''}

@@ -69,12 +69,25 @@ const SUMMARY_CHARS_MAX = 120
 
 /** One line beside the bars: the error, the reason, the result, or the fields of an event. */
 export function summaryOf(row: TimelineRow): string {
-  const { kind, error, output, input } = row
-  if (error !== undefined) return error.message.slice(0, SUMMARY_CHARS_MAX)
-  if (kind === 'operation' || (kind === 'end' && output === undefined))
-    return String(Object(input).reason ?? '')
-  const value = kind === 'event' ? inputOf(row) : output
-  return value === undefined || value === null ? '' : valueText(value).slice(0, SUMMARY_CHARS_MAX)
+  const { kind, error, output, input, caller } = row
+  const isReason = kind === 'operation' || (kind === 'end' && output === undefined)
+  const value = (kind === 'event' ? inputOf(row) : output) ?? undefined
+  const what = isReason ? (Object(input).reason ?? caller?.reason) : value === undefined ? '' : valueText(value)
+  const who = caller !== undefined && (caller.name !== undefined || kind === 'operation') && callerText(caller)
+  return [who, error?.message ?? what].filter(Boolean).join(': ').slice(0, SUMMARY_CHARS_MAX)
+}
+
+const CHANNELS = {
+  console: 'in the console',
+  http: 'over HTTP',
+  cli: 'on the command line',
+  batch: 'in a batch',
+  program: 'from a program',
+} as const
+
+/** `by kim in the console` */
+export function callerText({ name, via }: NonNullable<TimelineRow['caller']>): string {
+  return name === undefined ? CHANNELS[via] : `by ${name} ${CHANNELS[via]}`
 }
 
 /** The entry that a click on the row selects: where a state begins, and the last outcome of anything else. */
