@@ -56,6 +56,8 @@ export class TimelineRows {
   readonly #open = new Map<string, Row>()
   /** The entry that is being added; undefined for a record whose entries were not seen. */
   #entry: JournalEntry | undefined
+  /** A step keeps the objects of the tasks that it does not change, and an `each` may have a thousand. */
+  readonly #rowsByTask = new WeakMap<Task, Row>()
   #wasActive = true
   #retrySeq: number | undefined
   #bytesLeft: number
@@ -124,7 +126,8 @@ export class TimelineRows {
   }
 
   #hasRow({ seq, command, outcome }: JournalEntry): boolean {
-    if (command.kind === 'result' || command.kind === 'timer') return outcome === 'failed' || outcome === 'held'
+    if (command.kind === 'result' || command.kind === 'timer')
+      return outcome === 'failed' || outcome === 'held'
     if (command.kind !== 'operator' || !BOOKKEEPING.has(command.order.type)) return true
     if (command.order.type !== 'attempt' || command.caller === undefined) return false
     // One request to retry makes an entry for each waiting attempt.
@@ -189,6 +192,8 @@ export class TimelineRows {
 
   #task({ record, logic }: KnownActor, { id, src, epoch, tasks, startedAt }: Invocation, index: number): Row {
     const task = tasks[index]!
+    const seen = this.#rowsByTask.get(task)
+    if (seen !== undefined && this.#open.get(seen.key) === seen) return seen
     const { state, attempt, dueAt, error } = task
     const source = logic?.source(src)
     const actor = linkedAddress(task)
@@ -196,6 +201,7 @@ export class TimelineRows {
       TASK_KINDS[taskSource(source)?.kind ?? (actor ? 'start' : state === 'asked' ? 'ask' : 'activity')]
     const key = taskKey({ incarnation: record.incarnation, epoch, task: index })
     const row = this.#row(key, kind, src)
+    this.#rowsByTask.set(task, row)
     if (actor === undefined && row.input === undefined && !row.isShortened)
       this.#keep(row, 'input', task.input)
     Object.assign(row, { kind, name: src, id, startedAt }, defined({ actor }))

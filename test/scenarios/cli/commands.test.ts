@@ -187,6 +187,7 @@ describe('against a running runtime, commands that read', () => {
       ['history', 'order/o-2'],
       ['history', 'order/o-2', '--json', '--after', '1', '--limit', '1'],
       ['history', 'order/o-4'],
+      ['history', 'order/o-2', '--last', '1'],
       ['history', 'order/none'],
     ),
   )

@@ -31,7 +31,13 @@ async function retryNow(t: TestContext, world: World): Promise<void> {
     .or(tab.page.getByLabel(/Chart of order/))
     .first()
     .waitFor()
-  if (!world.isCluster) await tab.check('actor-retrying')
+  if (world.isCluster) await tab.shows(/^, on \S/)
+  else await tab.check('actor-retrying')
+  const newest = await fetch(`${world.url}/-/api/actors/order/a-1/history?last=2`)
+  assert.deepEqual(
+    Object(await newest.json()).entries.map(({ seq }: { seq: number }) => seq),
+    [3, 4],
+  )
   world.failures.delete('ida')
   await tab.click('Retry now')
   await row(tab, /Activity charge\s*×3\s*, Done/).waitFor()

@@ -4,7 +4,7 @@ import { useMemo, useState } from 'preact/hooks'
 import type { ChartState } from '../../../../../actors/contract/definition.js'
 import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
 import type { ActorView as Actor } from '../../../../../actors/contract/views.js'
-import { parentOf, typeOf } from '../../../../../actors/model/address.js'
+import { parentOf, rootOf, typeOf } from '../../../../../actors/model/address.js'
 import { call } from '../../api/client.js'
 import { useChanges, useLoaded, useQuery } from '../../api/queries.js'
 import { Chart, statePaths } from '../../chart/chart.js'
@@ -87,7 +87,9 @@ function Existing({ actor }: { actor: Actor }) {
           <TimelineCard loaded={loaded} rows={rows} selected={selected} onSelect={select} />
         </div>
         <div class="actor-side">
-          {seq !== undefined && <EntryCard actor={actor} seq={seq} row={rows[selected]} />}
+          {seq !== undefined && (
+            <EntryCard actor={actor} seq={seq} row={rows[selected]} isAgent={agent !== undefined} />
+          )}
           {seq === undefined && agent && <Tokens agent={agent} />}
           {seq === undefined && <StateCard actor={actor} rows={rows} depth={agent ? 0 : 1} />}
         </div>
@@ -178,6 +180,7 @@ function headingOf({ id, value, status, version, seq, at, pending, quarantine, s
         <span>
           Changed <Ago at={at} />
         </span>
+        <a href={href.audit({ actor: rootOf(id) })}>Audit log</a>
       </span>
     ),
   }

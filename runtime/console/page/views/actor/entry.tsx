@@ -8,6 +8,7 @@ import type { ActorView } from '../../../../../actors/contract/views.js'
 import { parentOf } from '../../../../../actors/model/address.js'
 import { call } from '../../api/client.js'
 import { type Query, useLoaded } from '../../api/queries.js'
+import { statePaths } from '../../chart/chart.js'
 import { setParameters } from '../../links.js'
 import { Badge, Button } from '../../ui/controls.js'
 import { Icon } from '../../ui/icon.js'
@@ -20,7 +21,7 @@ import { callerText, inputOf, KINDS, nameOf, OUTCOMES, outcomeOf } from './rows.
 
 const ATTEMPTS_SHOWN = 5
 const CHANGES_SHOWN = 50
-const VALUE_CHARS_SHOWN = 200
+const VALUE_CHARS_SHOWN = 120
 
 /** The state after an entry. Its key does not hold the address alone, since a change of the actor leaves it as it is. */
 export function usePast(address: string, seq: number | undefined): Query<ActorView | undefined> {
@@ -52,15 +53,14 @@ export function StateOf({ actor, depth }: { actor: ActorView; depth: number }) {
   )
 }
 
-export function EntryCard({
-  actor,
-  seq,
-  row,
-}: {
-  actor: ActorView
-  seq: number
-  row: TimelineRow | undefined
-}) {
+interface EntryProps {
+  readonly actor: ActorView
+  readonly seq: number
+  readonly row: TimelineRow | undefined
+  readonly isAgent: boolean
+}
+
+export function EntryCard({ actor, seq, row, isAgent }: EntryProps) {
   const { id: address } = actor
   const then = usePast(address, seq)
   const before = usePast(address, seq - 1)
@@ -90,23 +90,10 @@ export function EntryCard({
       {row !== undefined && <RowDetails key={row.key} address={address} row={row} seq={seq} />}
       {then.data && before.data && (
         <Section title="What changed">
-          <Changes before={before.data} after={then.data} />
+          <Changes before={before.data} after={then.data} isAgent={isAgent} />
         </Section>
       )}
-      <Section title="State after it">
-        <Loaded query={then}>
-          {view =>
-            view === undefined ? (
-              <p class="muted">This entry is no longer kept.</p>
-            ) : (
-              <>
-                {stateText(view.value) !== '' && <Text>{stateText(view.value)}</Text>}
-                <StateOf actor={view} depth={1} />
-              </>
-            )
-          }
-        </Loaded>
-      </Section>
+      <StateThen then={then} />
       {revision && then.data && (
         <RevisionDialog
           kind={revision}
@@ -116,6 +103,25 @@ export function EntryCard({
         />
       )}
     </Card>
+  )
+}
+
+function StateThen({ then }: { then: Query<ActorView | undefined> }) {
+  return (
+    <Section title="State after it">
+      <Loaded query={then}>
+        {view =>
+          view === undefined ? (
+            <p class="muted">This entry is no longer kept.</p>
+          ) : (
+            <>
+              {stateText(view.value) !== '' && <Text>{stateText(view.value)}</Text>}
+              <StateOf actor={view} depth={1} />
+            </>
+          )
+        }
+      </Loaded>
+    </Section>
   )
 }
 
@@ -251,14 +257,15 @@ function Command({ address, seq }: { address: string; seq: number }) {
   )
 }
 
-function Changes({ before, after }: { before: ActorView; after: ActorView }) {
-  const comparable = ({ value, status, version, context }: ActorView) => ({
-    state: stateText(value),
-    status,
-    version,
-    context,
-  })
-  const changes = diff(comparable(before), comparable(after), { cyclesFix: false })
+function Changes({ before, after, isAgent }: { before: ActorView; after: ActorView; isAgent: boolean }) {
+  const comparable = ({ value, status, version, context }: ActorView, other: ActorView) => {
+    const { messages, waiting, usage, error } = Object(context)
+    const shared = statePaths(other.value)
+    const state = statePaths(value).filter(path => !shared.includes(path))
+    const shown = isAgent ? { messages, waiting, error, tokens: usage?.totalTokens } : { context }
+    return { ...(state.length > 0 && { state: state.join(', ') }), status, version, ...shown }
+  }
+  const changes = diff(comparable(before, after), comparable(after, before), { cyclesFix: false })
   if (changes.length === 0) return <p class="muted">The state stayed as it was.</p>
   return (
     <ul class="changes">

@@ -71,10 +71,30 @@ const SUMMARY_CHARS_MAX = 120
 export function summaryOf(row: TimelineRow): string {
   const { kind, error, output, input, caller } = row
   const isReason = kind === 'operation' || (kind === 'end' && output === undefined)
-  const value = (kind === 'event' ? inputOf(row) : output) ?? undefined
-  const what = isReason ? (Object(input).reason ?? caller?.reason) : value === undefined ? '' : valueText(value)
-  const who = caller !== undefined && (caller.name !== undefined || kind === 'operation') && callerText(caller)
-  return [who, error?.message ?? what].filter(Boolean).join(': ').slice(0, SUMMARY_CHARS_MAX)
+  const value = (kind === 'event' ? inputOf(row) : resultOf(row)) ?? undefined
+  const what = isReason ? (Object(input).reason ?? caller?.reason) : fieldsText(value)
+  const who =
+    caller !== undefined && (caller.name !== undefined || kind === 'operation') && callerText(caller)
+  return [who, error?.message ?? what].filter(Boolean).join(' · ').slice(0, SUMMARY_CHARS_MAX)
+}
+
+/** Without what an agent stores around the results of its model and its tools. */
+function resultOf({ name, output }: TimelineRow): unknown {
+  const { usage, step, parts, output: inner } = Object(output)
+  if (name === 'model' && step !== undefined) return { tokens: usage?.totalTokens }
+  return name.startsWith('tool:') && Array.isArray(parts) ? inner : output
+}
+
+/** `customer: ann, total: 20, items: […]` */
+function fieldsText(value: unknown): string {
+  if (value === undefined) return ''
+  const text = valueText(value)
+  if (!text.startsWith('{')) return text
+  const brief = (field: unknown) =>
+    typeof field === 'string' ? field : valueText(field).replace(/^([[{]).+([\]}])$/s, '$1…$2')
+  return Object.entries(value as object)
+    .map(([name, field]) => `${name}: ${brief(field)}`)
+    .join(', ')
 }
 
 const CHANNELS = {

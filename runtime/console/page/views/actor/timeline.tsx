@@ -220,12 +220,18 @@ function Row({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number 
   const { kind, attempts } = row
   const count = attempts?.at(-1)?.attempt ?? 0
   const { label } = outcomeOf(row)
+  const dot = kind === 'state' ? row.name.lastIndexOf('.') : -1
   return (
     <>
       <span class="timeline-name" title={`${KINDS[kind].label} ${visible(nameOf(row))}: ${label}`}>
         <Icon name={KINDS[kind].icon} />
         <span class="visually-hidden">{KINDS[kind].label} </span>
-        <Text>{nameOf(row)}</Text>
+        <Text>{nameOf(row).slice(dot + 1)}</Text>
+        {dot !== -1 && (
+          <span class="timeline-note">
+            in <Text>{row.name.slice(0, dot)}</Text>
+          </span>
+        )}
         {count > 1 && <span class="timeline-note">×{formatCount(count)}</span>}
         <span class="visually-hidden">, {label}</span>
       </span>
