@@ -6,7 +6,7 @@
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Input } from '../../../actors/contract/contract.js'
 import { TIMELINE_ENTRIES, type Timeline } from '../../../actors/contract/timeline.js'
-import { NotStartedError } from '../../../actors/errors/errors.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
@@ -31,11 +31,12 @@ export interface TimelineDeps {
   readonly limits: Limits
 }
 
-/** @throws NotStartedError */
+/** @throws PerdureError `NotFound` */
 export async function timelineOf(request: Input<'timeline'>, deps: TimelineDeps): Promise<Timeline> {
   const { address } = request
   const newest = deps.journal().read(address)?.record
-  if (newest === undefined) throw new NotStartedError(address)
+  if (newest === undefined)
+    throw new PerdureError('NotFound', `${address} was never started, or was removed`, { actorId: address })
   const window = windowOf(request, deps)
   const { after, to } = window
   const replayer = new Replayer(address, deps)

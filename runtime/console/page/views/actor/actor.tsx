@@ -176,7 +176,6 @@ function headingOf({ id, value, status, version, seq, at, pending, quarantine, s
         )}
         <Text>{`Version ${version}`}</Text>
         <span>{plural(seq, 'entry', 'entries')}</span>
-        <a href={href.audit({ actor: id })}>Audit log</a>
         <span>
           Changed <Ago at={at} />
         </span>
