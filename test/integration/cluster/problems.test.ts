@@ -1,0 +1,71 @@
+/** Problems, states, completion and lists by age are merged over shards, and a restore to other shards keeps them. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import type { ProblemMember, ProblemView } from '../../../actors/contract/problems.js'
+import { memberPositionOf } from '../../../actors/model/problem.js'
+import { connect } from '../../../runtime/index.js'
+import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { perdure } from '../../scenarios/cli/terminal.js'
+import { delivery, order, shop, shopActors } from '../../support/failing-shop.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { runningMember } from '../../support/running-member.js'
+import { testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const KEYS = Array.from({ length: 12 }, (_, n) => `o-${n + 10}`)
+
+test('the problems of all shards are grouped, restored and retried', async t => {
+  const server = await startNatsServer()
+  const cluster = { servers: server.url, shards: 4 }
+  await runningMember(t, shopActors, { ...cluster, member: 'a' })
+  const client = await connect({ ...cluster, actors: shopActors, limits: testLimits })
+  const { path, remove } = temporaryDirectory()
+  t.after(async () => {
+    await client.close()
+    await server.stop()
+    remove()
+  })
+  const get = async (route: string) =>
+    (await client.fetch(new Request(`http://localhost${route}`))).json() as Promise<Record<string, never>>
+  for (const key of KEYS) {
+    const handle = client.actor(order, key)
+    await handle.start({ key, customer: 'ann' })
+    await handle.send({ type: 'PAY' })
+    await assert.rejects(handle.send({ type: 'NOTE', text: key }))
+    await client.actor(delivery, key).start(undefined)
+  }
+  const problems = await until(async () => {
+    const found: ProblemView[] = (await get('/problems')).problems!
+    return found.length === 3 && found.every(({ count }) => count === KEYS.length) ? found : undefined
+  })
+  assert.deepEqual(problems.map(({ kind }) => kind), ['deadLetter', 'failed', 'retrying'])
+  const letters: ProblemMember[] = []
+  for (let after = ''; letters.length < KEYS.length; after = memberPositionOf(letters.at(-1)!))
+    letters.push(...((await get(`/problems/${problems[0]!.id}/members?limit=5&after=${after}`)).members! as []))
+  assert.deepEqual(letters.map(({ address }) => address), KEYS.map(key => `order/${key}`))
+  assert.equal((await client.deadLetters.get(letters[7]!.letter!))?.address, letters[7]!.address)
+
+  const listed = []
+  for await (const one of client.list(order, { order: 'newest', newerThanMs: '1h' })) listed.push(one)
+  assert.deepEqual(listed.map(({ key }) => key), KEYS.toReversed())
+  assert.equal(await client.count(order, { prefix: 'o-2' }), 2)
+  const [open] = (await get('/states/order')).states! as object[]
+  assert.deepEqual(open, { state: 'open', count: 12, active: 12, oldestAt: listed.at(-1)!.enteredAt })
+  assert.deepEqual((await get('/suggestions/order?prefix=o-1&limit=3')).keys, KEYS.slice(0, 3))
+
+  await client.backup(join(path, 'backup'))
+  const data = join(path, 'data')
+  assert.equal((await perdure(undefined, 'restore', join(path, 'backup'), '--path', data)).stderr, '')
+  const printed = async (...args: string[]) =>
+    (await perdure(data, ...args, '--json')).stdout.trim().split('\n').map(line => JSON.parse(line))
+  const [atRest, started] = await Promise.all([printed('problems'), printed('list', 'order', '--newest')])
+  const groups = (all: ProblemView[]) => all.map(({ example: _, ...group }) => group)
+  assert.deepEqual(groups(atRest), groups(problems))
+  assert.deepEqual(started.map(one => one.startedAt), listed.map(one => one.startedAt))
+
+  shop.isDown = false
+  const retries = problems.map(({ id }) => perdure(undefined, 'problems', 'retry', id, '--nats', server.url))
+  for (const { stdout } of await Promise.all(retries)) assert.equal(stdout, '12 matched, 12 applied, 0 failed\n')
+  await until(async () => ((await get('/problems')).problems! as []).length === 0 || undefined)
+})

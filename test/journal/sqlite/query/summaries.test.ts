@@ -1,0 +1,140 @@
+/** What the console's views read of a journal, and their answers on journals of earlier releases. */
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import Database from 'better-sqlite3'
+import { readMemberPosition } from '../../../../actors/model/problem.js'
+import type { Journal, ListQuery } from '../../../../actors/ports/journal.js'
+import { openJournal, runToCompletion } from '../../../../journal/index.js'
+import { type Applied, CommitMaker, T0 } from '../../../support/journal-commits.js'
+import { assertSameSummaries } from '../../../support/journal-comparison.js'
+import { copyJournal, openForTest, temporaryDirectory } from '../../../support/journal-files.js'
+import { MemoryJournal } from '../../../support/memory-journal.js'
+
+function directory(t: TestContext): string {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  return path
+}
+
+/** Every fifth has failed, and each customer has four. Ten wait for a review. */
+function orderAt(n: number): Applied {
+  const key = createHash('sha1').update(String(n)).digest('hex')
+  const value = n < 10 ? 'review' : ['a', 'b', 'c'][n % 3]
+  const attributes = { customer: `c${Math.floor(n / 4)}`, region: n % 2 === 0 ? 'eu' : 'us' }
+  const applied = { address: `order/${key}`, at: T0 + n, index: { value, attributes } }
+  const error = { name: 'Error', message: n % 2 === 0 ? `card ${n} declined` : `no route to ${key}` }
+  return n % 5 === 0 ? { ...applied, record: { status: 'error' }, entry: { error } } : applied
+}
+
+async function fill(journals: readonly Journal[], from: number, to: number): Promise<void> {
+  const maker = new CommitMaker(journals[0]!.position)
+  for (let first = from; first < to; first += 500) {
+    const orders = Array.from({ length: Math.min(500, to - first) }, (_, n) => orderAt(first + n))
+    const command = { kind: 'timer' as const, commandId: 't', target: orders[0]!.address, timer: 1 }
+    const deadLetters = [{ position: 1, at: T0, command, error: { name: 'TypeError', message: 'lost' } }]
+    const commit = maker.make(orders, { deadLetters })
+    for (const journal of journals) await journal.append(commit)
+  }
+}
+
+const newest = (query: Partial<ListQuery>) => (journal: Journal) =>
+  journal.list({ roots: true, type: 'order', order: 'newest', limit: 10, ...query })
+const count = (query: Partial<ListQuery>) => (journal: Journal) =>
+  runToCompletion(journal.counting({ roots: true, type: 'order', ...query }, 20))
+const suggest = (attribute: string | undefined, prefix: string) => (journal: Journal) =>
+  journal.suggestions({ type: 'order', attribute, prefix, limit: 10 })
+const problems = (journal: Journal) => runToCompletion(journal.problems(undefined)).problems
+
+const VIEWS: Record<string, (journal: Journal) => unknown> = {
+  problems,
+  members: journal =>
+    runToCompletion(journal.problemMembers({ problem: problems(journal)[0]!.id, after: readMemberPosition(), limit: 10 })),
+  states: journal => runToCompletion(journal.states({ type: 'order' })),
+  'newest of all types': newest({ type: undefined }),
+  'newest in a common state': newest({ state: 'a' }),
+  'newest in a rare state': newest({ state: 'review' }),
+  'newest by status and version': newest({ status: 'error', version: 'v1' }),
+  'newest that retry': newest({ retrying: true }),
+  'newest of an age': newest({ startedUntil: T0 + 500 }),
+  'newest with a rare attribute': newest({ where: { customer: 'c7' } }),
+  'newest with a common attribute': newest({ where: { region: 'eu' } }),
+  'newest with a rare prefix': newest({ prefix: orderAt(7).address.slice(6, 14) }),
+  'newest with a common prefix': newest({ prefix: 'a' }),
+  'count in a state': count({ state: 'a' }),
+  'count of an age': count({ startedFrom: T0 + 500 }),
+  'count with a prefix': count({ prefix: 'a' }),
+  'count with an attribute': count({ where: { customer: 'c7' } }),
+  'keys and names': suggest(undefined, ''),
+  'few values': suggest('region', ''),
+  'many values': suggest('customer', 'c1'),
+}
+
+test('each view reads about as many pages of 12,000 actors as of 1,200', async t => {
+  if (!existsSync('/proc/self/io')) return t.skip('needs Linux')
+  const reads = () => Number(/syscr: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))![1])
+  const path = directory(t)
+  const pagesAfter = async (from: number, to: number) => {
+    const writer = openForTest(path)
+    await fill([writer], from, to)
+    writer.close()
+    return Object.values(VIEWS).map(view => {
+      // A new connection has no page in its cache.
+      const journal = openJournal({ path, readOnly: true })
+      const before = reads()
+      view(journal)
+      const pages = reads() - before
+      journal.close()
+      return pages
+    })
+  }
+  const [few, many] = [await pagesAfter(0, 1_200), await pagesAfter(1_200, 12_000)]
+  const names = Object.keys(VIEWS).map((name, at) => `${name}: ${few[at]} and ${many[at]} pages`)
+  // Trees get deeper, and rows that shared a page no longer do.
+  assert.deepEqual(names.filter((_, at) => many[at]! > 2 * few[at]! + 20), [])
+  t.diagnostic(names.join('\n'))
+})
+
+test('a journal of the previous release gives the same answers at rest, and before and after it is indexed', async t => {
+  const path = directory(t)
+  const model = new MemoryJournal()
+  const old = openForTest(path, { allowsDowngrade: () => true })
+  await fill([old, model], 0, 200)
+  old.close()
+  const reader = openJournal({ path, readOnly: true })
+  assertSameSummaries(reader, model)
+  reader.close()
+  const journal = openForTest(path)
+  await fill([journal, model], 200, 210)
+  assertSameSummaries(journal, model)
+  journal.materialize()
+  assertSameSummaries(journal, model)
+  journal.close()
+  const db = new Database(join(path, 'journal.db'))
+  const rows = (table: string) => db.prepare(`SELECT count(*) FROM ${table}`).pluck().get()
+  assert.deepEqual(['actor_time', 'summary_backfill'].map(rows), [210, 0])
+  db.close()
+})
+
+test('a journal that the previous release may have written after a kill is indexed again', async t => {
+  const path = directory(t)
+  const model = new MemoryJournal()
+  const killed = openForTest(join(path, 'a'), { allowsDowngrade: () => true })
+  await fill([killed, model], 0, 20)
+  killed.materialize()
+  copyJournal(join(path, 'a'), join(path, 'b'))
+  killed.close()
+  // The previous release would have added actors without these rows.
+  const db = new Database(join(path, 'b', 'journal.db'))
+  db.exec('DELETE FROM actor_time; DELETE FROM problem_member')
+  db.close()
+  const reader = openJournal({ path: join(path, 'b'), readOnly: true })
+  assertSameSummaries(reader, model)
+  reader.close()
+  const journal = openForTest(join(path, 'b'))
+  journal.materialize()
+  assertSameSummaries(journal, model)
+  journal.close()
+})
