@@ -24,7 +24,7 @@ export function matches(query: ListFilter, actor: ListedActor): boolean {
   return query.state === undefined || statePaths(actor.value).includes(query.state)
 }
 
-function hasKeyPrefix(address: string, prefix: string): boolean {
+export function hasKeyPrefix(address: string, prefix: string): boolean {
   return address.startsWith(encodeToken(prefix), address.indexOf('/') + 1)
 }
 

@@ -8,6 +8,7 @@ import { assign, emit, raise, setup } from 'xstate'
 import { encode } from '../../actors/codec/codec.js'
 import { type VerbName, verbNames, verbOf } from '../../actors/contract/contract.js'
 import { attemptToken } from '../../actors/model/attempt-token.js'
+import { causeOf } from '../../actors/model/problem.js'
 import { MSGPACK } from '../../runtime/api/http/paths.js'
 import { writeRequest } from '../../runtime/api/http/write-request.js'
 import {
@@ -155,6 +156,7 @@ export function sampleInput(name: VerbName, key: string, letter: string): Record
   return {
     ...Object.fromEntries(required),
     ...('rerun' in input.properties && { rerun: true }),
+    ...(name === 'problemMembers' && { id: causeOf('deadLetter', address, 'NOTE', new Error()).id }),
     ...(name === 'poll' && { timeoutMs: 0 }),
     ...(stream !== undefined && { after: name === 'eventLog' ? '0.0' : 0 }),
   }

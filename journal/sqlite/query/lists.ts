@@ -14,7 +14,15 @@ import type {
   ListQuery,
   TimeSliced,
 } from '../../../actors/ports/journal.js'
-import { byAddress, byKind, hasStartBounds, listedActor, matches, statePaths } from '../../common/query.js'
+import {
+  byAddress,
+  byKind,
+  hasKeyPrefix,
+  hasStartBounds,
+  listedActor,
+  matches,
+  statePaths,
+} from '../../common/query.js'
 import type { MemTableActor } from '../memtable/memtable.js'
 import type { MemTables } from '../memtable/memtables.js'
 import type { ActorKind, ActorTable } from '../tables/actor-table.js'
@@ -61,7 +69,7 @@ export class Lists {
   *#ordered(filter: Filter, order: AttributeOrder, limit: number): TimeSliced<ListedActor[]> {
     return yield* orderedPage(order, limit, {
       inMemory: yield* this.#matchesInMemTables(filter, ''),
-      indexed: this.#inOrder(filter, order),
+      indexed: withPrefix(this.#inOrder(filter, order), filter.prefix),
       matching: address => this.#matching(filter, address),
       eachMatching: take =>
         this.#walk(filter, { after: '', limit }, actor => {
@@ -217,6 +225,11 @@ export class Lists {
     }
     return count
   }
+}
+
+/** The rows have the addresses, so no actor has to be read for this condition. */
+function* withPrefix(slices: Iterable<readonly SortKey[]>, prefix = ''): Generator<readonly SortKey[]> {
+  for (const rows of slices) yield rows.filter(({ address }) => hasKeyPrefix(address, prefix))
 }
 
 function isActiveChild({ address, status }: MemTableActor): boolean {

@@ -39,16 +39,27 @@ test('the problems of all shards are grouped, restored and retried', async t => 
     const found: ProblemView[] = (await get('/problems')).problems!
     return found.length === 3 && found.every(({ count }) => count === KEYS.length) ? found : undefined
   })
-  assert.deepEqual(problems.map(({ kind }) => kind), ['deadLetter', 'failed', 'retrying'])
+  assert.deepEqual(
+    problems.map(({ kind }) => kind),
+    ['deadLetter', 'failed', 'retrying'],
+  )
   const letters: ProblemMember[] = []
   for (let after = ''; letters.length < KEYS.length; after = memberPositionOf(letters.at(-1)!))
-    letters.push(...((await get(`/problems/${problems[0]!.id}/members?limit=5&after=${after}`)).members! as []))
-  assert.deepEqual(letters.map(({ address }) => address), KEYS.map(key => `order/${key}`))
+    letters.push(
+      ...((await get(`/problems/${problems[0]!.id}/members?limit=5&after=${after}`)).members! as []),
+    )
+  assert.deepEqual(
+    letters.map(({ address }) => address),
+    KEYS.map(key => `order/${key}`),
+  )
   assert.equal((await client.deadLetters.get(letters[7]!.letter!))?.address, letters[7]!.address)
 
   const listed = []
   for await (const one of client.list(order, { order: 'newest', newerThanMs: '1h' })) listed.push(one)
-  assert.deepEqual(listed.map(({ key }) => key), KEYS.toReversed())
+  assert.deepEqual(
+    listed.map(({ key }) => key),
+    KEYS.toReversed(),
+  )
   assert.equal(await client.count(order, { prefix: 'o-2' }), 2)
   const [open] = (await get('/states/order')).states! as object[]
   assert.deepEqual(open, { state: 'open', count: 12, active: 12, oldestAt: listed.at(-1)!.enteredAt })
@@ -56,16 +67,23 @@ test('the problems of all shards are grouped, restored and retried', async t => 
 
   await client.backup(join(path, 'backup'))
   const data = join(path, 'data')
-  assert.equal((await perdure(undefined, 'restore', join(path, 'backup'), '--path', data)).stderr, '')
+  assert.equal((await perdure(undefined, 'restore', join(path, 'backup'), data)).code, 0)
   const printed = async (...args: string[]) =>
-    (await perdure(data, ...args, '--json')).stdout.trim().split('\n').map(line => JSON.parse(line))
+    (await perdure(data, ...args, '--json')).stdout
+      .trim()
+      .split('\n')
+      .map(line => JSON.parse(line))
   const [atRest, started] = await Promise.all([printed('problems'), printed('list', 'order', '--newest')])
   const groups = (all: ProblemView[]) => all.map(({ example: _, ...group }) => group)
   assert.deepEqual(groups(atRest), groups(problems))
-  assert.deepEqual(started.map(one => one.startedAt), listed.map(one => one.startedAt))
+  assert.deepEqual(
+    started.map(one => one.startedAt),
+    listed.map(one => one.startedAt),
+  )
 
   shop.isDown = false
   const retries = problems.map(({ id }) => perdure(undefined, 'problems', 'retry', id, '--nats', server.url))
-  for (const { stdout } of await Promise.all(retries)) assert.equal(stdout, '12 matched, 12 applied, 0 failed\n')
+  for (const { stdout } of await Promise.all(retries))
+    assert.equal(stdout, '12 matched, 12 applied, 0 failed\n')
   await until(async () => ((await get('/problems')).problems! as []).length === 0 || undefined)
 })

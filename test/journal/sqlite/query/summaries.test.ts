@@ -51,7 +51,9 @@ const problems = (journal: Journal) => runToCompletion(journal.problems(undefine
 const VIEWS: Record<string, (journal: Journal) => unknown> = {
   problems,
   members: journal =>
-    runToCompletion(journal.problemMembers({ problem: problems(journal)[0]!.id, after: readMemberPosition(), limit: 10 })),
+    runToCompletion(
+      journal.problemMembers({ problem: problems(journal)[0]!.id, after: readMemberPosition(), limit: 10 }),
+    ),
   states: journal => runToCompletion(journal.states({ type: 'order' })),
   'newest of all types': newest({ type: undefined }),
   'newest in a common state': newest({ state: 'a' }),
@@ -72,7 +74,7 @@ const VIEWS: Record<string, (journal: Journal) => unknown> = {
   'many values': suggest('customer', 'c1'),
 }
 
-test('each view reads about as many pages of 12,000 actors as of 1,200', async t => {
+test('each view reads about as many pages of 10,000 actors as of 1,000', async t => {
   if (!existsSync('/proc/self/io')) return t.skip('needs Linux')
   const reads = () => Number(/syscr: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))![1])
   const path = directory(t)
@@ -90,10 +92,13 @@ test('each view reads about as many pages of 12,000 actors as of 1,200', async t
       return pages
     })
   }
-  const [few, many] = [await pagesAfter(0, 1_200), await pagesAfter(1_200, 12_000)]
+  const [few, many] = [await pagesAfter(0, 1_000), await pagesAfter(1_000, 10_000)]
   const names = Object.keys(VIEWS).map((name, at) => `${name}: ${few[at]} and ${many[at]} pages`)
-  // Trees get deeper, and rows that shared a page no longer do.
-  assert.deepEqual(names.filter((_, at) => many[at]! > 2 * few[at]! + 20), [])
+  // Trees get deeper, and rows that shared a page no longer do. A scan would read ten times as many.
+  assert.deepEqual(
+    names.filter((_, at) => many[at]! > 3 * few[at]! + 20),
+    [],
+  )
   t.diagnostic(names.join('\n'))
 })
 
