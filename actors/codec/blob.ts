@@ -135,7 +135,7 @@ function lazyClassOf(Native: typeof Blob | typeof File) {
     }
 
     textStream(): ReadableStream<string> {
-      return this.stream().pipeThrough(new TextDecoderStream())
+      return this.stream().pipeThrough(new TextDecoderStream() as TransformStream<Uint8Array, string>)
     }
 
     slice(start = 0, end = this.size, type = ''): Blob {

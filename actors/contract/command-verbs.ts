@@ -26,7 +26,9 @@ export function callerOf({
   }
 }
 
-export function toStartCommand({ address, id, input, trace, caller }: Identified<'start'>): StartCommand {
+export function toStartCommand(request: Identified<'start'>): StartCommand {
+  const { address, id, input, trace } = request
+  const caller = callerOf(request)
   return {
     kind: 'start',
     commandId: id,

@@ -272,7 +272,7 @@ export const contract = {
   start: {
     summary: 'Starts the actor. If it exists already, the status is 200 and nothing changes.',
     role: 'act',
-    input: object({ address }, { ...command, input: anything, ...wait }),
+    input: object({ address }, { ...command, input: anything, ...wait, ...why }),
     response: StartReply,
     http: post(`${ACTOR}/start`, { ...body('inputBody', ['input']), gives201: true }),
     isCommand: true,

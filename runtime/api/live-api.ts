@@ -176,7 +176,8 @@ export class LiveApi implements Api {
 
   async start(request: Input<'start'>): Promise<StartReply> {
     const to = this.#root(request.address)
-    const { applied, committed } = await this.#applied(to, startCommand(to, request.input, request), request)
+    const command = startCommand(to, request.input, { ...request, caller: callerOf(request) })
+    const { applied, committed } = await this.#applied(to, command, request)
     return this.#askReply(request.address, applied, committed)
   }
 

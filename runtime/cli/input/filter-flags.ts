@@ -1,8 +1,9 @@
 /** The options that select actors, for `perdure list` and `perdure batch`. */
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Input } from '../../../actors/contract/contract.js'
-import type { AttributeValue, Comparison, Where } from '../../../actors/model/attributes.js'
+import type { Where } from '../../../actors/model/attributes.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
+import { withCondition } from '../../util/conditions.js'
 import { duration } from './arguments.js'
 
 export interface FilterFlags {
@@ -71,27 +72,10 @@ export function filterOf(flags: FilterFlags): Omit<Input<'list'>, 'type' | 'afte
   }
 }
 
-const COMPARISONS = { '>': 'gt', '>=': 'gte', '<': 'lt', '<=': 'lte' } as const
-
-/** Adds a condition such as `customer=ann` or `total>100`. Several conditions for one attribute must all be met. */
-export function condition(text: string, before: Where = {}): Where {
-  const [, name, sign, value] = /^([^<>=]+)(>=|<=|=|<|>)(.*)$/s.exec(text) ?? []
-  if (name === undefined || sign === undefined || value === undefined)
-    throw new InvalidArgumentError('expected a condition on an attribute, such as customer=ann or total>100.')
-  const attribute = name.trim()
-  const one: Comparison =
-    sign === '=' ? { in: valuesOf(value.trim()) } : { [COMPARISONS[sign as '>']]: valuesOf(value.trim())[0]! }
-  const found = before[attribute] as Comparison | undefined
-  const twice = Object.keys(one).find(part => found !== undefined && part in found)
-  if (twice !== undefined) throw new InvalidArgumentError(`'${attribute}' is compared by '${sign}' twice.`)
-  return { ...before, [attribute]: { ...found, ...one } }
-}
-
-/** Possible values of an argument, the most likely first: `100` is a number or a string. In double quotes it is a string. */
-function valuesOf(text: string): [AttributeValue, ...AttributeValue[]] {
-  const quoted = /^"(.*)"$/s.exec(text)
-  if (quoted !== null) return [quoted[1]!]
-  if (text === 'true' || text === 'false') return [text === 'true', text]
-  const number = Number(text)
-  return text !== '' && Number.isFinite(number) ? [number, text] : [text]
+export function condition(text: string, before?: Where): Where {
+  try {
+    return withCondition(text, before)
+  } catch (error) {
+    throw new InvalidArgumentError((error as Error).message)
+  }
 }

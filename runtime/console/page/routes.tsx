@@ -2,11 +2,13 @@
 import type { FunctionComponent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { Route, Router, Switch } from 'wouter-preact'
+import { useProblems } from './api/runtime.js'
 import { href, navigate, path } from './links.js'
 import { Empty, Failed, Loading } from './ui/states.js'
 import { View } from './ui/view.js'
 
 const Actor = lazy(async () => (await import('./views/actor/actor.js')).ActorView)
+const Find = lazy(async () => (await import('./views/find/find.js')).FindView)
 const Problems = lazy(async () => (await import('./views/problems/problems.js')).ProblemsView)
 const Audit = lazy(async () => (await import('./views/audit/audit.js')).AuditView)
 
@@ -14,8 +16,9 @@ export function Routes() {
   return (
     <Router hook={useLocation}>
       <Switch>
-        <Route path="/" component={Problems} />
+        <Route path="/" component={Home} />
         <Route path="/problems" component={Problems} />
+        <Route path="/find" component={Find} />
 
         <Route path="/actors/*">{({ '*': address }) => <Actor key={address} address={address!} />}</Route>
 
@@ -33,6 +36,16 @@ export function Routes() {
       </Switch>
     </Router>
   )
+}
+
+/** Leads to Problems if there are any, or if that is not known; otherwise to Find. */
+function Home() {
+  const { data, error } = useProblems()
+  useEffect(() => {
+    if (data !== undefined || error !== undefined)
+      navigate(data?.problems.length === 0 ? href.find() : href.problems(), { replace: true })
+  }, [data, error])
+  return <Loading />
 }
 
 /** The router decodes the path once, and parameters must stay as they are in the link. */

@@ -8,6 +8,7 @@ import { launchBrowser } from '../../support/console/tab.js'
 import { startWorld, type World } from '../../support/console/world.js'
 import { actorTasks } from './actor.js'
 import { auditTasks } from './audit.js'
+import { findTasks } from './find.js'
 import { problemTasks } from './problems.js'
 import { servingTasks } from './serving.js'
 
@@ -15,6 +16,7 @@ import { servingTasks } from './serving.js'
 const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
   serving: servingTasks,
   problems: problemTasks,
+  find: findTasks,
 
   actor: actorTasks,
 

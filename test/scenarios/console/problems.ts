@@ -1,11 +1,96 @@
 /** An operator's tasks in the view Problems. */
+import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import type { Tab } from '../../support/console/tab.js'
 import type { World } from '../../support/console/world.js'
+import { until } from '../../support/until.js'
+
+const named = (name: string, message: string) => Object.assign(new Error(message), { name })
+const groupOf = (tab: Tab, text: string) => tab.page.getByRole('listitem').filter({ hasText: text })
 
 export async function problemTasks(t: TestContext, world: World): Promise<void> {
-  await t.test('the first view shows what is retrying', async t => {
+  const { runtime, order, shipment, failures } = world
+
+  await t.test('see why many orders cannot be charged, and retry them all', async t => {
+    const keys = Array.from({ length: 12 }, (_, at) => `bank-${at}`)
     const tab = await world.open(t)
-    await tab.shows('order/o-9')
-    await tab.check('problems')
+    await tab.shows('GatewayError')
+    // The page is open already, and learns of them by itself.
+    await world.failingOrders('bank', keys, named('BankOffline', 'the bank has not answered for 30 s'))
+    const group = groupOf(tab, 'BankOffline')
+    await group.getByText('12', { exact: true }).waitFor()
+    await tab.click(group.getByRole('button', { expanded: false }))
+    await group.getByLabel('Stack trace').getByText('problems.js').first().waitFor()
+    await group.getByRole('link', { name: 'order/bank-0' }).first().waitFor()
+    if (!world.isCluster) await tab.check('problems')
+
+    failures.delete('bank')
+    await tab.click(group.getByRole('button', { name: 'Retry all' }))
+    await tab.shows('Retry 12 actors?')
+    await tab.fill('Reason', 'the bank is back')
+    await tab.click('Retry')
+    await tab.shows('Finished: 12 applied')
+    await group.waitFor({ state: 'detached' })
+    assert.match(await (await fetch(`${world.url}/-/api/audit`)).text(), /the bank is back/)
+    await until(
+      async () =>
+        (await runtime.count(order, { state: 'paid', where: { customer: 'bank' } })) === 12 || undefined,
+    )
+    assert.equal(
+      await runtime.count(order, { retrying: true, where: { customer: 'dana' } }),
+      3,
+      'other causes are left alone',
+    )
+  })
+
+  await t.test('run a failed shipment again after its cause is fixed', async t => {
+    failures.set('Hill 3', named('CarrierClosed', 'the carrier is closed'))
+    const actor = runtime.actor(shipment, 'closed')
+    await actor.start({ address: 'Hill 3' })
+    await assert.rejects(actor.output())
+    failures.delete('Hill 3')
+    const tab = await world.open(t, '#/problems')
+    await tab.click(/^Failed actors/)
+    await tab.click(groupOf(tab, 'CarrierClosed').getByRole('button', { name: 'Retry all' }))
+    await tab.shows('the activity that failed runs again')
+    await tab.click('Retry')
+    await tab.shows('Finished: 1 applied')
+    await actor.send({ type: 'DELIVERED' })
+    assert.deepEqual(await actor.output(), { tracking: 'T-4711' })
+  })
+
+  if (world.isCluster) return
+
+  await t.test('markup, control and direction characters stay text', async t => {
+    const key = '<img src=x onerror=alert(1)>\u202E?#%/\u001b[2J'
+    const shown = '<img src=x onerror=alert(1)>\\u202e?#%/\\u001b[2J'
+    await world.failingOrders(
+      '<i>eve</i>\u2066',
+      [key, '..'],
+      named('<b>Bad</b>', '</pre><script>alert(1)</script>\u202E\u0007'),
+    )
+    t.after(() => Promise.all([key, '..'].map(one => runtime.actor(order, one).terminate('done'))))
+    const tab = await world.open(t, '#/problems')
+    const assertOnlyText = async () => {
+      assert.equal(await tab.page.locator('body').locator('img, script, b, i').count(), 0)
+      const text = (await tab.page.locator('body').textContent())!
+      for (const character of '\u202E\u2066\u0007\u001b') assert.ok(!text.includes(character))
+    }
+    const group = groupOf(tab, '<b>Bad</b>')
+    await tab.click(group.getByRole('button', { expanded: false }))
+    await tab.shows('</pre><script>alert(1)</script>\\u202e\\u0007')
+    await group.getByRole('row').getByText(shown).waitFor()
+    await assertOnlyText()
+    // A browser takes this key for a step up in a path.
+    await tab.click(group.getByRole('row', { name: 'order/..' }).getByRole('button'))
+    await tab.shows('Retried order/..')
+
+    await tab.click('Find')
+    await tab.shows('<i>eve</i>\\u2066')
+    await assertOnlyText()
+    await tab.click(`order/${shown}`)
+    await tab.page.getByRole('heading', { level: 1, name: shown }).waitFor()
+    await tab.shows('</pre><script>')
+    await assertOnlyText()
   })
 }

@@ -35,7 +35,7 @@ export async function servingTasks(t: TestContext, world: World): Promise<void> 
     const context = await browser.newContext()
     t.after(() => context.close())
     const tab = await Tab.open(t, context, `${origin}/ops`)
-    await tab.shows(/GatewayError|o-9/)
+    await tab.shows('GatewayError')
     t.diagnostic(`${bytes} bytes`)
     assert.ok(bytes > 10_000 && bytes < FIRST_VIEW_BYTES_MAX, `${bytes} bytes`)
   })
@@ -89,8 +89,13 @@ export async function servingTasks(t: TestContext, world: World): Promise<void> 
       await context.route('https://stately.ai/**', route =>
         route.fulfill({ contentType: 'text/html', body: STATELY }),
       )
-      const page = await context.newPage()
-      await page.goto(`${inspected.inspectUrl}stately?actor=order/b`)
+      const tab = await context.newPage()
+      await tab.goto(`${await serve(t, inspected.console)}/#/actors/order/b`)
+      const [page] = await Promise.all([
+        context.waitForEvent('page'),
+        tab.getByRole('link', { name: 'Stately' }).click(),
+      ])
+      await tab.close()
       const frame = page.frameLocator('iframe')
       await frame.getByText('order/b review').waitFor()
       assert.equal(await frame.getByText('order/a').count(), 0)

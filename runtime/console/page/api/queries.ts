@@ -24,10 +24,12 @@ const client = new QueryClient({
 })
 client.mount()
 
-export interface QueryOptions {
+export interface QueryOptions<Data> {
   /** Milliseconds between requests; false for data that does not change. Default: 2,000. */
   readonly everyMs?: number | false
   readonly enabled?: boolean
+  /** Whether a result will not change any more, which ends the requests. */
+  isFinal?(data: Data): boolean
   /** Keeps the previous data while that of a new input loads. */
   readonly keepsPrevious?: boolean
 }
@@ -46,7 +48,7 @@ export interface Query<Data> {
 export function useQuery<Name extends Callable>(
   name: Name,
   input: Input<Name>,
-  options?: QueryOptions,
+  options?: QueryOptions<Output<Name>>,
 ): Query<Output<Name>> {
   return useLoaded([name, input], abort => call(name, input, abort), options)
 }
@@ -55,13 +57,13 @@ export function useQuery<Name extends Callable>(
 export function useLoaded<Data>(
   key: readonly unknown[],
   load: (signal: AbortSignal) => Promise<Data>,
-  { everyMs = EVERY_MS, enabled = true, keepsPrevious = false }: QueryOptions = {},
+  { everyMs = EVERY_MS, enabled = true, keepsPrevious = false, isFinal }: QueryOptions<Data> = {},
 ): Query<Data> {
   const options = client.defaultQueryOptions({
     queryKey: key,
     queryFn: async context => ({ value: await load(context.signal) }),
     enabled,
-    refetchInterval: everyMs,
+    refetchInterval: ({ state }) => !(state.data !== undefined && isFinal?.(state.data.value)) && everyMs,
     staleTime: everyMs === false ? Number.POSITIVE_INFINITY : 500,
     placeholderData: keepsPrevious ? previous => previous : undefined,
   } as QueryObserverOptions<{ value: Data }>)

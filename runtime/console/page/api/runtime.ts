@@ -1,6 +1,7 @@
 /** What many views need to know about the runtime. */
 import type { CallerView } from '../../../../actors/contract/audit.js'
 import { publicName, type VerbName, verbOf } from '../../../../actors/contract/contract.js'
+import type { ProblemsReply } from '../../../../actors/contract/problems.js'
 import type { Description } from '../../../../actors/contract/views.js'
 import { parameters, path } from '../links.js'
 import { callerWith } from './client.js'
@@ -9,6 +10,10 @@ import { token } from './session.js'
 
 export function useDescription(): Query<Description> {
   return useQuery('describe', {}, { everyMs: 5_000 })
+}
+
+export function useProblems(): Query<ProblemsReply> {
+  return useQuery('problems', {}, { everyMs: 5_000 })
 }
 
 /** Whether no runtime is running, so that nothing can be changed. */

@@ -4,9 +4,9 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
 import { ApiError } from '../api/client.js'
 import { isConnected } from '../api/queries.js'
-import { useCaller, useIsReadOnly } from '../api/runtime.js'
-import { href, path } from '../links.js'
-import { Button } from '../ui/controls.js'
+import { useCaller, useIsReadOnly, useProblems } from '../api/runtime.js'
+import { href, navigate, path } from '../links.js'
+import { Badge, Button } from '../ui/controls.js'
 import { Overlays } from '../ui/dialog.js'
 import { Icon, type IconName } from '../ui/icon.js'
 import { Failed, Notice } from '../ui/states.js'
@@ -44,6 +44,7 @@ export function Layout({ children }: { children: ComponentChildren }) {
             <a key={label} href={link} aria-current={paths.test(path.value) ? 'page' : undefined}>
               <Icon name={icon} />
               {label}
+              {link === href.problems() && <ProblemCount />}
             </a>
           ))}
         </nav>
@@ -81,6 +82,23 @@ export function Layout({ children }: { children: ComponentChildren }) {
     </div>
   )
 }
+
+function ProblemCount() {
+  const problems = useProblems().data?.problems ?? []
+  const count = problems.reduce((sum, one) => sum + one.count, 0)
+  if (count === 0) return null
+  const tone = problems.every(({ kind }) => kind === 'retrying') ? 'warning' : 'danger'
+  return <Badge tone={tone}>{count.toLocaleString('en-US', { notation: 'compact' })}</Badge>
+}
+
+// `/` leads to the search box from every view.
+addEventListener('keydown', event => {
+  const isTyping = (event.target as Element).closest('input, select, textarea, dialog') !== null
+  if (event.key !== '/' || isTyping || event.ctrlKey || event.metaKey) return
+  event.preventDefault()
+  if (path.value === '/find') document.getElementById('search')?.focus()
+  else navigate(href.find())
+})
 
 /** A view that throws leaves the navigation working. */
 function Guarded({ children }: { children: ComponentChildren }) {

@@ -2,6 +2,7 @@
 import './values.css'
 import { useState } from 'preact/hooks'
 import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import { visible } from '../../../util/visible-text.js'
 import { Button } from './controls.js'
 import { plural, Text } from './text.js'
 
@@ -105,8 +106,32 @@ export function ErrorDetails({ error, stack }: { error: ErrorValue; stack?: stri
       {trace && (
         // biome-ignore lint/a11y/useSemanticElements: a stack is preformatted text that scrolls
         <pre class="error-stack" tabIndex={0} role="group" aria-label="Stack trace">
-          <Text lines>{trace}</Text>
+          {trace
+            .replace(/^.*?\n(?= {4}at )/s, '')
+            .split('\n')
+            .map((line, index) => (
+              <Frame key={index} line={line} />
+            ))}
         </pre>
+      )}
+    </div>
+  )
+}
+
+/** A line of a stack. The beginning of a long path is not drawn, but is in the line's title and is copied with it. */
+function Frame({ line }: { line: string }) {
+  const [, call, folder, file] =
+    /^ {4}(at (?:.*\()?)((?:file:|\/|\w:\\).*[\\/])([^\\/]+[\\/][^\\/]+)$/.exec(line) ?? []
+  return (
+    <div title={visible(line.trim())} class={/node_modules|[( ]node:/.test(line) ? undefined : 'own-frame'}>
+      <Text>{call ?? line.trim()}</Text>
+      {folder !== undefined && (
+        <>
+          <span class="visually-hidden">
+            <Text>{folder}</Text>
+          </span>
+          <Text>{file!}</Text>
+        </>
       )}
     </div>
   )

@@ -16,6 +16,7 @@ import { Json } from '../../ui/values.js'
 import { Card, View } from '../../ui/view.js'
 import { Approvals, agentIn, Conversation, isShownOfAgent, Tokens } from './agent.js'
 import { EntryCard, Section, StateOf, usePast } from './entry.js'
+import { InspectLink } from './inspect-link.js'
 import { Operations } from './operations.js'
 import { indexAt, trailOf } from './rows.js'
 import { type Draft, SendDialog, takenEvents } from './send.js'
@@ -73,6 +74,7 @@ function Existing({ actor }: { actor: Actor }) {
           Send event
         </Button>
       )}
+      <InspectLink address={address} />
       <Operations actor={actor} />
     </>
   )

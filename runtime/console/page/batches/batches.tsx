@@ -1,0 +1,120 @@
+/** Starts batches, and shows their progress. A batch runs in the runtime, so it continues when the page is closed. */
+import './batches.css'
+import { signal } from '@preact/signals'
+import { useEffect } from 'preact/hooks'
+import type { ActorView } from '../../../../actors/contract/views.js'
+import { addressOf } from '../../../../actors/model/address.js'
+import type { BatchInput, StoredCounts } from '../../../features/batches/batch-workflow.js'
+import { call, newId } from '../api/client.js'
+import { refresh, useAction, useQuery } from '../api/queries.js'
+import { href } from '../links.js'
+import { Button, Progress, type Tone } from '../ui/controls.js'
+import { ActionError } from '../ui/states.js'
+import { formatCount, Text } from '../ui/text.js'
+
+const BATCH_TYPE = 'perdure:batch'
+const PROGRESS_MS = 500
+/** Batches that were started elsewhere are shown too, up to this many. */
+const OTHERS_MAX = 3
+
+interface Started {
+  readonly address: string
+  readonly title: string
+  /** The number of actors that was shown before the start. */
+  readonly expected?: number
+}
+
+const started = signal<readonly Started[]>([])
+
+/** Returns a function that starts one batch, however often it is called after a lost response. */
+export function batchStarter(): (
+  title: string,
+  expected: number,
+  input: BatchInput,
+  reason?: string,
+) => Promise<void> {
+  const addresses = new Map<string, string>()
+  return async (title, expected, input, reason) => {
+    const key = JSON.stringify(input)
+    const address = addresses.get(key) ?? addressOf(BATCH_TYPE, newId())
+    addresses.set(key, address)
+    await call('start', { address, input, id: 'batch', reason: reason || undefined })
+    started.value = [...started.value.filter(one => one.address !== address), { address, title, expected }]
+  }
+}
+
+export function Batches() {
+  const running = useQuery(
+    'list',
+    { type: BATCH_TYPE, status: 'active', limit: OTHERS_MAX },
+    { everyMs: 5_000 },
+  )
+  const others = (running.data ?? [])
+    .filter(({ id }) => !started.value.some(one => one.address === id))
+    .map(({ id, key }) => ({ address: id, title: `Batch ${key}` }))
+  return (
+    <>
+      {[...started.value, ...others].map(batch => (
+        <BatchProgress key={batch.address} batch={batch} />
+      ))}
+    </>
+  )
+}
+
+function BatchProgress({ batch: { address, title, expected } }: { batch: Started }) {
+  const { data: view, error } = useQuery('get', { address }, { everyMs: PROGRESS_MS, isFinal: hasEnded })
+  const isOver = hasEnded(view)
+  const {
+    matched = 0,
+    applied = 0,
+    skipped = 0,
+    failed = 0,
+    failure,
+  } = Object(view?.context) as Partial<StoredCounts>
+  const handled = applied + skipped + failed
+  const total = isOver && view?.status === 'done' ? handled : Math.max(expected ?? 0, matched)
+  const trouble = error?.message ?? Object(view?.error).message ?? failure
+  const tone: Tone = !isOver ? 'info' : view?.status === 'done' && failed === 0 ? 'success' : 'warning'
+  const stop = () => call('terminate', { address, reason: 'stopped in the console' })
+  const stopping = useAction(stop)
+  const dismiss = () => {
+    started.value = started.value.filter(one => one.address !== address)
+  }
+  useEffect(() => void (isOver && refresh()), [isOver])
+  const counts = Object.entries({ applied, skipped, failed }).filter(
+    ([name, count]) => count > 0 || name === 'applied',
+  )
+  return (
+    <section class="card batch" data-tone={tone} aria-label={title}>
+      <div class="batch-heading">
+        <a href={href.actor(address)}>
+          <Text>{title}</Text>
+        </a>
+        <span class="muted" role="status">
+          {isOver ? `${ENDS[view!.status]}: ` : `${formatCount(handled)} of ${formatCount(total)}: `}
+          {counts.map(([name, count]) => `${formatCount(count)} ${name}`).join(', ')}
+        </span>
+        {isOver ? (
+          <Button isSmall variant="quiet" icon="close" aria-label="Dismiss" onClick={dismiss} />
+        ) : (
+          <Button isSmall verb="terminate" isPending={stopping.isPending} onClick={() => stopping.run()}>
+            Stop
+          </Button>
+        )}
+      </div>
+      <Progress value={total === 0 && isOver ? 1 : handled} max={total} label="Progress" />
+      {trouble !== undefined && (
+        <p class="small muted">
+          Last failure: <Text>{String(trouble)}</Text>
+        </p>
+      )}
+      <ActionError error={stopping.error} />
+    </section>
+  )
+}
+
+const ENDS = { active: '', done: 'Finished', error: 'Failed', stopped: 'Stopped' }
+
+function hasEnded(view: ActorView | undefined): boolean {
+  return view !== undefined && view.status !== 'active'
+}

@@ -1,0 +1,45 @@
+/** Lists to choose from. */
+import { BUILT_IN_PREFIX } from '../../../../actors/model/address.js'
+import { visible } from '../../../util/visible-text.js'
+import { useDescription } from '../api/runtime.js'
+
+interface SelectProps {
+  readonly label: string
+  /** The text for no choice. Without it, there must be one. */
+  readonly none?: string
+  /** Values, or values with their texts. */
+  readonly options: readonly (string | readonly [value: string, text: string])[]
+  readonly value: string | undefined
+  onChange(value: string | undefined): void
+}
+
+/** A value that is not among the options, as from a link, is shown too. */
+export function Select({ label, none, options, value = '', onChange }: SelectProps) {
+  const texts = new Map(options.map(one => (typeof one === 'string' ? [one, one] : one)))
+  if (value !== '' && !texts.has(value)) texts.set(value, value)
+  return (
+    <select
+      aria-label={label}
+      value={value}
+      data-chosen={(none !== undefined && value !== '') || undefined}
+      onChange={event => onChange(event.currentTarget.value || undefined)}
+    >
+      {none !== undefined && <option value="">{none}</option>}
+      {[...texts].map(([option, text]) => (
+        <option key={option} value={option}>
+          {visible(text)}
+        </option>
+      ))}
+    </select>
+  )
+}
+
+export function TypeSelect(props: Pick<SelectProps, 'value' | 'onChange'>) {
+  return <Select label="Type" none="All types" options={useTypeNames()} {...props} />
+}
+
+/** The application's types, without the built-in ones. */
+export function useTypeNames(): string[] {
+  const types = useDescription().data?.types ?? []
+  return types.map(({ type }) => type).filter(type => !type.startsWith(BUILT_IN_PREFIX))
+}

@@ -1,0 +1,243 @@
+/** The dialogs that start an actor, and a batch on the actors that were found. */
+import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
+import { addressOf } from '../../../../../actors/model/address.js'
+import type { BatchOperation } from '../../../../../actors/model/command.js'
+import { call } from '../../api/client.js'
+import { useAction, useQuery } from '../../api/queries.js'
+import { batchStarter } from '../../batches/batches.js'
+import { SchemaForm } from '../../form/schema-form.js'
+import { href, navigate } from '../../links.js'
+import { Button } from '../../ui/controls.js'
+import { Dialog } from '../../ui/dialog.js'
+import { Select, useTypeNames } from '../../ui/select.js'
+import { ActionError, Loaded, Notice } from '../../ui/states.js'
+import { formatCount, plural } from '../../ui/text.js'
+import type { Filter } from './search.js'
+
+export function StartDialog({ type: given, onClose }: { type: string | undefined; onClose(): void }) {
+  const types = useTypeNames()
+  const [chosen, setType] = useState(given)
+  const type = chosen ?? types[0] ?? ''
+  const [key, setKey] = useState('')
+  const definition = useQuery('definition', { type }, { everyMs: false, enabled: type !== '' })
+  const start = async (input: unknown) => {
+    const address = addressOf(type, key)
+    const { created } = await call('start', { address, input })
+    if (!created) throw new Error(`An actor with the key '${key}' exists already. Choose another key.`)
+    navigate(href.actor(address))
+  }
+  return (
+    <Dialog title="Start an actor" onClose={onClose}>
+      <Labeled label="Type">
+        <Select label="Type" options={types} value={type} onChange={setType} />
+      </Labeled>
+      <Loaded query={definition}>
+        {({ input }) => (
+          <SchemaForm schema={input} submitLabel="Start" onSubmit={start} onCancel={onClose}>
+            <label class="field">
+              Key
+              <input required value={key} onInput={event => setKey(event.currentTarget.value)} />
+            </label>
+          </SchemaForm>
+        )}
+      </Loaded>
+    </Dialog>
+  )
+}
+
+/** For a control that has its own accessible name. */
+function Labeled({ label, children }: { label: string; children: ComponentChildren }) {
+  return (
+    <div class="field">
+      {label}
+      {children}
+    </div>
+  )
+}
+
+const OPERATIONS = {
+  retry: { label: 'Retry', effect: 'The next attempt of each failed activity starts now.' },
+  send: {
+    label: 'Send an event',
+    effect: 'Each gets the event once. Those whose state does not handle it count as failed.',
+  },
+  upgrade: {
+    label: 'Upgrade',
+    effect: "Each moves to the newest version, by that version's migrate function.",
+  },
+  terminate: {
+    label: 'Terminate',
+    effect:
+      'Each ends at once with its activities and children, and runs no clean-up. This cannot be undone.',
+  },
+}
+
+type Operation = keyof typeof OPERATIONS
+
+interface BatchDialogProps {
+  readonly filter: Filter
+  /** A batch is for one type. This is that of the first actor found. */
+  readonly firstType: string
+  onClose(): void
+}
+
+export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
+  const [operation, setOperation] = useState<Operation>(filter.retrying ? 'retry' : 'send')
+  const [type, setType] = useState(firstType)
+  const types = useTypeNames()
+  const query = {
+    ...filter,
+    type,
+    status: filter.status ?? 'active',
+    ...(operation === 'retry' && { retrying: true }),
+  }
+  return (
+    <Dialog title="Run a batch" onClose={onClose}>
+      {filter.type === undefined && types.length > 1 && (
+        <Labeled label="Type">
+          <Select label="Type" options={types} value={type} onChange={chosen => setType(chosen!)} />
+        </Labeled>
+      )}
+      <div class="row find-filters">
+        {Object.entries(OPERATIONS).map(([name, one]) => (
+          <Button
+            key={name}
+            aria-pressed={name === operation}
+            onClick={() => setOperation(name as Operation)}
+          >
+            {one.label}
+          </Button>
+        ))}
+      </div>
+      <Loaded query={useQuery('count', query, { everyMs: 10_000 })}>
+        {count => <BatchForm key={`${operation} ${type}`} {...{ query, operation, count, onClose }} />}
+      </Loaded>
+    </Dialog>
+  )
+}
+
+interface BatchFormProps extends Omit<FormProps, 'run'> {
+  readonly query: Filter & { readonly type: string }
+  readonly operation: Operation
+}
+
+function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
+  const [start] = useState(batchStarter)
+  const { type, status } = query
+  const { label, effect } = OPERATIONS[operation]
+  const kind = operation === 'retry' ? 'retrying' : 'active'
+  const run = async (order: BatchOperation, reason?: string) => {
+    const what = 'send' in order ? `Send ${order.send.type} to` : label
+    await start(`${what} ${plural(count, 'actor')} of ${type}`, count, { query, order }, reason)
+    onClose()
+  }
+  if (count === 0 || status !== 'active')
+    return (
+      <>
+        <Notice tone="neutral">
+          None of the actors found is {kind}. Change the search or the operation.
+          {status === 'error' && ' Failed actors can be retried in Problems.'}
+        </Notice>
+        <div class="dialog-actions">
+          <Button onClick={onClose}>Back</Button>
+        </div>
+      </>
+    )
+  return (
+    <>
+      <p>
+        <strong>{plural(count, `${kind} actor`)}</strong> {count === 1 ? 'matches' : 'match'} now. {effect}
+      </p>
+      <p class="muted small">Each is checked against the search again when its turn comes.</p>
+      {operation === 'send' ? (
+        <EventForm {...{ type, count, run, onClose }} />
+      ) : (
+        <ReasonForm {...{ operation, count, run, onClose }} />
+      )}
+    </>
+  )
+}
+
+interface FormProps {
+  readonly count: number
+  run(order: BatchOperation, reason?: string): Promise<void>
+  onClose(): void
+}
+
+function ReasonForm({
+  operation,
+  count,
+  run,
+  onClose,
+}: FormProps & { operation: Exclude<Operation, 'send'> }) {
+  const [reason, setReason] = useState('')
+  const isFinal = operation === 'terminate'
+  const orders = {
+    terminate: { terminate: reason },
+    retry: { retry: true },
+    upgrade: { upgrade: true },
+  } as const
+  const action = useAction(() => run(orders[operation], reason.trim()))
+  const submit = (event: Event) => {
+    event.preventDefault()
+    if (!action.isPending) void action.run()
+  }
+  return (
+    <form class="stack" onSubmit={submit}>
+      <label class="field">
+        {isFinal ? 'Reason' : 'Reason (optional)'}
+        <input
+          required={isFinal}
+          pattern=".*\S.*"
+          value={reason}
+          onInput={event => setReason(event.currentTarget.value)}
+        />
+      </label>
+      <ActionError error={action.error} />
+      <div class="dialog-actions">
+        <Button onClick={onClose}>Back</Button>
+        <Button type="submit" variant={isFinal ? 'danger' : 'primary'} isPending={action.isPending}>
+          {OPERATIONS[operation].label} {formatCount(count)}
+        </Button>
+      </div>
+    </form>
+  )
+}
+
+function EventForm({ type, count, run, onClose }: FormProps & { type: string }) {
+  const [chosen, setChosen] = useState<string>()
+  return (
+    <Loaded query={useQuery('definition', { type }, { everyMs: false })}>
+      {({ events }) => {
+        const name = chosen ?? events[0]?.type ?? ''
+        const send = (fields: unknown) => run({ send: { ...Object(fields), type: name } })
+        return (
+          <>
+            {events.length === 0 ? (
+              <label class="field">
+                Event
+                <input value={name} onInput={event => setChosen(event.currentTarget.value)} />
+              </label>
+            ) : (
+              <Labeled label="Event">
+                <Select
+                  label="Event"
+                  options={events.map(one => one.type)}
+                  value={name}
+                  onChange={setChosen}
+                />
+              </Labeled>
+            )}
+            <SchemaForm
+              schema={events.find(one => one.type === name)?.schema}
+              submitLabel={`Send to ${formatCount(count)}`}
+              onSubmit={send}
+              onCancel={onClose}
+            />
+          </>
+        )
+      }}
+    </Loaded>
+  )
+}

@@ -1,0 +1,208 @@
+/** Finds actors by key, attributes and state. Everything that it shows follows from its link. */
+import './find.css'
+import { useState } from 'preact/hooks'
+import type { ListedView } from '../../../../../actors/contract/views.js'
+import { isBuiltIn, typeOf } from '../../../../../actors/model/address.js'
+import { useQuery } from '../../api/queries.js'
+import { useDescription } from '../../api/runtime.js'
+import { Batches } from '../../batches/batches.js'
+import { href, parameters, setParameters } from '../../links.js'
+import { Button, STATUSES } from '../../ui/controls.js'
+import { Select, TypeSelect, useTypeNames } from '../../ui/select.js'
+import { Empty, Loaded, Notice } from '../../ui/states.js'
+import { formatCount, plural, Text } from '../../ui/text.js'
+import { Card, View } from '../../ui/view.js'
+import { BatchDialog, StartDialog } from './dialogs.js'
+import { Results } from './results.js'
+import { AGES, type Filter, searchOf } from './search.js'
+import { SearchBox } from './search-box.js'
+
+const PAGE_ROWS = 50
+/** Counting by a filter reads a row for each actor, so it stops here. */
+const COUNT_MAX = 10_000
+const ORDERS = [
+  ['newest', 'Newest first'],
+  ['oldest', 'Oldest first'],
+  ['key', 'By key'],
+] as const
+
+const choose = (changes: Parameters<typeof setParameters>[0]) =>
+  setParameters({ ...changes, after: undefined })
+
+export function FindView() {
+  const types = useTypeNames()
+  const { filter, problem } = searchOf(parameters.value, types)
+  const [dialog, setDialog] = useState<{ readonly batchOn?: string }>()
+  const close = () => setDialog(undefined)
+  return (
+    <View
+      title="Find"
+      actions={
+        <Button variant="primary" verb="start" icon="plus" onClick={() => setDialog({})}>
+          Start an actor
+        </Button>
+      }
+    >
+      <search class="stack">
+        <div class="find-main">
+          <TypeSelect
+            value={filter.type}
+            onChange={type => choose({ type, state: undefined, version: undefined })}
+          />
+          <SearchBox types={filter.type === undefined ? types : [filter.type]} />
+        </div>
+        <Filters filter={filter} />
+      </search>
+      <Batches />
+      <Found filter={filter} problem={problem} onBatch={type => setDialog({ batchOn: type })} />
+      {dialog?.batchOn && <BatchDialog filter={filter} firstType={dialog.batchOn} onClose={close} />}
+      {dialog && !dialog.batchOn && <StartDialog type={filter.type} onClose={close} />}
+    </View>
+  )
+}
+
+function Filters({ filter }: { filter: Filter }) {
+  const { type, state, status, version, retrying, quarantined } = filter
+  const described = useDescription().data?.types.find(one => one.type === type)
+  const stored =
+    useQuery('states', { type: type! }, { enabled: type !== undefined, everyMs: 10_000 }).data ?? []
+  const states = [
+    ...(described?.states ?? []).filter(one => !one.startsWith('#')),
+    ...stored.map(one => one.state),
+  ]
+  const versions = described?.version === undefined ? [] : [described.version, ...described.previous]
+  const toggle = (name: string, label: string, isOn = false) => (
+    <Button aria-pressed={isOn} onClick={() => choose({ [name]: !isOn || undefined })}>
+      {label}
+    </Button>
+  )
+  return (
+    <div class="row find-filters">
+      <Select
+        label="Status"
+        none="Any status"
+        options={Object.entries(STATUSES).map(([value, { label }]) => [value, label] as const)}
+        value={status}
+        onChange={status => choose({ status })}
+      />
+      {(type ?? state) !== undefined && (
+        <Select
+          label="State"
+          none="Any state"
+          options={states}
+          value={state}
+          onChange={state => choose({ state })}
+        />
+      )}
+      {(type ?? version) !== undefined && (
+        <Select
+          label="Version"
+          none="Any version"
+          options={versions.map(one => [one, `Version ${one}`] as const)}
+          value={version}
+          onChange={version => choose({ version })}
+        />
+      )}
+      <Select
+        label="Age"
+        none="Any age"
+        options={[...AGES].map(([value, { text }]) => [value, text] as const)}
+        value={parameters.value.get('age') ?? undefined}
+        onChange={age => choose({ age })}
+      />
+      {toggle('retrying', 'Retrying', retrying)}
+      {toggle('quarantined', 'Quarantined', quarantined)}
+      {parameters.value.size > 0 && (
+        <a class="button" data-variant="quiet" href={href.find()}>
+          Clear
+        </a>
+      )}
+    </div>
+  )
+}
+
+interface FoundProps {
+  readonly filter: Filter
+  readonly problem: string | undefined
+  onBatch(type: string): void
+}
+
+function Found({ filter, problem, onBatch }: FoundProps) {
+  const order = ORDERS.find(([name]) => name === parameters.value.get('order'))?.[0] ?? 'newest'
+  const after = parameters.value.get('after') ?? undefined
+  const page = { ...filter, order: order === 'key' ? undefined : order, after, limit: PAGE_ROWS + 1 }
+  const query = useQuery('list', page, { keepsPrevious: true })
+  const isPlain = Object.entries(filter).every(
+    ([name, value]) => value === undefined || /^(type|status|version)$/.test(name),
+  )
+  const count = useQuery(
+    'count',
+    { ...filter, upTo: isPlain ? undefined : COUNT_MAX },
+    { keepsPrevious: true },
+  ).data
+  const found = query.data ?? []
+  const hasMore = found.length > PAGE_ROWS
+  const first = found.find(({ id }) => !isBuiltIn(id))
+  const next = ({ id, startedAt }: ListedView) => (order === 'key' ? id : `${id},${startedAt}`)
+  const turnTo = (position: string | undefined) => {
+    setParameters({ after: position }, { replace: false })
+    scrollTo(0, 0)
+  }
+  const title =
+    count === undefined
+      ? 'Actors'
+      : !isPlain && count >= COUNT_MAX
+        ? `${formatCount(COUNT_MAX)}+ actors`
+        : plural(count, 'actor')
+  const actions = (
+    <>
+      <Select label="Order" options={ORDERS} value={order} onChange={order => choose({ order })} />
+      <Button
+        verb="retry"
+        disabled={first === undefined || problem !== undefined || query.isPrevious}
+        onClick={() => onBatch(typeOf(first!.id))}
+      >
+        Run a batch
+      </Button>
+    </>
+  )
+  return (
+    <>
+      {problem !== undefined && (
+        <Notice tone="neutral">
+          <Text>{problem}</Text>
+        </Notice>
+      )}
+      <Card title={title} actions={actions} isFlush>
+        <Loaded query={query}>
+          {actors =>
+            actors.length === 0 ? <NothingFound /> : <Results actors={actors.slice(0, PAGE_ROWS)} />
+          }
+        </Loaded>
+        {(hasMore || after !== undefined) && (
+          <div class="pager">
+            <Button isSmall disabled={after === undefined} onClick={() => turnTo(undefined)}>
+              First page
+            </Button>
+            <Button isSmall disabled={!hasMore} onClick={() => turnTo(next(found[PAGE_ROWS - 1]!))}>
+              Next page
+            </Button>
+          </div>
+        )}
+      </Card>
+    </>
+  )
+}
+
+function NothingFound() {
+  return parameters.value.size === 0 ? (
+    <Empty title="No actors yet" icon="plus">
+      Start one with the button above, from your program, or with <code>perdure start</code>.
+    </Empty>
+  ) : (
+    <Empty title="No actor matches">
+      A key is matched by its beginning, an attribute exactly. <a href={href.find()}>Clear the search</a> to
+      see all actors.
+    </Empty>
+  )
+}

@@ -1,0 +1,108 @@
+/** The table of found actors, with the error of each that is retrying or has failed. */
+import type { ListedView } from '../../../../../actors/contract/views.js'
+import { typeOf } from '../../../../../actors/model/address.js'
+import { useQuery } from '../../api/queries.js'
+import { Badge, StatusBadge } from '../../ui/controls.js'
+import { ActorLink, Ago, formatDuration, now, stateText, Text } from '../../ui/text.js'
+import { valueText } from '../../ui/values.js'
+import { type Column, Table } from '../../ui/view.js'
+
+/** Each error takes a request. */
+const ERRORS_MAX = 12
+const ATTRIBUTE_COLUMNS_MAX = 4
+
+export function Results({ actors }: { actors: readonly ListedView[] }) {
+  const isOneType = new Set(actors.map(({ id }) => typeOf(id))).size === 1
+  const failing = actors.filter(one => one.retrying || one.status === 'error').slice(0, ERRORS_MAX)
+  const names = [...new Set(actors.flatMap(({ attributes = {} }) => Object.keys(attributes)))]
+  const hasColumns = isOneType && names.length <= ATTRIBUTE_COLUMNS_MAX
+  const hasVersions = new Set(actors.map(({ version }) => version)).size > 1
+  const columns: (Column<ListedView> | false)[] = [
+    { title: 'Actor', cell: ({ id }) => <ActorLink address={id} /> },
+    { title: 'Status', cell: actor => <Status actor={actor} /> },
+    {
+      title: 'State',
+      cell: actor => (
+        <div class="find-state">
+          <Text>{stateText(actor.value)}</Text>
+          {failing.includes(actor) && <Reason address={actor.id} />}
+        </div>
+      ),
+    },
+    ...(hasColumns ? names.map(name => attributeColumn(name, actors)) : []),
+    !hasColumns &&
+      names.length > 0 && { title: 'Attributes', isMinor: true, cell: actor => <Attributes actor={actor} /> },
+    isOneType &&
+      hasVersions && { title: 'Version', isMinor: true, cell: ({ version }) => <Text>{version}</Text> },
+    {
+      title: 'In state',
+      isMinor: true,
+      isNumber: true,
+      cell: ({ status, enteredAt }) =>
+        status === 'active' && enteredAt !== undefined && <Since at={enteredAt} />,
+    },
+    {
+      title: 'Started',
+      isMinor: true,
+      isNumber: true,
+      cell: ({ startedAt }) => startedAt !== undefined && <Ago at={startedAt} />,
+    },
+  ]
+  return (
+    <div class="find-results">
+      <Table
+        label="Actors"
+        columns={columns.filter(one => one !== false)}
+        rows={actors}
+        rowKey={({ id }) => id}
+      />
+    </div>
+  )
+}
+
+function Since({ at }: { at: number }) {
+  return <>{formatDuration(Math.max(1_000, now.value - at), 1)}</>
+}
+
+function Status({ actor: { status, retrying, quarantined } }: { actor: ListedView }) {
+  if (quarantined) return <Badge tone="warning">Quarantined</Badge>
+  return retrying ? <Badge tone="warning">Retrying</Badge> : <StatusBadge status={status} />
+}
+
+function Reason({ address }: { address: string }) {
+  const { data } = useQuery('get', { address }, { everyMs: 10_000 })
+  const { name, message } = Object(data?.pending?.find(one => one.error)?.error ?? data?.error)
+  return (
+    <span class="find-reason small muted">
+      <Text>{message === undefined ? '' : `${name}: ${message}`}</Text>
+    </span>
+  )
+}
+
+function attributeColumn(name: string, actors: readonly ListedView[]): Column<ListedView> {
+  return {
+    title: name,
+    isMinor: true,
+    isNumber: actors.some(({ attributes }) => typeof attributes?.[name] === 'number'),
+    cell: ({ attributes }) => <Text>{attributeText(attributes?.[name] ?? '')}</Text>,
+  }
+}
+
+function Attributes({ actor: { attributes = {} } }: { actor: ListedView }) {
+  return (
+    <div class="find-attributes">
+      {Object.entries(attributes).map(([name, value]) => (
+        <span key={name}>
+          <span class="muted">
+            <Text>{name}</Text>
+          </span>{' '}
+          <Text>{attributeText(value)}</Text>
+        </span>
+      ))}
+    </div>
+  )
+}
+
+function attributeText(value: unknown): string {
+  return typeof value === 'string' ? value : valueText(value)
+}

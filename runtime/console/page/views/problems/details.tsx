@@ -1,0 +1,154 @@
+/** One group of problems, opened: an example with its stack, and the members, a page at a time. */
+import { useState } from 'preact/hooks'
+import type { ProblemMember, ProblemView } from '../../../../../actors/contract/problems.js'
+import { call } from '../../api/client.js'
+import { useAction, useQuery } from '../../api/queries.js'
+import { Button } from '../../ui/controls.js'
+import { confirm, toast } from '../../ui/dialog.js'
+import { ActionError, Loaded } from '../../ui/states.js'
+import { ActorLink, Ago, addressText, Countdown, Text } from '../../ui/text.js'
+import { ErrorDetails, Json } from '../../ui/values.js'
+import { type Column, Table } from '../../ui/view.js'
+
+const PAGE_ROWS = 5
+
+export function ProblemDetails({ problem }: { problem: ProblemView }) {
+  const { address, error, letter } = problem.example
+  return (
+    <div class="problem-details">
+      <div class="stack">
+        <h2>
+          Latest: <ActorLink address={address} />
+        </h2>
+        {error === undefined ? (
+          <p class="muted">Its error is not recorded here. Open the actor to see its history.</p>
+        ) : (
+          <ErrorDetails error={error} stack={error.stack} />
+        )}
+        {letter !== undefined && <Letter id={letter} />}
+      </div>
+      <Members problem={problem} />
+    </div>
+  )
+}
+
+function Letter({ id }: { id: string }) {
+  const { data } = useQuery('deadLetter', { id }, { everyMs: false, keepsPrevious: true })
+  const { event, input } = Object(data?.command)
+  return data === undefined ? null : (
+    <Json value={event ? { event } : input ? { input } : { command: data.command }} />
+  )
+}
+
+function Members({ problem: { id, kind, count, example } }: { problem: ProblemView }) {
+  const [positions, setPositions] = useState<readonly string[]>([])
+  const query = useQuery(
+    'problemMembers',
+    { id, after: positions.at(-1), limit: PAGE_ROWS + 1 },
+    { keepsPrevious: true },
+  )
+  const retrying = useAction(async ({ address, letter }: ProblemMember) => {
+    if (letter === undefined) await call('retry', { address })
+    else await call('retryDeadLetter', { id: letter })
+    toast(`Retried ${addressText(address)}`)
+  })
+  const columns: (Column<ProblemMember> | false)[] = [
+    {
+      title: 'Actor',
+      cell: ({ address, error }) => (
+        <>
+          <ActorLink address={address} />
+          {error !== undefined && error.message !== example.error?.message && (
+            <span class="problem-message small muted">
+              <Text>{error.message}</Text>
+            </span>
+          )}
+        </>
+      ),
+    },
+    kind !== 'retrying' && { title: 'Failed', cell: ({ at }) => <Ago at={at} /> },
+    kind === 'retrying' && {
+      title: 'Attempt',
+      isNumber: true,
+      isMinor: true,
+      cell: ({ attempt }) => attempt,
+    },
+    kind === 'retrying' && {
+      title: 'Next try',
+      cell: ({ dueAt }) => (dueAt === undefined ? 'running' : <Countdown to={dueAt} />),
+    },
+    kind !== 'failed' && {
+      title: 'Actions',
+      isNumber: true,
+      cell: member => (
+        <span class="problem-actions">
+          {member.letter !== undefined && (
+            <Button isSmall variant="quiet" verb="dropDeadLetter" onClick={() => drop(member)}>
+              Drop
+            </Button>
+          )}
+          <Button
+            isSmall
+            verb={member.letter ? 'retryDeadLetter' : 'retry'}
+            onClick={() => retrying.run(member)}
+          >
+            Retry now
+          </Button>
+        </span>
+      ),
+    },
+  ]
+  return (
+    <div class="stack">
+      <ActionError error={retrying.error} />
+      <Loaded query={query}>
+        {members => (
+          <div class="card">
+            <Table
+              label="Affected actors"
+              columns={columns.filter(one => one !== false)}
+              rows={members.slice(0, PAGE_ROWS)}
+              rowKey={positionOf}
+            />
+            {(count > PAGE_ROWS || positions.length > 0) && (
+              <div class="pager">
+                <Button
+                  isSmall
+                  disabled={positions.length === 0}
+                  onClick={() => setPositions(positions.slice(0, -1))}
+                >
+                  Previous
+                </Button>
+                <Button
+                  isSmall
+                  disabled={members.length <= PAGE_ROWS}
+                  onClick={() =>
+                    query.isPrevious || setPositions([...positions, positionOf(members[PAGE_ROWS - 1]!)])
+                  }
+                >
+                  Next
+                </Button>
+              </div>
+            )}
+          </div>
+        )}
+      </Loaded>
+    </div>
+  )
+}
+
+function positionOf({ address, letter }: ProblemMember): string {
+  return letter === undefined ? address : `${address},${letter}`
+}
+
+function drop({ address, letter }: ProblemMember): void {
+  confirm({
+    title: `Drop this dead letter of ${addressText(address)}?`,
+    body: <p>Its command will never be applied. This cannot be undone.</p>,
+    action: 'Drop',
+    isDangerous: true,
+    reason: 'optional',
+    run: reason => call('dropDeadLetter', { id: letter!, reason: reason || undefined }),
+    done: 'The dead letter is dropped',
+  })
+}
