@@ -27,7 +27,7 @@ export type {
   WorkflowSteps,
 } from '../machines/index.js'
 export { activity, asks, defineActor, each, ref, starts, workflow } from '../machines/index.js'
-export type { Permission } from './api/common/permissions.js'
+export type { Permission } from './api/http/permissions.js'
 export type {
   ActorHandle,
   Applied,

@@ -15,7 +15,7 @@ import { AccessError, errorOf } from '../../../actors/errors/wire-error.js'
 import { Reference } from '../../../actors/model/reference.js'
 import { forwardingApi } from './forwarding-api.js'
 
-export const REDACTED = '[redacted]'
+const REDACTED = '[redacted]'
 
 type Names = ReadonlySet<string>
 type Fields = Readonly<Record<string, unknown>>

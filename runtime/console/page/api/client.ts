@@ -46,7 +46,7 @@ export async function send(name: VerbName, input: object, signal?: AbortSignal):
 }
 
 /** Sends every request of the page, with the user's token. @throws ApiError if the server is not reached */
-export function request(
+function request(
   target: string,
   { method = 'GET', signal, body }: RequestInit = {},
   secret = token.peek(),

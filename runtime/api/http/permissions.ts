@@ -28,7 +28,7 @@ export interface Permission {
   readonly queue?: string
 }
 
-export interface PermissionDeps {
+interface PermissionDeps {
   readonly api: Api
   types(): Promise<readonly TypeView[]>
 }
