@@ -10,8 +10,8 @@ import type { TypeView } from '../../../actors/contract/views.js'
 import { AccessError } from '../../../actors/errors/wire-error.js'
 import { CALLER_CHARS_MAX } from '../../../actors/model/caller.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import { type Permission, permissionsFor } from './permissions.js'
 import type { HttpRequest } from './exchange.js'
+import { type Permission, permissionsFor } from './permissions.js'
 
 type Decision = string | false | null | undefined
 
