@@ -36,10 +36,11 @@ test('no verb shows a redacted field, in JSON or MessagePack, except to workers'
     for (const [index, name] of servedVerbs.entries()) {
       const key = verbOf(name).role === 'view' && index > 0 ? 'p-0' : `p-${index}`
       if (key === `p-${index}`) letter = await plant(key)
-      if (name === 'problemMembers')
-        letter = Object(await (await runtime.fetch(requestFor('problems', {}))).json()).problems[0].id
       if (name === 'deadLetter') letter = await plant('with-letter')
-      const response = await runtime.fetch(requestFor(name, sampleInput(name, key, letter), {}, isPacked))
+      const input = sampleInput(name, key, letter)
+      if (name === 'problemMembers')
+        input.id = Object(await (await runtime.fetch(requestFor('problems', {}))).json()).problems[0].id
+      const response = await runtime.fetch(requestFor(name, input, {}, isPacked))
       const text = await textOf(response, isPacked)
       if (verbOf(name).role === 'view') assert.equal(response.status, 200, `${name}: ${text}`)
       if (text.includes(SECRET)) found.push(name)
