@@ -114,7 +114,7 @@ export const internalLimits = {
   /** Messages in one atomic batch. A member lowers it to what its servers accept. */
   clusterBatchMessagesMax: 1_000,
   /** Busy shards of a member in one group commit; further ones take turns and gather commands meanwhile. */
-  departTogetherMax: 8,
+  departTogetherMax: 16,
   /** How long a group commit waits for other shards to join, and for earlier commits to be acknowledged. */
   departGatherMsMax: 10,
   departWaitMsMax: 50,
