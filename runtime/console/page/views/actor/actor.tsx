@@ -66,7 +66,7 @@ function Existing({ actor }: { actor: Actor }) {
   const definition = useLoaded([`definition ${version} ${address}`], describe, { everyMs: 30_000 }).data
   const [draft, setDraft] = useState<Draft>()
   const isRunning = status === 'active' && quarantine === undefined
-  const events = isRunning ? takenEvents(actor, definition) : []
+  const events = isRunning && agent === undefined ? takenEvents(actor, definition) : []
   const actions = (
     <>
       {isRunning && (

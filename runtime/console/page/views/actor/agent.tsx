@@ -51,11 +51,35 @@ export function agentIn({ context }: ActorView): Agent | undefined {
 
 /** The states `model` and `tool` repeat the rows of the calls, and pages of messages are storage. */
 export function isShownOfAgent({ kind, name }: TimelineRow): boolean {
-  return kind === 'state' ? name === 'idle' || name === 'waiting' : !(kind === 'child' && name === 'messages')
+  return kind === 'state'
+    ? name === 'idle' || name === 'waiting'
+    : !(kind === 'child' && /^messages(-\d+-\d+)?$/.test(name))
 }
 
 function listOf<Item>(value: readonly Item[] | undefined): readonly Item[] {
   return Array.isArray(value) ? value : []
+}
+
+function decide(
+  { toolCallId, toolName, input }: WaitingCall,
+  approved: boolean,
+  send: ReturnType<typeof useSend>,
+): void {
+  confirm({
+    title: `${approved ? 'Approve' : 'Deny'} ${toolName}?`,
+    body: (
+      <>
+        <p>
+          {approved ? 'The tool runs with this input.' : 'The tool does not run, and the model is told why.'}
+        </p>
+        <Json value={input} />
+      </>
+    ),
+    action: approved ? 'Approve' : 'Deny',
+    reason: 'optional',
+    run: reason => send({ type: 'TOOL_APPROVAL', toolCallId, approved, ...(reason && { reason }) }),
+    done: `${toolName} is ${approved ? 'approved' : 'denied'}.`,
+  })
 }
 
 /** Lines for the status: the calls that wait for a person, and the error of the last answer. */
@@ -70,31 +94,13 @@ export function Approvals({
 }) {
   const send = useSend(actor.id)
   if (actor.status !== 'active') return null
-  const decide = ({ toolCallId, toolName, input }: WaitingCall, approved: boolean) =>
-    confirm({
-      title: `${approved ? 'Approve' : 'Deny'} ${toolName}?`,
-      body: (
-        <>
-          <p>
-            {approved
-              ? 'The tool runs with this input.'
-              : 'The tool does not run, and the model is told why.'}
-          </p>
-          <Json value={input} />
-        </>
-      ),
-      action: approved ? 'Approve' : 'Deny',
-      reason: 'optional',
-      run: reason => send({ type: 'TOOL_APPROVAL', toolCallId, approved, ...(reason && { reason }) }),
-      done: `${toolName} is ${approved ? 'approved' : 'denied'}.`,
-    })
   const actionsOf = (one: WaitingCall) =>
     one.for === 'approval' ? (
       <>
-        <Button verb="tell" onClick={() => decide(one, false)}>
+        <Button verb="tell" onClick={() => decide(one, false, send)}>
           Deny
         </Button>
-        <Button verb="tell" variant="primary" icon="check" onClick={() => decide(one, true)}>
+        <Button verb="tell" variant="primary" icon="check" onClick={() => decide(one, true, send)}>
           Approve
         </Button>
       </>

@@ -169,7 +169,9 @@ export function scaleOf(times: readonly number[], isLinear: boolean): Scale {
   const ticks: number[] = []
   for (const at of points) {
     const fits = ticks.length === 0 || percentOf(at) - percentOf(ticks.at(-1)!) >= TICK_GAP_PERCENT
-    if (fits && percentOf(at) <= 100 - TICK_GAP_PERCENT / 2) ticks.push(at)
+    const isNew =
+      ticks.length === 0 || formatDuration(at - ticks[0]!) !== formatDuration(ticks.at(-1)! - ticks[0]!)
+    if (fits && isNew && percentOf(at) <= 100 - TICK_GAP_PERCENT / 2) ticks.push(at)
   }
   return { percentOf, ticks }
 }
