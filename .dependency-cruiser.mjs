@@ -45,7 +45,7 @@ const LAYERS = {
     // The two kinds of runtime, and the entry point `perdure`
     'embedded', 'member/shards', 'member/repair', 'member/api', 'member/history', 'member/doctor', 'member', 'backup', '.',
     // The console's page: its folders are one layer
-    'console/page(/.+)?',
+    ['console/page', 'console/page/.+'],
     // The command line
     'cli/output', 'cli/input', 'cli/sources', 'cli/doctor', 'cli/commands', 'cli',
     // The entry point `perdure/testing`

@@ -24,6 +24,8 @@ const CUSTOMERS = ['ann', 'bob', 'cleo', 'dana', 'eli', 'finn', 'gus', 'hana']
 const ORDERS_AT_START = 60
 const ORDER_EVERY_MS = 1_500
 const OUTAGE = { '5xx': 0.7, timeout: 0.2 }
+/** The gateway is back for the last few orders of each round, so that retrying orders do not pile up without end. */
+const ROUND = { orders: 130, healthy: 5 }
 
 const directory = mkdtempSync(join(tmpdir(), 'perdure-console-'))
 const path = join(directory, 'data')
@@ -81,7 +83,12 @@ const page = spawn(process.execPath, [cli, 'console', '--path', path, ...open, .
   stdio: 'inherit',
 })
 const ended = once(page, 'exit').finally(() => stop.abort())
-while (await pause(ORDER_EVERY_MS, true, { signal: stop.signal }).catch(() => false)) await purchase()
+while (await pause(ORDER_EVERY_MS, true, { signal: stop.signal }).catch(() => false)) {
+  await purchase()
+  const isBack = (placed - ORDERS_AT_START) % ROUND.orders >= ROUND.orders - ROUND.healthy
+  // A terminal's signal ends the gateway's process too.
+  await gateway.misbehave(isBack ? { '5xx': 0, timeout: 0 } : OUTAGE).catch(() => stop.abort())
+}
 
 page.kill()
 process.exitCode = (await ended)[0] ?? 0
