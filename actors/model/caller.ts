@@ -14,18 +14,27 @@ export interface Caller {
   readonly reason?: string
 }
 
-/** The value of a header that names a caller. */
-export function callerHeader({ name, via }: Caller): string {
-  return name === undefined ? via : `${via}:${encodeURIComponent(name.toWellFormed())}`
+/** `via`, `via:name` or `via:name:reason`, percent-encoded; the name may be empty. */
+export function callerHeader({ via, name = '', reason = '' }: Caller): string {
+  const parts = [via, name, reason].map(part => encodeURIComponent(part.toWellFormed()))
+  return parts.join(':').replace(/:+$/, '')
 }
 
 /** Undefined for a header that `callerHeader` has not written. */
 export function callerIn(header: unknown): Caller | undefined {
   if (typeof header !== 'string') return undefined
-  const [given, name = ''] = header.split(':', 2)
+  const [given, name = '', reason = ''] = header.split(':', 3)
   const via = CALLER_CHANNELS.find(one => one === given)
   try {
-    return via && (name === '' ? { via } : { name: decodeURIComponent(name).slice(0, CALLER_CHARS_MAX), via })
+    return (
+      via && {
+        ...(name !== '' && { name: decodeURIComponent(name).slice(0, CALLER_CHARS_MAX) }),
+        via,
+        ...(reason !== '' && {
+          reason: decodeURIComponent(reason).slice(0, CALLER_REASON_CHARS_MAX).toWellFormed(),
+        }),
+      }
+    )
   } catch {
     return undefined
   }
