@@ -201,9 +201,12 @@ export const contract = {
           string,
           "An attribute of `type`; '-total' for descending. Actors without it are left out.",
         ),
-        order: described(oneOf('newest', 'oldest'), 'Order by start time, beginning with these.'),
+        order: described(
+          oneOf('newest', 'oldest', 'longest'),
+          'Order by start time, beginning with these; `longest`: by time in the state (`enteredAt`).',
+        ),
         after: afterName(
-          'an address; with `orderBy` or `order` also a comma and the value as JSON, or `startedAt`',
+          'an address; with `orderBy` or `order` also a comma and the value as JSON, or that time',
         ),
         limit,
       },

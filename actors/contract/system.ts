@@ -49,6 +49,7 @@ const QueueView = object(
   {
     queue: described(string, 'Absent for an activity that only has limits.'),
     hasWorker: described(boolean, 'Whether a worker has polled or held a lease in the last seconds.'),
+    workers: described(array(string), 'The names of those that have polled.'),
     concurrency: described(number, 'The lower limit of queue and activity.'),
     perSecond: number,
   },

@@ -1,7 +1,7 @@
 /**
  * Filters and order of lists of actors, and the position after which the next page begins. Without `orderBy` order and position are by address. With it, actors are in the
  * order of that attribute (`-name`: descending; numbers and booleans before strings), then by address; a position is `<address>,<value as JSON>`.
- * With `order` they are in the order of their start times, which are the values of positions.
+ * With `order` they are in the order of the times at which they started or entered their state, which are the values of positions.
  */
 
 import { InvalidEventError } from '../errors/errors.js'
@@ -17,6 +17,7 @@ interface Sortable {
   readonly address: Address
   readonly attributes?: Attributes | undefined
   readonly startedAt?: number | undefined
+  readonly enteredAt?: number | undefined
 }
 
 export class AttributeOrder {
@@ -63,21 +64,24 @@ export class AttributeOrder {
   }
 }
 
-/** By start time and then address; `newest` is the reverse of `oldest`. */
-export class StartOrder extends AttributeOrder {
+const TIME_ORDERS = { newest: '-startedAt', oldest: 'startedAt', longest: 'enteredAt' } as const
+
+/** By time and then address; `newest` is the reverse of `oldest`. */
+export class TimeOrder extends AttributeOrder {
   /** @throws InvalidEventError */
-  constructor(order: 'newest' | 'oldest', after?: string) {
-    super(order === 'newest' ? '-startedAt' : 'startedAt', after)
+  constructor(order: keyof typeof TIME_ORDERS, after?: string) {
+    super(TIME_ORDERS[order], after)
     if (typeof this.after?.value === 'string')
       throw new InvalidEventError(
         "'after'",
-        "the id and 'startedAt' of the last actor of a page",
+        `the id and '${this.attribute}' of the last actor of a page`,
         `'${after}'`,
       )
   }
 
-  override keyOf({ address, startedAt }: Sortable): SortKey | undefined {
-    return startedAt === undefined ? undefined : { address, value: startedAt }
+  override keyOf({ address, startedAt, enteredAt }: Sortable): SortKey | undefined {
+    const value = this.attribute === 'enteredAt' ? enteredAt : startedAt
+    return value === undefined ? undefined : { address, value }
   }
 
   override compare(one: SortKey, other: SortKey): number {
@@ -89,17 +93,17 @@ export class StartOrder extends AttributeOrder {
 export interface Ordering {
   /** An attribute of the listed type. */
   readonly orderBy?: string | undefined
-  /** By start time. */
-  readonly order?: 'newest' | 'oldest' | undefined
+  /** By start time, or `longest` in their state first. */
+  readonly order?: keyof typeof TIME_ORDERS | undefined
 }
 
 /** Undefined for the order of addresses. @throws InvalidEventError */
 export function orderOf({ orderBy, order }: Ordering, after?: string): AttributeOrder | undefined {
   if (order === undefined) return orderBy === undefined ? undefined : new AttributeOrder(orderBy, after)
   if (orderBy !== undefined) throw new InvalidEventError("'order'", "either 'order' or 'orderBy'", 'both')
-  if (order !== 'newest' && order !== 'oldest')
-    throw new InvalidEventError("'order'", 'newest or oldest', `'${order}'`)
-  return new StartOrder(order, after)
+  if (!Object.hasOwn(TIME_ORDERS, order))
+    throw new InvalidEventError("'order'", 'newest, oldest or longest', `'${order}'`)
+  return new TimeOrder(order, after)
 }
 
 /** The `after` of the page that follows this actor. */

@@ -81,18 +81,18 @@ interface Bucket {
   readonly entries: readonly Entry[]
 }
 
-async function entriesOf({ js }: ClusterConnection, bucket: string): Promise<Bucket> {
+/** Lists the keys without a consumer, whose timer would outlive a connection that is closed meanwhile. */
+async function entriesOf({ js, jsm }: ClusterConnection, bucket: string): Promise<Bucket> {
   const kv = await new Kvm(js).open(bucket)
-  const { streamInfo } = await kv.status()
-  // A key that is written during the listing comes twice.
-  const entries = new Map<string, Entry>()
-  for await (const key of await kv.keys()) {
-    const entry = await kv.get(key)
-    if (entry === null || entry.operation !== 'PUT') continue
-    const { value: bytes, revision, created } = entry
-    entries.set(key, { key, bytes, revision, createdMs: created.getTime() })
-  }
-  return { created: streamInfo.created, entries: [...entries.values()] }
+  const prefix = `$KV.${bucket}.`
+  const { created, state } = await jsm.streams.info(`KV_${bucket}`, { subjects_filter: `${prefix}>` })
+  const keys = Object.keys(state.subjects ?? {}).map(subject => subject.slice(prefix.length))
+  const entries = (await Promise.all(keys.map(key => kv.get(key)))).flatMap(entry =>
+    entry?.operation === 'PUT'
+      ? { key: entry.key, bytes: entry.value, revision: entry.revision, createdMs: entry.created.getTime() }
+      : [],
+  )
+  return { created, entries }
 }
 
 /** Information about a stream contains the server's time. */

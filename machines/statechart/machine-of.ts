@@ -16,17 +16,16 @@ interface Marked {
   readonly [madeOf]?: AnyStateMachine
 }
 
-export function rememberMachine(
-  logic: ActorLogic,
-  machine: AnyStateMachine,
-  kind: DrawnKind = 'machine',
-): void {
-  Object.defineProperties(logic, { [madeOf]: { value: machine }, [drawnKind]: { value: kind } })
+/** @param kind is kept with the machine, so that a wrapper of the logic has it too. */
+export function rememberMachine(logic: ActorLogic, machine: AnyStateMachine, kind?: DrawnKind): void {
+  Object.defineProperty(logic, madeOf, { value: machine })
+  if (kind !== undefined) Object.defineProperty(machine, drawnKind, { value: kind })
 }
 
 /** Undefined for logic without a machine. */
 export function drawnKindOf(logic: ActorLogic): DrawnKind | undefined {
-  return (logic as Marked)[drawnKind] ?? (machineOf(logic) && 'machine')
+  const machine = machineOf(logic)
+  return machine && ((machine as Marked)[drawnKind] ?? 'machine')
 }
 
 /** The user's machine; undefined for other logic (a store, a reducer). */

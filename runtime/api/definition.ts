@@ -9,7 +9,7 @@ import {
   PerdureError,
   UnknownTypeError,
 } from '../../actors/errors/errors.js'
-import { decodeToken, idOf } from '../../actors/model/address.js'
+import { idOf } from '../../actors/model/address.js'
 import type { Behavior } from '../../actors/model/definition.js'
 import type { ActorLogic, ChildSource } from '../../actors/model/logic.js'
 import type { Journal } from '../../actors/ports/journal.js'
@@ -28,7 +28,7 @@ export function definitionView(request: Input<'definition'>, deps: DefinitionDep
   const { type } = request
   const { journal, bindings } = deps
   const record = request.ofActor === undefined ? undefined : recordOf(request.ofActor, type, journal)
-  const srcs = record ? (record.child?.srcs ?? []) : (request.ofChild?.split('/').map(decodeToken) ?? [])
+  const srcs = record ? (record.child?.srcs ?? []) : (request.ofChild?.split('/') ?? [])
   const registered = bindings?.all.filter(one => one.type === type) ?? []
   const versions = registered.map(one => one.version)
   const version = record?.version ?? request.version ?? versions[0] ?? newestStored(type, deps)

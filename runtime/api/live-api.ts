@@ -84,6 +84,8 @@ export interface LiveDeps {
   readonly durability?: ReceiptReply['durability']
   /** In a cluster: erases what is left outside of this journal, of a root that was removed at a position. */
   readonly eraseCopies?: (root: Address, position: number) => Promise<void>
+  /** In a cluster: serves `doctor` for all of it. */
+  readonly checkCluster?: Api['doctor']
   /** Why the runtime accepts no commands, if so. */
   readonly trouble?: () => string | undefined
   /** The shard as it runs now. */
@@ -162,7 +164,8 @@ export class LiveApi implements Api {
     }
   }
 
-  async doctor(): Promise<Finding[]> {
+  async doctor(): Promise<readonly Finding[]> {
+    if (this.#deps.checkCluster !== undefined) return this.#deps.checkCluster()
     const trouble = this.#deps.trouble?.()
     const advice = 'it is not accepting commands: check its log'
     return [

@@ -87,7 +87,7 @@ async function partOf(
 
 /** How a member of an earlier release refuses a verb that was added since. */
 export function isUnknownVerb(error: unknown): boolean {
-  return toErrorValue(error).message.includes('unknown verb')
+  return /^(unknown|no) verb '/.test(toErrorValue(error).message)
 }
 
 function missingNotices(parts: readonly Part[]): string[] {

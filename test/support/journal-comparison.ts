@@ -68,10 +68,11 @@ export function assertSameSummaries(journal: Journal, model: Journal): void {
   for (const filter of filters.map(one => ({ ...one, roots: true }))) {
     for (const upTo of [1, undefined]) same(one => runToCompletion(one.counting(filter, upTo)))
     same(one => one.list({ ...filter, withTimes: true, limit: 100 }))
-    const order = filter.type === undefined ? 'newest' : 'oldest'
-    const [first] = model.list({ ...filter, order, limit: 1 })
-    for (const after of [undefined, first && positionOf(first, { order })])
-      same(one => one.list({ ...filter, order, after, limit: 2 }))
+    for (const order of [filter.type === undefined ? 'newest' : 'oldest', 'longest'] as const) {
+      const [first] = model.list({ ...filter, order, limit: 1 })
+      for (const after of [undefined, first && positionOf(first, { order })])
+        same(one => one.list({ ...filter, order, after, limit: 2 }))
+    }
   }
   for (const of of [{ type: 'order' }, { type: 'stock', version: 'v1' }])
     same(one => runToCompletion(one.states(of)))

@@ -4,7 +4,7 @@
  */
 
 import { type Address, idOf, parentOf, rootOf } from '../../../actors/model/address.js'
-import { type AttributeOrder, orderOf, type SortKey, StartOrder } from '../../../actors/model/list.js'
+import { type AttributeOrder, orderOf, type SortKey, TimeOrder } from '../../../actors/model/list.js'
 import { type StateTotal, StateTotals } from '../../../actors/model/summaries.js'
 import type {
   ActorCount,
@@ -80,8 +80,10 @@ export class Lists {
   }
 
   #inOrder(filter: ListFilter, order: AttributeOrder): Iterable<readonly SortKey[]> {
-    if (!(order instanceof StartOrder)) return this.#index.inOrder(filter, order)
-    if (!this.#hasTimes(filter)) return withoutIndex()
+    if (!(order instanceof TimeOrder)) return this.#index.inOrder(filter, order)
+    // Only active actors are indexed by the time at which they entered their state.
+    if (!this.#hasTimes(filter) || (order.attribute === 'enteredAt' && filter.status !== 'active'))
+      return withoutIndex()
     return this.#times.inOrder(() => this.#index.startRange(filter), order)
   }
 
@@ -306,12 +308,12 @@ function* readIndex(
   let read = 0
   for (const address of inMemory) {
     page.add(matching(address))
-    if (++read % (order instanceof StartOrder ? SLICE_RECENT_ACTORS : SLICE_ACTORS) === 0) yield
+    if (++read % (order instanceof TimeOrder ? SLICE_RECENT_ACTORS : SLICE_ACTORS) === 0) yield
   }
   for (const rows of indexed) {
     for (const row of rows) {
       const { last } = page
-      if (last !== undefined && order instanceof StartOrder && order.compare(row, last) > 0) return
+      if (last !== undefined && order instanceof TimeOrder && order.compare(row, last) > 0) return
       if (last !== undefined && order.compareValues(row.value, last.value) > 0 && !isNear(row, last)) return
       const isOutside = !order.isAfterPosition(row) || (last !== undefined && order.compare(row, last) > 0)
       if (isOutside && isExact(row)) continue

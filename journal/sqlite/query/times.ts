@@ -1,7 +1,7 @@
 /** Reads when root actors started and entered their states, and finds their rows by these times. */
 
 import type { Address } from '../../../actors/model/address.js'
-import type { SortKey, StartOrder } from '../../../actors/model/list.js'
+import type { SortKey, TimeOrder } from '../../../actors/model/list.js'
 import type { ActorTimes, ListedActor, ListFilter } from '../../../actors/ports/journal.js'
 import { type Connection, type Statement, statementCache } from '../../files/database.js'
 import type { MemTables } from '../memtable/memtables.js'
@@ -89,14 +89,16 @@ export class TimeIndex {
   }
 
   /** The rows after the list's position, exactly in its order. @param range is asked for each time slice, since kinds are added */
-  *inOrder(range: () => StartRange, order: StartOrder): Generator<readonly SortKey[]> {
+  *inOrder(range: () => StartRange, order: TimeOrder): Generator<readonly SortKey[]> {
     const [beyond, before, direction] = order.isDescending ? ['<', '>', 'DESC'] : ['>', '<', 'ASC']
+    const isByStart = order.attribute === 'startedAt'
+    const [time, only] = isByStart ? ['started_at', ''] : ['entered_at', 'AND is_active = 1']
     const next = this.#prepare(
-      `SELECT started_at AS value, address FROM actor_time
-       WHERE kind = ? AND (started_at, address) ${beyond} (?, ?) AND (started_at, address) ${before} (?, ?)
-       ORDER BY started_at ${direction}, address ${direction} LIMIT ${SORTED_ROWS}`,
+      `SELECT ${time} AS value, address FROM actor_time
+       WHERE kind = ? ${only} AND (${time}, address) ${beyond} (?, ?) AND (${time}, address) ${before} (?, ?)
+       ORDER BY ${time} ${direction}, address ${direction} LIMIT ${SORTED_ROWS}`,
     )
-    const { from, to } = range()
+    const { from, to } = isByStart ? range() : startRange([], {})
     // Addresses are ASCII.
     const bounds = [
       { value: from, address: '' },

@@ -52,10 +52,12 @@ function stateConfig(state: Outline): object {
     target: textOf(target),
     initial: textOf(typeof initial === 'object' ? initial.target : initial),
     states: mapped(states, stateConfig),
-    invoke: itemsOf(invoke).map(invokeConfig),
+    invoke: itemsOf(invoke)
+      .filter(one => Object.hasOwn(one as Branch, 'src'))
+      .map(invokeConfig),
     on: mapped(on, transitionConfigs),
     after: mapped(after, transitionConfigs),
-    always: always && transitionConfigs(always),
+    always: Object.keys(always ?? {}).length === 0 ? undefined : transitionConfigs(always!),
     onDone: onDone && transitionConfigs(onDone),
   })
 }
@@ -80,10 +82,10 @@ export function textOf(value: Outline | undefined): string | undefined {
   return typeof value === 'string' && value.startsWith('"') ? JSON.parse(value) : undefined
 }
 
-/** An outline holds an array as an object with its indexes. A single item stands for a list of one. */
+/** An outline holds an array as an object with its indexes, so an empty one is taken for an empty item. */
 function itemsOf(value: Outline | undefined): Outline[] {
   if (value === undefined) return []
-  const isList = typeof value === 'object' && Object.keys(value).every((key, index) => key === `${index}`)
+  const isList = typeof value === 'object' && Object.hasOwn(value, '0')
   return isList ? Object.values(value) : [value]
 }
 

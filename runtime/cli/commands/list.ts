@@ -21,6 +21,7 @@ interface Flags extends SourceFlags, FilterFlags {
   readonly orderBy?: string
   readonly newest?: boolean
   readonly oldest?: boolean
+  readonly longest?: boolean
   readonly limit?: number
   readonly count?: boolean
   readonly json?: boolean
@@ -36,6 +37,13 @@ export function listCommand(): Command {
     .option('--order-by <attribute>', "sort by this attribute; '-total' for descending")
     .addOption(new Option('--newest', 'sort by start time, newest first').conflicts(['orderBy', 'oldest']))
     .addOption(new Option('--oldest', 'sort by start time, oldest first').conflicts('orderBy'))
+    .addOption(
+      new Option('--longest', 'sort by time in the state, longest first').conflicts([
+        'orderBy',
+        'newest',
+        'oldest',
+      ]),
+    )
     .option('--limit <n>', `maximum number to show (${defaultRows}; with --json all)`, parseInteger)
     .option('--count', 'print only the number of actors')
     .action(list)
@@ -51,7 +59,7 @@ export function listCommand(): Command {
 
 async function list(type: string | undefined, flags: Flags): Promise<void> {
   const filter = { type, ...filterOf(flags) }
-  const order = flags.newest ? 'newest' : flags.oldest ? 'oldest' : undefined
+  const order = (['newest', 'oldest', 'longest'] as const).find(name => flags[name])
   const asked: Input<'list'> = { ...filter, orderBy: flags.orderBy, order }
   await withApi(flags, async api => {
     if (flags.count) return printCount(await api.count(filter), flags)

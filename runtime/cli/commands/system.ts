@@ -68,8 +68,8 @@ function printSection(head: readonly string[], rows: readonly (readonly (string 
   printTable(head, rows)
 }
 
-function runsOn({ hasWorker, isElsewhere }: QueueView): string {
-  if (hasWorker === true) return 'workers'
+function runsOn({ hasWorker, isElsewhere, workers = [] }: QueueView): string {
+  if (hasWorker === true) return workers.join(', ') || 'workers'
   return isElsewhere ? 'nothing: no worker' : 'the runtime'
 }
 

@@ -10,7 +10,7 @@ import { findingsOf } from '../../system/findings.js'
 import type { ShardRequests, ShardWire } from './shard-requests.js'
 
 export interface ClusterStatus extends Pick<ClusterSystemDeps, 'tables' | 'readEvents'> {
-  /** The checks of servers, streams and members. Absent for a client, whose permissions may not allow them. */
+  /** The checks of servers, streams and members. Absent for a client, which asks a member to run them. */
   readonly check: (() => Promise<readonly Finding[]>) | undefined
 }
 
@@ -21,7 +21,13 @@ export function statusVerbs(
 ): Pick<Api, 'definition' | 'system' | 'doctor'> {
   const { shards, clock, status } = wire
   const system = clusterSystem({ ...status, shards, clock, ofShard: one => requests.of(one, 'system', {}) })
-  const doctor = async () => (await Promise.all([checked(status), findingsOf(api())])).flat()
+  const { check } = status
+  const doctor = async () =>
+    check === undefined
+      ? requests
+          .of<Finding[]>(0, 'doctor', {})
+          .catch(async error => [notChecked(error), ...(await findingsOf(api()))])
+      : (await Promise.all([check().catch(notChecked), findingsOf(api())])).flat()
   return {
     definition: request => definitionOf(request, wire, requests),
     system: shared(system),
@@ -40,16 +46,12 @@ function shared<Result>(read: () => Promise<Result>): () => Promise<Result> {
   }
 }
 
-async function checked({ check }: ClusterStatus): Promise<readonly Finding[]> {
-  const finding = {
-    about: 'cluster',
-    advice: "'perdure doctor --nats URL' checks servers, streams and members",
-  }
-  try {
-    return (await check?.()) ?? [{ ...finding, verdict: 'note', found: 'not checked by a client' }]
-  } catch (error) {
-    return [{ ...finding, verdict: 'poor', found: `not checked: ${toErrorValue(error).message}` }]
-  }
+function notChecked(error: unknown): Finding {
+  const why = isUnknownVerb(error)
+    ? 'the member that was asked runs an earlier version of Perdure'
+    : toErrorValue(error).message
+  const advice = "'perdure doctor --nats URL' checks servers, streams and members"
+  return { about: 'cluster', verdict: 'poor', found: `not checked: ${why}`, advice }
 }
 
 /** During a deploy the first shard's owner may lack the code, or the verb. Then the others are asked. */

@@ -248,8 +248,8 @@ export interface Query<Found = Record<never, never>> extends ListOptions {
   readonly where?: [keyof Found] extends [never] ? never : WhereOf<Found>
   /** The attribute that orders a list, with `-` for descending. Actors without it are left out. Default: the key. */
   readonly orderBy?: `${'' | '-'}${keyof Found & string}`
-  /** Orders a list by start time instead. */
-  readonly order?: 'newest' | 'oldest'
+  /** Orders a list by start time instead, or begins with the actors that have been in their state `longest`. */
+  readonly order?: 'newest' | 'oldest' | 'longest'
 }
 
 /** One actor in a list. */

@@ -4,7 +4,9 @@ import { computed, signal } from '@preact/signals'
 type Parameters = Readonly<Record<string, string | number | boolean | undefined>>
 
 /** What Find shows. `q` is the text of its box: `customer=ann o-12`. */
-export type FindParameters = Partial<Record<'type' | 'state' | 'status' | 'version' | 'q', string>> & {
+export type FindParameters = Partial<
+  Record<'type' | 'state' | 'status' | 'version' | 'order' | 'q', string>
+> & {
   readonly retrying?: boolean
 }
 

@@ -12,6 +12,10 @@ const Find = lazy(async () => (await import('./views/find/find.js')).FindView)
 const Problems = lazy(async () => (await import('./views/problems/problems.js')).ProblemsView)
 const Audit = lazy(async () => (await import('./views/audit/audit.js')).AuditView)
 
+const Types = lazy(async () => (await import('./views/types/types.js')).TypesView)
+const Type = lazy(async () => (await import('./views/types/type.js')).TypeView)
+const System = lazy(async () => (await import('./views/system/system.js')).SystemView)
+
 export function Routes() {
   return (
     <Router hook={useLocation}>
@@ -22,7 +26,9 @@ export function Routes() {
 
         <Route path="/actors/*">{({ '*': address }) => <Actor key={address} address={address!} />}</Route>
 
-        {/* Types: /types, /types/:type (decodeURIComponent it), /system */}
+        <Route path="/types" component={Types} />
+        <Route path="/types/:type">{({ type }) => <Type key={type} type={decodeURIComponent(type)} />}</Route>
+        <Route path="/system" component={System} />
 
         <Route path="/audit" component={Audit} />
 

@@ -113,7 +113,7 @@ export class Coordinator {
     return this.#turns.size
   }
 
-  get workers(): Pick<Workers, 'isConnected'> {
+  get workers(): Pick<Workers, 'isConnected' | 'namesOf'> {
     return this.#workers
   }
 

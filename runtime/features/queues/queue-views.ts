@@ -17,7 +17,7 @@ interface ShardQueueState {
   readonly definitions: readonly Behavior[]
   readonly settings: QueueSettings | undefined
   /** Only the coordinator's shard knows of workers. */
-  readonly hasWorker: ((queue: string, src: string) => boolean) | undefined
+  workersOf(queue: string, src: string): Pick<QueueView, 'hasWorker' | 'workers'>
   /** What has work in any shard, for the queues that functions of the input name. */
   readonly served: readonly (readonly [queue: string, src: string])[]
 }
@@ -28,7 +28,7 @@ export function queueViews({
   backlogs,
   definitions,
   settings,
-  hasWorker,
+  workersOf,
   served,
 }: ShardQueueState): QueueView[] {
   const row = (queue: string | undefined, activity: string, throttle: Throttle | undefined): QueueView => {
@@ -37,9 +37,9 @@ export function queueViews({
       activity,
       ...IDLE,
       isElsewhere: options.elsewhere === true,
+      ...(queue !== undefined && workersOf(queue, activity)),
       ...defined({
         queue,
-        hasWorker: queue === undefined ? undefined : hasWorker?.(queue, activity),
         concurrency: lower(options.concurrency, throttle?.concurrency),
         perSecond: lower(options.perSecond, throttle?.perSecond),
       }),

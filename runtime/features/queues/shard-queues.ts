@@ -83,7 +83,13 @@ export class ShardQueues implements Queues {
       backlogs: this.backlogs(),
       definitions: bindings.defined,
       settings,
-      hasWorker: isCoordinator ? (queue, src) => workers?.isConnected(queue, src) === true : undefined,
+      workersOf: (queue, src) =>
+        isCoordinator
+          ? {
+              hasWorker: workers?.isConnected(queue, src) === true,
+              workers: workers?.namesOf(queue, src) ?? [],
+            }
+          : {},
       served: this.#coordinator?.served() ?? [],
     })
   }

@@ -12,6 +12,7 @@ import type { PollRequest } from '../../engine/shared/queues.js'
 export const POLL_MS_MAX = 60_000
 /** A worker counts as connected for this long after its last poll or lease. */
 export const WORKER_IDLE_MS = 5_000
+const NAMED_MAX = 1_000
 
 export interface Poll {
   readonly request: PollRequest
@@ -29,6 +30,8 @@ export class Workers {
   /** When a worker was last seen, by queue and activity. */
   readonly #seenAt: BoundedMap<string, number>
   readonly #rates: BoundedMap<string, { readonly perSecond: number; readonly until: number }>
+  /** When a worker with a name last polled, by queue and name. */
+  readonly #named = new Map<string, { readonly request: PollRequest; readonly at: number }>()
   #open = 0
 
   constructor(clock: Clock, limits: Limits) {
@@ -44,7 +47,7 @@ export class Workers {
     const { remoteRequestsMax } = this.#limits
     if (perSecond !== undefined)
       this.#rates.keep(queue, { perSecond, until: this.#clock.elapsed() + timeoutMs + POLL_MS_MAX })
-    this.noteActive(queue, request.activities)
+    this.#notePoll(request)
     if (max === 0 || signal?.aborted === true) return []
     if (this.#open >= remoteRequestsMax)
       throw new OverloadedError('the list of open polls', remoteRequestsMax)
@@ -62,7 +65,7 @@ export class Workers {
         this.#open--
         polls.delete(poll)
         if (polls.size === 0) this.#polls.delete(queue)
-        this.noteActive(queue, request.activities)
+        this.#notePoll(request)
         if (result instanceof UnavailableError) reject(result)
         else resolve(result)
       }
@@ -70,6 +73,26 @@ export class Workers {
       this.#open++
       this.#polls.set(queue, polls.add(poll))
     })
+  }
+
+  #notePoll(request: PollRequest): void {
+    const { queue, activities, worker } = request
+    this.noteActive(queue, activities)
+    if (worker === undefined) return
+    if (this.#named.size >= NAMED_MAX) this.#named.clear()
+    this.#named.set(keyOf(queue, worker), { request, at: this.#clock.elapsed() })
+  }
+
+  /** The workers of the activity that poll, or have just done so. One whose slots are all taken may be missing. */
+  namesOf(queue: string, src: string): string[] {
+    const recent = [...this.#named.values()].filter(
+      ({ request, at }) =>
+        request.queue === queue &&
+        request.activities?.includes(src) !== false &&
+        at + WORKER_IDLE_MS > this.#clock.elapsed(),
+    )
+    const names = [...this.pollsFor(queue, src), ...recent].flatMap(({ request }) => request.worker ?? [])
+    return [...new Set(names)].sort()
   }
 
   /** @param activities undefined stands for all. */

@@ -33,6 +33,8 @@ import { MemberActors } from './member-actors.js'
 
 export interface ShardEndpointsDeps {
   readonly client: ClusterClient
+  /** Of the whole cluster. */
+  readonly api: Pick<Api, 'doctor'>
   readonly bindings: Bindings
   readonly about: About
   readonly clock: Clock
@@ -70,6 +72,7 @@ export class ShardEndpoints {
       startedAt,
       durability,
       eraseCopies: this.#deps.eraseCopies,
+      checkCluster: () => this.#deps.api.doctor(),
       shard: () => shard,
     })
     const { host } = shard

@@ -89,6 +89,13 @@ class Mixed {
     return (await withCluster({ nats: this.#servers }, cluster => cluster.tables())).members
   }
 
+  /** What the console's views System and Type are told. */
+  status() {
+    return withCluster({ nats: this.#servers }, ({ api }) =>
+      Promise.all([api.system(), api.definition({ type: journey.type })]),
+    )
+  }
+
   /** How many shards each member owns. */
   async owns(): Promise<Record<string, number>> {
     return Object.fromEntries((await this.members()).map(({ id, owns }) => [id, owns.length]))
@@ -146,9 +153,16 @@ test('a cluster of the first release is upgraded, after an upgrade that was roll
   const cluster = await Mixed.open(t)
   await cluster.start('old-1')
   await cluster.walk('old-1')
+  await assert.rejects(cluster.status(), /earlier version of Perdure, which cannot describe it/)
   await cluster.start('new-1')
   await cluster.untilOwns(share)
   await cluster.walk('new-1')
+  const [system, { kind }] = await cluster.status()
+  assert.match(system.notices.join(), /member old-1 runs an earlier version of Perdure/)
+  assert.deepEqual(
+    [system.load, system.queues, system.cluster?.members.length, kind],
+    [undefined, undefined, 2, 'machine'],
+  )
   await cluster.walk('old-1')
   await cluster.stop('new-1')
   await cluster.walk('old-1')

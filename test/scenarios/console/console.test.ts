@@ -11,6 +11,8 @@ import { auditTasks } from './audit.js'
 import { findTasks } from './find.js'
 import { problemTasks } from './problems.js'
 import { servingTasks } from './serving.js'
+import { systemTasks } from './system.js'
+import { typeTasks } from './types.js'
 
 /** Each runs on a cluster too, where it leaves out what `world.isCluster` makes no difference to. */
 const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
@@ -20,7 +22,8 @@ const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
 
   actor: actorTasks,
 
-  // types, system
+  types: typeTasks,
+  system: systemTasks,
 
   audit: auditTasks,
 }

@@ -52,6 +52,16 @@ export function shopOf(modelUrl: string) {
       return { tracking }
     },
   })
+  const newsletter = workflow({
+    type: 'newsletter',
+    version: '1',
+    actors: { mail: activity(async () => 'sent', { queue: 'mail' }) },
+    types: { emitted: {} as { type: 'WRITTEN' } },
+    *run({ mail, emit }, _: { at?: number }) {
+      emit({ type: 'WRITTEN' })
+      yield* mail(undefined)
+    },
+  })
   const refunds = agent({
     type: 'refunds',
     version: '1',
@@ -116,5 +126,5 @@ export function shopOf(modelUrl: string) {
     events: { APPROVE: z.object({ by: z.string().min(1) }) },
     attributes: ({ context }) => ({ customer: context.customer, total: context.total }),
   })
-  return { order, shipment, refunds, failures }
+  return { order, shipment, refunds, newsletter, failures }
 }

@@ -37,7 +37,7 @@ export async function serve(t: TestContext, listener: RequestListener): Promise<
 export async function startWorld(t: TestContext, browser: Browser, isCluster = false): Promise<World> {
   const model = await startModelServer(refundScript)
   const shop = shopOf(model.url)
-  const actors = [shop.order, shop.shipment, shop.refunds]
+  const actors = [shop.order, shop.shipment, shop.refunds, shop.newsletter]
   const { path, remove } = temporaryDirectory()
   const ends: (() => unknown)[] = [remove, () => model[Symbol.asyncDispose]()]
   t.after(async () => {
@@ -52,6 +52,7 @@ export async function startWorld(t: TestContext, browser: Browser, isCluster = f
     actors,
     path,
     limits,
+    queues: { mail: { elsewhere: true } },
     cluster: servers === undefined ? undefined : { servers, shards: 3 },
   })
   ends.push(() => runtime.stop())

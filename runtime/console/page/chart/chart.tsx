@@ -123,7 +123,8 @@ function Viewport({ graph, layout, marks, label, zoom }: ViewportProps) {
     const rect = layout.rects.get(first.id)!
     const { clientWidth, clientHeight } = frame.current!
     const [left, top] = [(rect.x + rect.width / 2) * scale, (rect.y + rect.height / 2) * scale]
-    frame.current!.scrollTo(left - clientWidth / 2, top - clientHeight / 2)
+    const isInView = (rect.x + rect.width) * scale < clientWidth
+    frame.current!.scrollTo(isInView ? 0 : left - clientWidth / 2, top - clientHeight / 2)
   }, [layout, current, zoom, width > 0])
   return (
     <section ref={frame} class="chart-viewport" tabIndex={0} aria-label={`${label}, scrollable`}>

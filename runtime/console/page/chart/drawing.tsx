@@ -93,7 +93,6 @@ function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
   )
   const attributes = {
     class: 'chart-state',
-    'aria-label': visible(name),
     'data-path': state.path,
     'data-kind': children.length === 0 ? 'leaf' : parent?.state.type === 'parallel' ? 'region' : 'parent',
     'data-active': isActive || undefined,
@@ -112,7 +111,7 @@ function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
   )
   return link === undefined ? (
     // biome-ignore lint/a11y/noInteractiveElementToNoninteractiveRole: a group of shapes is not interactive
-    <g role="img" {...attributes}>
+    <g role="img" aria-label={visible(name)} {...attributes}>
       {content}
     </g>
   ) : (

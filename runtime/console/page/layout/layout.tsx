@@ -102,7 +102,7 @@ addEventListener('keydown', event => {
 
 /** A view that throws leaves the navigation working. */
 function Guarded({ children }: { children: ComponentChildren }) {
-  const [error, reset] = useErrorBoundary(reportError)
+  const [error, reset] = useErrorBoundary(thrown => reportError(thrown))
   return error === undefined ? children : <Failed title="This view has failed" error={error} retry={reset} />
 }
 

@@ -23,6 +23,7 @@ const COUNT_MAX = 10_000
 const ORDERS = [
   ['newest', 'Newest first'],
   ['oldest', 'Oldest first'],
+  ['longest', 'Longest in state'],
   ['key', 'By key'],
 ] as const
 
@@ -143,7 +144,8 @@ function Found({ filter, problem, onBatch }: FoundProps) {
   const found = query.data ?? []
   const hasMore = found.length > PAGE_ROWS
   const first = found.find(({ id }) => !isBuiltIn(id))
-  const next = ({ id, startedAt }: ListedView) => (order === 'key' ? id : `${id},${startedAt}`)
+  const next = ({ id, startedAt, enteredAt }: ListedView) =>
+    order === 'key' ? id : `${id},${order === 'longest' ? enteredAt : startedAt}`
   const turnTo = (position: string | undefined) => {
     setParameters({ after: position }, { replace: false })
     scrollTo(0, 0)

@@ -1,0 +1,179 @@
+/** The view System: load over time, the findings of `doctor`, and the tables of tables.tsx. */
+import './system.css'
+import { useState } from 'preact/hooks'
+import type { Finding, LoadView, SystemView as System } from '../../../../../actors/contract/system.js'
+import { call } from '../../api/client.js'
+import { useLoaded, useQuery } from '../../api/queries.js'
+import { Badge, Button } from '../../ui/controls.js'
+import { Figures } from '../../ui/figures.js'
+import { Loaded, Notice } from '../../ui/states.js'
+import { Ago, formatCount, formatDuration, plural, Text } from '../../ui/text.js'
+import { Card, View } from '../../ui/view.js'
+import { Plot } from './plot.js'
+import { Cluster, Groups, Queues, Schedules } from './tables.js'
+
+export function SystemView() {
+  const query = useQuery('system', {}, { everyMs: 3_000 })
+  const doctor = useDoctor()
+  const critical = doctor.query.data?.filter(one => one.verdict === 'bad') ?? []
+  return (
+    <View title="System">
+      {critical.length > 0 && (
+        <Notice tone="danger">
+          Doctor found critical problems with <Text>{critical.map(one => one.about).join(', ')}</Text>. Its
+          advice is at the end of this page.
+        </Notice>
+      )}
+      <Loaded query={query}>
+        {system => (
+          <>
+            {system.notices.map(notice => (
+              <Notice key={notice} tone={system.cluster === undefined ? 'neutral' : 'warning'}>
+                <Text>{notice}</Text>
+              </Notice>
+            ))}
+            {system.load && <Load system={system} load={system.load} />}
+            {system.cluster && <Cluster {...system.cluster} />}
+            {system.queues && <Queues queues={system.queues} />}
+            <Schedules schedules={system.schedules} isComplete={system.position !== undefined} />
+            <Groups groups={system.groups} isComplete={system.position !== undefined} />
+          </>
+        )}
+      </Loaded>
+      {(query.isLoaded || query.error !== undefined) && <Doctor {...doctor} />}
+    </View>
+  )
+}
+
+const digits = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 3 })
+const formatLatency = (ms: number) => (ms < 1_000 ? `${digits.format(ms)}ms` : formatDuration(ms))
+
+function Load({ system, load: { since, periodMs, samples } }: { system: System; load: LoadView }) {
+  const [first, end] = [Math.floor(since / periodMs), Math.floor(system.at / periodMs)]
+  const starts = Array.from({ length: Math.max(0, end - first) }, (_, index) => (first + index) * periodMs)
+  const byStart = new Map(samples.map(sample => [sample.at, sample]))
+  const rates = (field: 'commands' | 'failures') =>
+    starts.map(at => ((byStart.get(at)?.[field] ?? 0) * 1_000) / periodMs)
+  const latencies = (field: 'p50Ms' | 'p99Ms') => starts.map(at => byStart.get(at)?.[field] ?? null)
+  const [commands, p99] = [rates('commands'), latencies('p99Ms')]
+  const orDash = (value: number | null | undefined, format: (value: number) => string) =>
+    value === null || value === undefined ? '–' : format(value)
+  const times = starts.map(at => at + periodMs)
+  const measuring = starts.length === 0 && <p class="muted plot">The first values come in a few seconds.</p>
+  return (
+    <>
+      <Figures
+        figures={[
+          { label: 'Commands per second', value: orDash(commands.at(-1), digits.format) },
+          { label: 'Commit latency, p99', value: orDash(p99.at(-1), formatLatency) },
+          { label: 'Commands waiting', value: orDash(system.commandsWaiting, formatCount) },
+          { label: 'Activities running', value: orDash(system.activitiesRunning, formatCount) },
+        ]}
+      />
+      <div class="system-plots">
+        <Card title="Throughput" actions={<span class="muted small">per second</span>}>
+          {measuring || (
+            <Plot
+              label="Commands and failures per second over time"
+              times={times}
+              format={digits.format}
+              series={[
+                { label: 'Commands', color: '--info', area: '--info-soft', values: commands },
+                { label: 'Failures', color: '--danger', values: rates('failures') },
+              ]}
+            />
+          )}
+        </Card>
+        <Card
+          title="Commit latency"
+          actions={<span class="muted small">from a step until it is durable</span>}
+        >
+          {measuring || (
+            <Plot
+              label="Commit latency over time"
+              times={times}
+              format={formatLatency}
+              series={[
+                { label: 'Median', color: '--info', values: latencies('p50Ms') },
+                { label: 'p99', color: '--muted', values: p99 },
+              ]}
+            />
+          )}
+        </Card>
+      </div>
+    </>
+  )
+}
+
+const VERDICTS = {
+  bad: { label: 'Critical', tone: 'danger' },
+  poor: { label: 'Warning', tone: 'warning' },
+  note: { label: 'Note', tone: 'neutral' },
+  good: { label: 'Passed', tone: 'success' },
+} as const
+
+/** The checks ask every server and member, so they run when the view is opened and on request. */
+function useDoctor() {
+  const [askedAt, setAskedAt] = useState(Date.now)
+  const options = { everyMs: false, keepsPrevious: true } as const
+  const query = useLoaded(['doctor', askedAt], signal => call('doctor', {}, signal), options)
+  return { query, askedAt, ask: () => setAskedAt(Date.now()) }
+}
+
+function Doctor({ query, askedAt, ask }: ReturnType<typeof useDoctor>) {
+  const again = (
+    <>
+      <span class="muted small">
+        Checked <Ago at={askedAt} />
+      </span>
+      <Button isSmall icon="retry" isPending={query.isPrevious && query.error === undefined} onClick={ask}>
+        Check again
+      </Button>
+    </>
+  )
+  return (
+    <Card title="Doctor" isFlush actions={again}>
+      <Loaded query={query}>
+        {findings => {
+          const having = (verdict: Finding['verdict']) => findings.filter(one => one.verdict === verdict)
+          return (
+            <div class="findings">
+              {[...having('bad'), ...having('poor'), ...having('note')].map(findingRow)}
+              <details>
+                <summary>{plural(having('good').length, 'check')} passed</summary>
+                {having('good').map(findingRow)}
+              </details>
+            </div>
+          )
+        }}
+      </Loaded>
+    </Card>
+  )
+}
+
+function findingRow({ about, verdict, found, advice }: Finding, index: number) {
+  return (
+    <div key={index} class="finding">
+      <Badge tone={VERDICTS[verdict].tone}>{VERDICTS[verdict].label}</Badge>
+      <div>
+        <strong>
+          <Text>{`${about.charAt(0).toUpperCase()}${about.slice(1)}`}</Text>
+        </strong>
+        : <Text>{found}</Text>
+        {advice !== undefined && verdict !== 'good' && (
+          <div class="muted">
+            {advice.split(/'(perdure [^']*)'/).map((part, at) =>
+              at % 2 === 0 ? (
+                <Text key={at}>{part}</Text>
+              ) : (
+                <code key={at}>
+                  <Text>{part}</Text>
+                </code>
+              ),
+            )}
+          </div>
+        )}
+      </div>
+    </div>
+  )
+}

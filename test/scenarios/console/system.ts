@@ -1,0 +1,41 @@
+/** An operator's tasks in the view System. */
+import type { TestContext } from 'node:test'
+import type { Tab } from '../../support/console/tab.js'
+import type { World } from '../../support/console/world.js'
+
+const row = ({ page }: Tab, table: string, text: string | RegExp) =>
+  page.getByRole('table', { name: table }).getByRole('row').filter({ hasText: text }).waitFor()
+
+export async function systemTasks(t: TestContext, world: World): Promise<void> {
+  const { runtime, newsletter, isCluster } = world
+
+  await t.test(
+    'see when a schedule runs next, that a queue has no worker, and that a group is behind',
+    async t => {
+      const cron = '0 0 9 1 3 * 2099'
+      await runtime.schedule('spring', { cron, timeZone: 'Europe/Berlin', start: newsletter, input: {} })
+      const group = await runtime.consumerGroup('archive', newsletter)
+      for (const key of ['n-1', 'n-2', 'n-3']) await runtime.actor(newsletter, key).start({})
+
+      const tab = await world.open(t)
+      await tab.click('System')
+      await row(tab, 'Schedules', /spring.*Mar 1, 2099, 9:00:00/)
+      await row(tab, 'Queues and workers', /mail.*No worker.*03/)
+      await row(tab, 'Consumer groups', /archive.*3 events behind/)
+      await tab.shows(/Retrying activities/)
+      await tab.page.getByRole('img', { name: 'Commit latency over time' }).locator('canvas').waitFor()
+      if (isCluster) {
+        await tab.shows('Copies of the log')
+        await row(tab, 'Members', /Active.*order@1.*30$/)
+        await tab.page
+          .getByRole('listitem')
+          .filter({ hasText: /Shard 2.*no standby.*\d+ entr/ })
+          .waitFor()
+      }
+      await tab.check(isCluster ? 'system-cluster' : 'system')
+
+      await using _consumer = group.consume(() => {})
+      await row(tab, 'Consumer groups', /archive.*Up to date/)
+    },
+  )
+}

@@ -1,0 +1,116 @@
+/** An operator's tasks in the view of a type, and charts of machines that are hard to draw. */
+import assert from 'node:assert/strict'
+import type { TestContext } from 'node:test'
+import { createMachine } from 'xstate'
+import { order as demoOrder } from '../../../examples/orders/actors/definitions.js'
+import { defineActor } from '../../../runtime/index.js'
+import { Tab } from '../../support/console/tab.js'
+import { serve, type World } from '../../support/console/world.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { createRuntime } from '../../support/runtime-here.js'
+
+/** Has every kind of state, and the transitions that elkjs cannot draw: from the root, to itself, to an ancestor or a descendant. */
+const tangled = defineActor({
+  machine: createMachine({
+    id: 'tangled',
+    initial: 'on',
+    on: { RESET: '.on' },
+    states: {
+      on: {
+        type: 'parallel',
+        on: { SUSPEND: 'off', MUTE: '.sound.muted' },
+        states: {
+          sound: {
+            initial: 'loud',
+            states: { loud: { on: { AGAIN: 'loud' } }, muted: { on: { ALL: '#tangled.on' } } },
+          },
+          picture: {
+            initial: '<b>\u202ebright',
+            states: {
+              '<b>\u202ebright': { after: { 90000: 'dim' } },
+              dim: {},
+              last: { type: 'history', history: 'deep' },
+            },
+          },
+        },
+      },
+      off: { on: { RESUME: { target: ['on.picture.last', 'on.sound.muted'] }, END: 'gone' } },
+      gone: { type: 'final' },
+    },
+  }),
+})
+
+const huge = defineActor({
+  machine: createMachine({
+    id: 'huge',
+    initial: 's0',
+    states: Object.fromEntries(
+      Array.from({ length: 520 }, (_, n) => [`s${n}`, { on: { NEXT: `s${(n + 1) % 520}` } }]),
+    ),
+  }),
+})
+
+/** The pairs of innermost states and labels that overlap, as drawn. */
+const OVERLAPS = `[...document.querySelectorAll('.chart-state[data-kind=leaf], .chart-label')]
+  .map(one => [one.textContent, one.getBoundingClientRect()])
+  .flatMap(([name, a], at, all) => all.slice(at + 1)
+    .filter(([, b]) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom)
+    .map(([other]) => [name, other]))`
+
+export async function typeTasks(t: TestContext, world: World): Promise<void> {
+  await t.test('find the orders that have waited longest in review', async t => {
+    const tab = await world.open(t)
+    await tab.click('Types')
+    await tab.shows('agent')
+    if (!world.isCluster) await tab.check('types')
+    await tab.click('order')
+    const review = tab.page.getByRole('link', { name: /^review, \d+ actors, the oldest for/ })
+    await review.waitFor()
+    if (!world.isCluster) await tab.check('type')
+    await tab.click(review)
+    const rows = tab.page.getByRole('table', { name: 'Actors', exact: true }).getByRole('row')
+    assert.match(String(await rows.nth(1).textContent()), /o-7/)
+    assert.equal(await tab.page.getByLabel('Order', { exact: true }).inputValue(), 'longest')
+  })
+  if (world.isCluster) return
+
+  await t.test('see what workflows and agents wait for', async t => {
+    const tab = await world.open(t, '#/types/shipment')
+    await tab.shows('1 attempt')
+    await tab.check('type-workflow')
+    await tab.click('Types')
+    await tab.click('refunds')
+    await tab.shows('an approval or a result')
+  })
+
+  await t.test('every machine is drawn without overlaps, or listed', async t => {
+    const { path, remove } = temporaryDirectory()
+    const runtime = await createRuntime({ path, actors: [demoOrder, tangled, huge], control: false })
+    const context = await world.browser.newContext()
+    const url = await serve(t, runtime.console)
+    const tab = await Tab.open(t, context, url)
+    t.after(() =>
+      context
+        .close()
+        .then(() => runtime.stop())
+        .finally(remove),
+    )
+    await runtime.actor(demoOrder, 'o-1').start({ orderId: 'o-1' })
+    for (const [type, state] of [
+      ['order', 'open.stage.reviewing'],
+      ['tangled', 'on.picture.last'],
+    ]) {
+      await tab.page.goto(`${url}#/types/${type}`)
+      await tab.page.getByRole('img', { name: state, exact: true }).waitFor()
+      assert.deepEqual(await tab.page.evaluate(OVERLAPS), [])
+      if (process.env.PERDURE_SCREENSHOTS) await tab.check(`chart-${type}`)
+    }
+    await tab.shows('In every state: RESET → on')
+    await tab.click('As list')
+    await tab.shows('RESUME → on.picture.last, on.sound.muted')
+
+    await tab.page.goto(`${url}#/types/huge`)
+    await tab.shows('shown as a list, because it has too many states')
+    await tab.shows('NEXT → s519')
+  })
+}
