@@ -61,6 +61,8 @@ const applied: fc.Arbitrary<Applied> = fc
     edit: fc.record({ at: fc.nat(9_000), with: fc.uint8Array({ maxLength: 40 }) }),
   })
   .map(({ status, size, edit, message, changesValue, ...rest }) => {
+    // Only roots have attributes.
+    if (rootOf(rest.address) !== rest.address) rest.index.attributes = undefined
     const record = { status, state: edited(size, edit) }
     const entry = changesValue ? { value: rest.index.value ?? 'b' } : {}
     const error = { name: 'Error', message: message ?? 'lost' }
