@@ -15,6 +15,8 @@ interface Shared {
 }
 
 const FIRST_BYTES = 512
+/** A loop copies that many bytes faster than a native call. */
+const LOOP_COPY_BYTES_MAX = 64
 const NO_BYTES = new Uint8Array()
 
 export class GrowingBytes {
@@ -37,7 +39,9 @@ export class GrowingBytes {
   }
 
   copyTo(target: Uint8Array): void {
-    this.#shared.buffer.copy(target, 0, 0, this.length)
+    const { buffer } = this.#shared
+    if (this.length > LOOP_COPY_BYTES_MAX) buffer.copy(target, 0, 0, this.length)
+    else for (let at = 0; at < this.length; at++) target[at] = buffer[at]!
   }
 
   /** Appends `bytes`, after their length as a 32-bit integer if `hasLength`. */
@@ -70,7 +74,7 @@ export class GrowingBytes {
     const shared = this.#shared
     const isNewest = shared.filled === this.length
     if (isNewest && length <= shared.buffer.length) return shared
-    const buffer = Buffer.allocUnsafeSlow(Math.max(FIRST_BYTES, length * 2))
+    const buffer = Buffer.allocUnsafe(Math.max(FIRST_BYTES, length * 2))
     this.copyTo(buffer)
     if (!isNewest) return { buffer, filled: this.length, hash: undefined, hashed: 0 }
     shared.buffer = buffer

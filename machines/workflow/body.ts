@@ -6,6 +6,7 @@
  * nothing: it takes outcomes, and exposes its effects, its pending waits and its mailbox.
  */
 
+import { setOwn } from '../../actors/codec/special.js'
 import { inspect } from 'node:util'
 import { copyKnown, normalize, toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
@@ -26,7 +27,7 @@ import { type CallKind, CHILD, INVOCATION, type QueuedTimer, StepQueue } from '.
 import { Awaitable, type Request, StepMaker, WorkflowMistake } from './steps.js'
 import type { Step, StepRequest } from './types.js'
 import { type Progress, resume, type Settled, STOPPED, Unwinding } from './unwinding.js'
-import { workflowLog } from './workflow-log.js'
+import { WithLog } from './workflow-log.js'
 
 /**
  * How a step runs: as a task of the workflow, as one or several root actors, or as a child with or without clean-up code. An
@@ -340,7 +341,7 @@ export class Body {
   #settle(outcome: Outcome, by: EndedBy): boolean {
     const waiting = this.#waiting.get(outcome.id)
     if (waiting === undefined && outcome.id !== CANCELLED) return false
-    if (this.#replayed === undefined) this.#outcomes.push(outcome)
+    if (this.#replayed === undefined) this.#outcomes = appended(this.#outcomes, outcome)
     if (waiting === undefined) this.#stopBody()
     else {
       this.#leave(waiting, by)
@@ -720,7 +721,7 @@ export class Body {
   }
 
   #do(effect: Effect): void {
-    if (this.#replayed === undefined) this.#effects.push(effect)
+    if (this.#replayed === undefined) this.#effects = appended(this.#effects, effect)
   }
 
   #log(line: LogLine): void {
@@ -763,20 +764,10 @@ export class Body {
 
   #stepsOf(key: string, patched: BodyStart['patched']): object {
     const maker = this.#maker
-    const write = this.#log.bind(this)
-    const calls = [...this.#actors.keys()].map(name => [
-      name,
-      (input: unknown) => maker.make(name, { kind: 'call', name, input }),
-    ])
-    return {
-      // Released workflows may have actors with these four names, which take precedence.
-      get log() {
-        return workflowLog(write)
-      },
+    const tools = Object.assign(new WithLog(this.#log.bind(this), !this.#actors.has('log')), {
       reply: this.#reply.bind(this),
       begin: maker.begin.bind(maker),
       shield: maker.shield.bind(maker),
-      ...Object.fromEntries(calls),
       all: maker.join.bind(maker, 'all'),
       allSettled: maker.join.bind(maker, 'allSettled'),
       race: maker.race.bind(maker),
@@ -789,8 +780,19 @@ export class Body {
         this.#do({ type: 'send', ...recipient(actor), event: stored('an event it sends', event) }),
       emit: (event: ActorEvent) => this.#do({ type: 'publish', event: stored('an event it emits', event) }),
       patched,
-    }
+    })
+    // Released workflows may have actors named log, reply, begin or shield, which take precedence.
+    for (const name of this.#actors.keys())
+      setOwn(tools, name, (input: unknown) => maker.make(name, { kind: 'call', name, input }))
+    return tools
   }
+}
+
+/** Most lists of an entry have one item, and a `push` to an empty one makes room for 17. */
+function appended<Item>(list: Item[], item: Item): Item[] {
+  if (list.length === 0) return [item]
+  list.push(item)
+  return list
 }
 
 /** The branches directly below a branch that have not ended: those of its join, and its tasks. */

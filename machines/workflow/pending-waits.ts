@@ -27,7 +27,7 @@ export class PendingWaits<Waiting extends Wait> {
   }
 
   get ids(): readonly string[] {
-    return [...this.#byId.keys()]
+    return this.size === 1 ? [this.#byId.keys().next().value!] : [...this.#byId.keys()]
   }
 
   /** The event types that would be received, in the order of the waits. */
@@ -78,7 +78,7 @@ export class PendingWaits<Waiting extends Wait> {
 
 /** The name of a step without its number: `charge` for `charge.2`. */
 export function nameOf(id: string): string {
-  return id.replace(/\.\d+$/, '')
+  return id.includes('.') ? id.replace(/\.\d+$/, '') : id
 }
 
 /** Not less than the encoded size of an id. */

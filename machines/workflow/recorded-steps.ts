@@ -73,9 +73,8 @@ export class RecordedSteps {
       if ('error' in one) return [one.id, null, one.error]
       return one.call === undefined ? [one.id, one.output] : [one.id, one.output, null, one.call]
     })
-    const row: Row = [at, seed, rows]
-    if (patches.length > 0 || rules > 1) row.push(patches)
-    if (rules > 1) row.push(rules)
+    const row: Row = rules > 1 ? [at, seed, rows, patches, rules] : [at, seed, rows]
+    if (rules === 1 && patches.length > 0) row.push(patches)
     if (capacity !== undefined) row.push(capacity)
     return new RecordedSteps(this.head.with(encode(row), true))
   }

@@ -66,24 +66,30 @@ const FIELDS_TO_OUTPUT = 6
 /** @param head the mark and the recorded steps, or nothing for the rest of a state alone */
 export function writeWorkflowState(head: GrowingBytes, data: WorkflowData, writer?: RowWriter): Uint8Array {
   const row = rowOf(data)
-  let bytes: Buffer | undefined
-  const allocate = (length: number) => {
-    bytes = stateWith(head, length)
-    return bytes.subarray(head.length)
-  }
-  if (writer?.write(row, LONG_LISTS, allocate) === true) {
-    if (data.calls !== undefined) writtenCalls.set(bytes!, data.calls)
-    return bytes!
+  const written = writer && writtenBy(writer, head, row)
+  if (written !== undefined) {
+    if (data.calls !== undefined) writtenCalls.set(written, data.calls)
+    return written
   }
   const tail = encode(row)
-  bytes = stateWith(head, tail.length)
+  const bytes = stateWith(head, tail.length)
   bytes.set(tail, head.length)
+  return bytes
+}
+
+/** Undefined if the row is not plain. */
+function writtenBy(writer: RowWriter, head: GrowingBytes, row: readonly unknown[]): Buffer | undefined {
+  let bytes: Buffer | undefined
+  writer.write(row, LONG_LISTS, length => {
+    bytes = stateWith(head, length)
+    return bytes.subarray(head.length)
+  })
   return bytes
 }
 
 /** The bytes of a state, with room for its row. */
 function stateWith(head: GrowingBytes, rowLength: number): Buffer {
-  const bytes = Buffer.allocUnsafeSlow(head.length + rowLength + LENGTH_BYTES)
+  const bytes = Buffer.allocUnsafe(head.length + rowLength + LENGTH_BYTES)
   head.copyTo(bytes)
   bytes.writeUInt32LE(rowLength, bytes.length - LENGTH_BYTES)
   return bytes
@@ -208,6 +214,8 @@ export function namesIn(data: WorkflowData): readonly string[] {
   return waits.length === 1 ? [nameOf(waits[0]!)] : [...new Set(waits.map(nameOf))]
 }
 
+const NO_TAGS: ReadonlySet<string> = new Set()
+
 /**
  * A snapshot like that of a machine: it is in one state for each kind of step that it waits for, and has a tag for each
  * event that it would receive.
@@ -250,7 +258,8 @@ export class WorkflowSnapshot implements ActorSnapshot {
   }
 
   get tags(): ReadonlySet<string> {
-    return new Set(this.data.receives)
+    const { receives } = this.data
+    return receives.length === 0 ? NO_TAGS : new Set(receives)
   }
 
   hasTag(tag: string): boolean {

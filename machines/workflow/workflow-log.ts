@@ -6,7 +6,26 @@ import { childLogger, type Logger } from '../../actors/util/logger.js'
 
 const LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const
 
-export function workflowLog(write: (line: LogLine) => void): Logger {
+/** An object whose own property `log` makes the logger when it is read, which most code never does. */
+export class WithLog {
+  readonly #write: (line: LogLine) => void
+
+  constructor(write: (line: LogLine) => void, hasLog: boolean) {
+    this.#write = write
+    if (hasLog) Object.defineProperty(this, 'log', WithLog.#property)
+  }
+
+  /** Shared, since an object with a getter of its own is slow to make. */
+  static readonly #property: PropertyDescriptor & ThisType<WithLog> = {
+    enumerable: true,
+    configurable: true,
+    get() {
+      return workflowLog(this.#write)
+    },
+  }
+}
+
+function workflowLog(write: (line: LogLine) => void): Logger {
   const methods = LEVELS.map(level => [
     level,
     (fields: object, message: string) => write({ level, fields: copyOf(fields), message }),

@@ -85,8 +85,8 @@ const RESUMING: readonly Effect[] = [
 interface Progress {
   readonly rules: Rules
   readonly capacity: Capacity | undefined
-  readonly effects: Effect[]
-  readonly logs: LogLine[]
+  effects: readonly Effect[]
+  logs: readonly LogLine[]
   deliveries: number
   /** The number of the present run, and of the run that had the last delivery. */
   beginning: number
@@ -275,13 +275,13 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     body.close()
     const capacity = body.queue.binding
     if (capacity !== undefined) formats?.recordCapacity?.()
-    const { rules, effects, logs } = progress
     // First, so that it fires before other timers that are due at once.
-    if (!isDrained || body.queue.hasStartable) effects.unshift(...RESUMING)
-    for (const effect of body.takeEffects()) effects.push(effect)
-    for (const line of body.takeLogs()) logs.push(line)
+    if (!isDrained || body.queue.hasStartable) progress.effects = [...RESUMING, ...progress.effects]
+    progress.effects = joined(progress.effects, body.takeEffects())
+    progress.logs = joined(progress.logs, body.takeLogs())
+    const { rules, effects, logs } = progress
     if (body.next !== undefined) return undefined
-    const outcomes = [...first, ...body.takeOutcomes()]
+    const outcomes = first.length === 0 ? body.takeOutcomes() : [...first, ...body.takeOutcomes()]
     const recorded = before.recorded.with({ at, seed, outcomes, patches: patches.splice(0), rules, capacity })
     const state = stateOf(recorded, dataOf(body), before.writer)
     if (body.result === undefined) this.#bodies.set(state, running)
@@ -374,6 +374,10 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const waits = hasLongLists ? namesIn(data) : data.waits
     return [recorded.head.sha256(), status, waits, lengths, receives, context, ending, calls, output, error]
   }
+}
+
+function joined<Item>(one: readonly Item[], other: readonly Item[]): readonly Item[] {
+  return one.length === 0 ? other : [...one, ...other]
 }
 
 function quietStep(state: WorkflowState): Step<WorkflowState> {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { GCProfiler, getHeapStatistics } from 'node:v8'
 import { activity, createRuntime, each, workflow } from '../../runtime/index.js'
+import { isSoak } from '../support/effort.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 import { parent } from '../support/parent-machine.js'
 
@@ -68,7 +69,13 @@ async function allocated(task: () => Promise<void>): Promise<number> {
 }
 
 // A mailbox and an `each` are at their limits.
-const LARGE = { all: 10_000, children: 10_000, mailbox: 999, each: 1_000, sequence: 5_000 }
+const LARGE = {
+  all: 10_000,
+  children: isSoak ? 10_000 : 3_000,
+  mailbox: 999,
+  each: 1_000,
+  sequence: isSoak ? 10_000 : 2_000,
+}
 
 for (const [kind, count] of Object.entries(LARGE))
   test(`${kind}: a step among ${count} allocates at most twice as much as one among 100`, async t => {

@@ -144,14 +144,16 @@ type Begin = (
 ) => { stop(): void; readonly tested: Promise<void> }
 
 function firstOf<Found>(
-  { toSnapshot, matches, never }: StateCondition<Found>,
+  { toSnapshot, matches, never, isEnd }: StateCondition<Found>,
   waiting: WaitOptions,
   begin: Begin,
 ): Promise<Found> {
   return wait<Found>(waiting, (resolve, reject) => {
     const endOf = (committed: CommittedState): (() => void) | undefined => {
-      const found = toSnapshot(committed)
-      if (matches(found)) return () => resolve(found)
+      if (isEnd !== true || (committed.outline ?? committed.snapshot).status !== 'active') {
+        const found = toSnapshot(committed)
+        if (matches(found)) return () => resolve(found)
+      }
       const error = never(committed, waiting.commandId)
       return error && (() => reject(error))
     }
