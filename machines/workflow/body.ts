@@ -6,9 +6,9 @@
  * nothing: it takes outcomes, and exposes its effects, its pending waits and its mailbox.
  */
 
-import { setOwn } from '../../actors/codec/special.js'
 import { inspect } from 'node:util'
 import { copyKnown, normalize, toErrorValue } from '../../actors/codec/codec.js'
+import { setOwn } from '../../actors/codec/special.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
