@@ -74,8 +74,8 @@ export function assertSameSummaries(journal: Journal, model: Journal): void {
         same(one => one.list({ ...filter, order, after, limit: 2 }))
     }
   }
-  for (const of of [{ type: 'order' }, { type: 'stock', version: 'v1' }])
-    same(one => runToCompletion(one.states(of)))
+  for (const query of [{ type: 'order' }, { type: 'stock', version: 'v1' }])
+    same(one => runToCompletion(one.states(query)))
   for (const [attribute, prefix] of [
     [undefined, ''],
     [undefined, 'c'],
