@@ -2,6 +2,7 @@
  * The agent loop as a pure state transition: applies one stimulus to a copy of the state, then starts what is due.
  * It runs no user code; all of that runs in activities.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { getTotalTimeoutMs, type LanguageModelUsage, type UIMessage } from 'ai'
 import { encode, encodedLength } from '../../actors/codec/codec.js'
@@ -10,7 +11,7 @@ import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { mayUse } from '../../actors/model/formats.js'
 import type { Effect, StepContext, Stimulus } from '../../actors/model/logic.js'
-import type { WorkflowData } from '../workflow/stored-workflow.js'
+import type { WorkflowData } from '../workflow/workflow-data.js'
 import { callerOf } from './call-ids.js'
 import { INLINE_BYTES_MAX } from './files.js'
 import {

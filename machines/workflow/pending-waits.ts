@@ -1,6 +1,13 @@
 /** The waits of a body by id, in the order in which they began. No change takes longer when there are many. */
-import type { SharedWaits } from './long-data.js'
+import type { VersionedMap } from '../../actors/util/versioned-map.js'
 import { LongList } from './long-list.js'
+
+export interface SharedWaits {
+  readonly byId: VersionedMap<string, unknown>
+  /** The distinct names of the steps, in order. */
+  readonly names: readonly string[]
+  readonly bytes: number
+}
 
 export interface Wait {
   readonly id: string

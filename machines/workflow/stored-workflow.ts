@@ -10,25 +10,11 @@ import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
 import type { StoredCall } from './calls.js'
-import { LongData } from './long-data.js'
-import type { IndexedId, MailboxData } from './mailbox.js'
+import type { IndexedId } from './mailbox.js'
 import { nameOf } from './pending-waits.js'
 import { MARK, RecordedSteps } from './recorded-steps.js'
 import type { RowWriter } from './row-writer.js'
-
-/** The data of a workflow that can be read without its code. */
-export interface WorkflowData extends MailboxData {
-  readonly status: ActorStatus
-  /** Ids of the pending steps. */
-  readonly waits: readonly string[]
-  /** Types of the events that it is waiting to receive. */
-  readonly receives: readonly string[]
-  readonly context: unknown
-  /** Ids of the pending steps whose actors were asked to end; absent if there are none. */
-  readonly ending?: readonly string[] | undefined
-  readonly output?: unknown
-  readonly error?: ErrorValue
-}
+import { LongData, type WorkflowData } from './workflow-data.js'
 
 type Row = [
   status: ActorStatus,

@@ -37,7 +37,6 @@ import { seedAfter } from '../common/random.js'
 import { isReservedType } from '../common/reserved-events.js'
 import { type ActorKind, BEGINNING, Body, type BodyDefinition, CANCELLED } from './body.js'
 import type { StoredCall } from './calls.js'
-import { callIn, isWaitingFor, LongData, listLengths } from './long-data.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { idBytes } from './pending-waits.js'
@@ -49,11 +48,12 @@ import {
   namesIn,
   readWorkflowState,
   splitWorkflowState,
-  type WorkflowData,
   WorkflowSnapshot,
   writeWorkflowState,
 } from './stored-workflow.js'
 import { type Settled, STOPPED } from './unwinding.js'
+import type { WorkflowData } from './workflow-data.js'
+import { callIn, isWaitingFor, LongData, listLengths } from './workflow-data.js'
 
 export interface WorkflowState {
   readonly recorded: RecordedSteps

@@ -18,10 +18,16 @@ import { packageVersion } from '../../util/package-version.js'
 import { duration, each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
 import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
 import { definitionsOf, exportedHooks } from '../input/definitions.js'
-import { type AccessFlags, type Listening, listeningOf, withAccessOptions } from '../input/tokens.js'
+import { type AccessFlags, listeningOf, withAccessOptions } from '../input/tokens.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
-import { CONSOLE_PORT, type HttpServer, serveConsole, serveLocally } from '../output/local-server.js'
+import {
+  CONSOLE_PORT,
+  type HttpServer,
+  type Listening,
+  serveConsole,
+  serveLocally,
+} from '../output/local-server.js'
 import { printError, printLine } from '../output/output.js'
 import { dataDirectory, pathOption } from '../sources/source.js'
 

@@ -8,19 +8,13 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { ROLES, type Role } from '../../../actors/contract/schema.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { AccessOptions } from '../../api/http/access.js'
+import type { Listening } from '../output/local-server.js'
 import { nonEmpty } from './arguments.js'
 
 export interface AccessFlags {
   readonly host?: string
   /** The path of a file. */
   readonly tokens?: string
-}
-
-/** How a server of the command line listens. */
-export interface Listening {
-  readonly host?: string | undefined
-  /** Absent without tokens. */
-  readonly authorize?: AccessOptions['authorize']
 }
 
 const SECRET_CHARS_MIN = 16

@@ -5,9 +5,16 @@ import type { IncomingMessage, RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { SetupError } from '../../../actors/errors/errors.js'
+import type { AccessOptions } from '../../api/http/access.js'
 import { HttpRefusal, replyError } from '../../api/http/replies.js'
 import { http } from '../../util/node-http.js'
-import type { Listening } from '../input/tokens.js'
+
+/** How a server of the command line listens. */
+export interface Listening {
+  readonly host?: string | undefined
+  /** Absent without tokens. */
+  readonly authorize?: AccessOptions['authorize']
+}
 
 const HOST = '127.0.0.1'
 /** Names of this machine in a `Host` or `Origin` header. */

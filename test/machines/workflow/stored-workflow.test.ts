@@ -3,12 +3,8 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { RecordedSteps } from '../../../machines/workflow/recorded-steps.js'
 import { RowWriter } from '../../../machines/workflow/row-writer.js'
-import {
-  callsIn,
-  type WorkflowData,
-  WorkflowSnapshot,
-  writeWorkflowState,
-} from '../../../machines/workflow/stored-workflow.js'
+import { callsIn, WorkflowSnapshot, writeWorkflowState } from '../../../machines/workflow/stored-workflow.js'
+import type { WorkflowData } from '../../../machines/workflow/workflow-data.js'
 
 const EMPTY: WorkflowData = { status: 'active', waits: [], receives: [], context: {}, events: [] }
 const RECORDED = RecordedSteps.none().head

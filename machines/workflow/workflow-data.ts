@@ -1,22 +1,31 @@
-/**
- * The data of an active workflow with many pending steps, events or calls. It shares these lists with the states before and
- * after it, and builds their plain form when one of them is read, usually once for a commit.
- */
+/** The data of a workflow, and its form for many pending steps, events or calls. */
+import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import type { VersionedMap } from '../../actors/util/versioned-map.js'
+import type { ActorStatus } from '../../actors/model/logic.js'
 import type { StoredCall } from './calls.js'
 import { type IndexedId, type MailboxData, mailboxDataOf, type SharedMailbox } from './mailbox.js'
-import type { WorkflowData } from './stored-workflow.js'
+import type { SharedWaits } from './pending-waits.js'
 
-export interface SharedWaits {
-  readonly byId: VersionedMap<string, unknown>
-  /** The distinct names of the steps, in order. */
-  readonly names: readonly string[]
-  readonly bytes: number
+/** The data of a workflow that can be read without its code. */
+export interface WorkflowData extends MailboxData {
+  readonly status: ActorStatus
+  /** Ids of the pending steps. */
+  readonly waits: readonly string[]
+  /** Types of the events that it is waiting to receive. */
+  readonly receives: readonly string[]
+  readonly context: unknown
+  /** Ids of the pending steps whose actors were asked to end; absent if there are none. */
+  readonly ending?: readonly string[] | undefined
+  readonly output?: unknown
+  readonly error?: ErrorValue
 }
 
 type ShortParts = Pick<WorkflowData, 'receives' | 'context' | 'ending'>
 
+/**
+ * The data of an active workflow with long lists. It shares them with the states before and after it, and builds their plain
+ * form when one of them is read, usually once for a commit.
+ */
 export class LongData implements WorkflowData {
   readonly status = 'active'
   readonly receives: readonly string[]
