@@ -231,7 +231,9 @@ export class Owners {
 }
 
 function noOwner(shard: number): UnavailableError {
-  return new UnavailableError(`the owner of shard ${shard}: no responders`)
+  return new UnavailableError(
+    `the owner of shard ${shard}: no responders; check that a member of the cluster is running`,
+  )
 }
 
 /** Fails at once instead of waiting for a reply that cannot come. */

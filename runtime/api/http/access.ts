@@ -10,6 +10,7 @@ import type { TypeView } from '../../../actors/contract/views.js'
 import { AccessError } from '../../../actors/errors/wire-error.js'
 import { CALLER_CHARS_MAX } from '../../../actors/model/caller.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { currentOrLast } from '../common/last-described.js'
 import type { HttpRequest } from './exchange.js'
 import { type Permission, permissionsFor } from './permissions.js'
 
@@ -51,6 +52,7 @@ export class Guard {
   readonly #api: Api
   readonly #deps: GuardDeps
   #types: { readonly at: number; readonly types: Promise<readonly TypeView[]> } | undefined
+  #lastTypes: readonly TypeView[] | undefined
 
   constructor(authorize: NonNullable<AccessOptions['authorize']>, api: Api, deps: GuardDeps) {
     this.#authorize = authorize
@@ -67,7 +69,7 @@ export class Guard {
     let caller = ''
     for await (const permission of permissionsFor(name, input, {
       api: this.#api,
-      types: () => this.#knownTypes(),
+      types: () => currentOrLast(name, this.#knownTypes(), this.#lastTypes, this.#deps.clock),
     }))
       caller = await this.any(request, permission)
     return caller
@@ -135,8 +137,13 @@ export class Guard {
   #knownTypes(): Promise<readonly TypeView[]> {
     const at = this.#deps.clock.elapsed()
     if (this.#types === undefined || at - this.#types.at > TYPES_CACHED_MS)
-      this.#types = { at, types: this.#api.describe().then(({ types }) => types) }
+      this.#types = { at, types: this.#describedTypes() }
     return this.#types.types
+  }
+
+  async #describedTypes(): Promise<readonly TypeView[]> {
+    this.#lastTypes = (await this.#api.describe()).types
+    return this.#lastTypes
   }
 }
 

@@ -8,6 +8,7 @@ import { limits } from '../../../actors/limits/limits.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { forwardingApi } from '../../api/common/forwarding-api.js'
+import { currentOrLast } from '../../api/common/last-described.js'
 import { redactingApi } from '../../api/common/redaction.js'
 import { NotRunningError } from '../../api/control/connection.js'
 import { controlApi } from '../../api/control/control-api.js'
@@ -111,19 +112,27 @@ async function serve(
 
 /** Also hides what the runtime hides, which may become more with each deploy. */
 function redactedAsDescribed(api: Api, hidden: Set<string>, clock: Clock): Api {
-  let checked = { at: Number.NEGATIVE_INFINITY, api }
-  const current = async () => {
+  // Until the names are known, the errors of schedules are left out, since they may quote hidden values.
+  const system: Api['system'] = async request => {
+    const view = await api.system(request)
+    return { ...view, schedules: view.schedules.map(({ failure: _, ...schedule }) => schedule) }
+  }
+  let checked = { at: Number.NEGATIVE_INFINITY, api: redactingApi({ ...api, system }, hidden) }
+  const described = async () => {
     if (clock.elapsed() - checked.at > DESCRIBED_MS) {
       for (const name of (await api.describe()).redact ?? []) hidden.add(name)
       checked = { at: clock.elapsed(), api: redactingApi(api, hidden) }
     }
     return checked.api
   }
+  const current = (name: VerbName) => currentOrLast(name, described(), checked.api, clock)
   async function* stream(name: VerbName, input: object) {
-    yield* callOn(await current(), name, input) as AsyncIterable<unknown>
+    yield* callOn(await current(name), name, input) as AsyncIterable<unknown>
   }
   return forwardingApi((name, input) =>
-    verbOf(name).stream === undefined ? current().then(one => callOn(one, name, input)) : stream(name, input),
+    verbOf(name).stream === undefined
+      ? current(name).then(one => callOn(one, name, input))
+      : stream(name, input),
   )
 }
 

@@ -6,7 +6,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { after, before, test } from 'node:test'
+import { after, before, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { assign } from '../../../cluster/members/assignment.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
@@ -178,7 +178,24 @@ test('members share the shards, commands find their actors, and a drained member
   assert.equal((await perdure('drain', 'nobody')).code, 1)
 })
 
-test('doctor passes a healthy cluster, and fails once no member runs the shards', async () => {
+/** Starts `perdure console` with a token, and returns a function that reads a route of its API. */
+async function startConsole(t: TestContext) {
+  const secret = 'a'.repeat(32)
+  const page = spawn(process.execPath, [cli, 'console', '--port', '0'], {
+    env: { ...env, PERDURE_TOKENS: `ann:view:${secret}` },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  t.after(() => page.kill())
+  const [banner] = (await once(createInterface(page.stdout), 'line')) as [string]
+  const headers = { authorization: `Bearer ${secret}` }
+  return async (route: string) =>
+    Object(await (await fetch(`${banner.split(' ').at(-1)}/-/api${route}`, { headers })).json())
+}
+
+test('doctor and the console show a healthy cluster, and then that no member runs the shards', async t => {
+  const read = await startConsole(t)
+  assert.deepEqual((await read('/actors/strict/k-3')).actor.context, { n: 2 })
+  assert.deepEqual((await read('/system')).system.notices, [])
   const well = await perdure('doctor', '--json')
   assert.equal(well.code, 0, well.out + well.err)
   const verdicts = new Map(well.lines.map(one => [one.about, one.verdict]))
@@ -195,6 +212,7 @@ test('doctor passes a healthy cluster, and fails once no member runs the shards'
   const bad = ill.lines.filter(one => one.verdict === 'bad').map(one => one.about)
   assert.deepEqual(bad, ['members', 'shards'])
   assert.match((await perdure('doctor')).out, /start one: 'perdure run <module> --nats/)
+  assert.match(JSON.stringify(await read('/system')), /no member owns them/)
 })
 
 test('--path takes precedence over NATS_URL; an embedded journal cannot join a cluster', async () => {
