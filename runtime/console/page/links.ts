@@ -11,7 +11,7 @@ export type FindParameters = Partial<
 }
 
 export const href = {
-  problems: () => '#/problems',
+  problems: (parameters: Parameters = {}) => linkTo('/problems', parameters),
   find: (parameters: FindParameters = {}) => linkTo('/find', parameters),
   /** @param address as the API gives it, percent-encoded */
   actor: (address: string, parameters: Parameters = {}) => linkTo(`/actors/${address}`, parameters),
@@ -31,7 +31,10 @@ addEventListener('hashchange', () => {
 export const path = computed(() => fragment.value.slice(1).split('?', 1)[0] || '/')
 
 /** The parameters of the current view. A component that reads them is rendered again when they change. */
-export const parameters = computed(() => new URLSearchParams(/\?(.*)/.exec(fragment.value)?.[1]))
+export const parameters = computed(() => {
+  const given = new URLSearchParams(/\?(.*)/.exec(fragment.value)?.[1])
+  return new URLSearchParams([...given].filter(([, value]) => value !== ''))
+})
 
 export function navigate(link: string, { replace = false } = {}): void {
   history[replace ? 'replaceState' : 'pushState'](null, '', link)

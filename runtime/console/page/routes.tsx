@@ -5,6 +5,7 @@ import { Route, Router, Switch } from 'wouter-preact'
 import { useProblems } from './api/runtime.js'
 import { href, navigate, path } from './links.js'
 import { Empty, Failed, Loading } from './ui/states.js'
+import { decoded } from './ui/text.js'
 import { View } from './ui/view.js'
 
 const Actor = lazy(async () => (await import('./views/actor/actor.js')).ActorView)
@@ -27,7 +28,7 @@ export function Routes() {
         <Route path="/actors/*">{({ '*': address }) => <Actor key={address} address={address!} />}</Route>
 
         <Route path="/types" component={Types} />
-        <Route path="/types/:type">{({ type }) => <Type key={type} type={decodeURIComponent(type)} />}</Route>
+        <Route path="/types/:type">{({ type }) => <Type key={type} type={decoded(type)} />}</Route>
         <Route path="/system" component={System} />
 
         <Route path="/audit" component={Audit} />

@@ -61,6 +61,19 @@ export async function problemTasks(t: TestContext, world: World): Promise<void> 
 
   if (world.isCluster) return
 
+  await t.test('a long key and a long message leave the rest of the page in view', async t => {
+    const key = 'f3a9'.repeat(40)
+    await world.failingOrders('proxy', [key], named('BadGateway', 'nginx '.repeat(1_000)))
+    t.after(() => runtime.actor(order, key).terminate('done'))
+    const tab = await world.open(t, '#/problems')
+    const group = groupOf(tab, 'BadGateway')
+    await tab.click(group.getByRole('button', { expanded: false }))
+    const button = (await group.getByRole('button', { name: 'Retry now' }).boundingBox())!
+    assert.ok(button.x + button.width < tab.page.viewportSize()!.width)
+    await tab.click(group.getByRole('row').getByRole('link'))
+    await tab.shows('Show 6,000 characters')
+  })
+
   await t.test('markup, control and direction characters stay text', async t => {
     const key = '<img src=x onerror=alert(1)>\u202E?#%/\u001b[2J'
     const shown = '<img src=x onerror=alert(1)>\\u202e?#%/\\u001b[2J'

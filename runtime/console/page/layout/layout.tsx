@@ -4,9 +4,9 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
 import { ApiError } from '../api/client.js'
 import { isConnected } from '../api/queries.js'
-import { useCaller, useIsReadOnly, useProblems } from '../api/runtime.js'
+import { useCaller, useDescription, useIsReadOnly, useProblems } from '../api/runtime.js'
 import { href, navigate, path } from '../links.js'
-import { Badge, Button } from '../ui/controls.js'
+import { Badge, Button, type Tone } from '../ui/controls.js'
 import { Overlays } from '../ui/dialog.js'
 import { Icon, type IconName } from '../ui/icon.js'
 import { Failed, Notice } from '../ui/states.js'
@@ -50,12 +50,7 @@ export function Layout({ children }: { children: ComponentChildren }) {
         </nav>
         <Account />
         <div class="sidebar-status">
-          <span
-            class="connection"
-            data-tone={isConnected.value ? (isReadOnly ? 'neutral' : 'success') : 'danger'}
-          >
-            {isConnected.value ? (isReadOnly ? 'Read-only' : 'Live') : 'Disconnected'}
-          </span>
+          <Connection isSignedOut={isSignedOut} />
           <Button
             variant="quiet"
             isSmall
@@ -81,6 +76,21 @@ export function Layout({ children }: { children: ComponentChildren }) {
       <Overlays />
     </div>
   )
+}
+
+function Connection({ isSignedOut }: { isSignedOut: boolean }) {
+  const { error } = useDescription()
+  const isReadOnly = useIsReadOnly()
+  const shown = (tone: Tone, text: string) => (
+    <span class="connection" data-tone={tone}>
+      {text}
+    </span>
+  )
+  if (!isConnected.value) return shown('danger', 'Disconnected')
+  if (isSignedOut) return shown('neutral', 'Signed out')
+  // The server responds, but its runtime or cluster does not.
+  if (error instanceof ApiError && error.status >= 500) return shown('danger', 'Unavailable')
+  return isReadOnly ? shown('neutral', 'Read-only') : shown('success', 'Live')
 }
 
 function ProblemCount() {

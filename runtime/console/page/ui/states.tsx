@@ -103,8 +103,9 @@ export function ActionError({ error }: { error: unknown }) {
   )
 }
 
-function messageOf(error: unknown): string {
+export function messageOf(error: unknown): string {
   const message = error instanceof Error ? error.message : String(error)
-  const sentence = message.charAt(0).toUpperCase() + message.slice(1)
+  // An address or a name from code keeps its case.
+  const sentence = message.replace(/^[a-z](?=[a-z]* )/, letter => letter.toUpperCase())
   return error instanceof ApiError && error.status === 0 ? `${sentence} Check that it is running.` : sentence
 }

@@ -4,13 +4,13 @@ import { decodeToken } from '../../../../actors/model/address.js'
 import { visible, visibleLines } from '../../../util/visible-text.js'
 import { href } from '../links.js'
 
+/** A table makes its columns as wide as their longest words, up to this length. */
+const LONG_WORD = /\S{29}/
+
 /** Shows control and direction characters as escapes, and keeps right-to-left text from reordering what is beside it. */
 export function Text({ children, lines }: { children: string; lines?: boolean }) {
-  return lines ? (
-    <bdi class="text lines">{visibleLines(children.replaceAll('\t', '  '))}</bdi>
-  ) : (
-    <bdi class="text">{visible(children)}</bdi>
-  )
+  const text = lines ? visibleLines(children.replaceAll('\t', '  ')) : visible(children)
+  return <bdi class={`text${lines ? ' lines' : ''}${LONG_WORD.test(text) ? ' long' : ''}`}>{text}</bdi>
 }
 
 /** `order/o 1` for `order/o%201`. */
@@ -24,6 +24,15 @@ export function ActorLink({ address, children }: { address: string; children?: s
       <Text>{children ?? addressText(address)}</Text>
     </a>
   )
+}
+
+/** A part of a link as it was before it was percent-encoded; as it is if someone has typed it without encoding. */
+export function decoded(part: string): string {
+  try {
+    return decodeURIComponent(part)
+  } catch {
+    return part
+  }
 }
 
 /** A state value as paths: `paying.charging, shipping`. */

@@ -31,7 +31,7 @@ function Node({ name, value, depth }: { name?: string; value: unknown; depth: nu
     return (
       <div class="json-leaf">
         {label}
-        <Leaf value={value} />
+        <Shortened text={valueText(value)} />
       </div>
     )
   const size = Object.keys(value).length
@@ -65,9 +65,8 @@ function Fields({ value, depth }: { value: object; depth: number }) {
   )
 }
 
-function Leaf({ value }: { value: unknown }) {
+function Shortened({ text }: { text: string }) {
   const [isWhole, setWhole] = useState(false)
-  const text = valueText(value)
   if (isWhole || text.length <= CHARS_SHOWN) return <Text lines>{text}</Text>
   return (
     <>
@@ -146,7 +145,7 @@ function Cause({ error, isInner }: { error: ErrorValue; isInner?: boolean }) {
         <strong class="error-name">
           <Text>{code === undefined ? name : `${name} (${code})`}</Text>
         </strong>{' '}
-        <Text lines>{message}</Text>
+        <Shortened text={message} />
       </p>
       {details !== undefined && <Json value={{ details }} depth={1} />}
       {[...(cause === undefined ? [] : [cause]), ...errors].map((inner, index) => (

@@ -32,9 +32,9 @@ export function View({ title, above, badges, description, actions, children }: V
             </h1>
             {badges}
           </div>
-          {description && <div class="muted">{description}</div>}
         </div>
-        {actions && <div class="row">{actions}</div>}
+        {description && <div class="muted view-description">{description}</div>}
+        {actions && <div class="row view-actions">{actions}</div>}
       </header>
       {children}
     </div>

@@ -166,7 +166,9 @@ function headingOf({ id, value, status, version, seq, at, pending, quarantine, s
       <>
         <StatusBadge status={status} />
         {quarantine && <Badge tone="warning">Quarantined</Badge>}
-        {pending?.some(one => one.state === 'waiting') && <Badge tone="warning">Retrying</Badge>}
+        {pending?.some(one => one.error !== undefined && one.state !== 'parked') && (
+          <Badge tone="warning">Retrying</Badge>
+        )}
       </>
     ),
     description: (

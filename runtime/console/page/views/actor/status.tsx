@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
 import type { ActorView, PendingView, TimerView } from '../../../../../actors/contract/views.js'
-import { childIdOf, parentOf } from '../../../../../actors/model/address.js'
+import { childIdOf, parentOf, typeOf } from '../../../../../actors/model/address.js'
 import { call } from '../../api/client.js'
 import { useAction } from '../../api/queries.js'
 import { href } from '../../links.js'
@@ -99,7 +99,7 @@ export function Status({ actor, rows, events, onSend, children: first }: StatusP
         />
       )}
       {soonest.slice(0, LINES_SHOWN).map((timer, index) => (
-        <Timer key={index} timer={timer} />
+        <Timer key={index} address={actor.id} timer={timer} />
       ))}
       {children.length > 0 && <Children addresses={children} />}
       {hidden > 0 && (
@@ -183,7 +183,7 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
       Retry now
     </Button>
   ) : (
-    state === 'parked' && <DeadLetterLink />
+    state === 'parked' && <DeadLetterLink address={actor.id} />
   )
   const hasBody = error !== undefined || heartbeat !== undefined
   const tone = state === 'parked' ? 'danger' : error === undefined ? 'info' : 'warning'
@@ -200,9 +200,9 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
   )
 }
 
-function DeadLetterLink() {
+function DeadLetterLink({ address }: { address: string }) {
   return (
-    <a class="button" href={href.problems()}>
+    <a class="button" href={href.problems({ kind: 'deadLetter', type: typeOf(address) })}>
       See its dead letter
     </a>
   )
@@ -225,7 +225,7 @@ export function Thrown({ error: { stack, ...error } }: { error: NonNullable<Time
   )
 }
 
-function Timer({ timer: { event, dueAt, to } }: { timer: TimerView }) {
+function Timer({ address, timer: { event, dueAt, to } }: { address: string; timer: TimerView }) {
   const title = (
     <>
       Timer <Name>{timerName(event)}</Name>{' '}
@@ -244,7 +244,7 @@ function Timer({ timer: { event, dueAt, to } }: { timer: TimerView }) {
     </>
   )
   if (dueAt === undefined)
-    return <Line tone="danger" icon="clock" title={title} actions={<DeadLetterLink />} />
+    return <Line tone="danger" icon="clock" title={title} actions={<DeadLetterLink address={address} />} />
   return <Line icon="clock" title={title} />
 }
 

@@ -5,7 +5,7 @@ import { useQuery } from '../../api/queries.js'
 import { href, parameters, setParameters } from '../../links.js'
 import { Badge, Button, type Tone } from '../../ui/controls.js'
 import { Empty, Loaded } from '../../ui/states.js'
-import { Ago, addressText, Text } from '../../ui/text.js'
+import { Ago, addressText, decoded, Text } from '../../ui/text.js'
 import { Card, type Column, Table, View } from '../../ui/view.js'
 
 const PAGE_RECORDS = 50
@@ -30,7 +30,7 @@ const CHANNELS: Readonly<Record<AuditRecord['via'], string>> = {
 const COLUMNS: readonly Column<AuditRecord>[] = [
   { title: 'When', cell: ({ at }) => <Ago at={at} /> },
   {
-    title: 'Who',
+    title: 'Caller',
     cell: ({ caller, via }) => (
       <div class="audit-cell">
         {caller === undefined ? (
@@ -70,7 +70,7 @@ const COLUMNS: readonly Column<AuditRecord>[] = [
         </a>
       ),
   },
-  { title: 'Why', cell: ({ reason }) => reason && <Text lines>{reason}</Text> },
+  { title: 'Reason', cell: ({ reason }) => reason && <Text lines>{reason}</Text> },
 ]
 
 export function AuditView() {
@@ -82,20 +82,25 @@ export function AuditView() {
   )
   const isFiltered = actor !== undefined || by !== undefined
   return (
-    <View title="Audit" description="Who asked for which operation, when and why. Newest first.">
+    <View title="Audit" description="Who asked for which operation, when and why.">
       <Filters key={`${actor} ${by}`} actor={actor} by={by} />
       <Loaded query={query}>
         {records =>
           records.length > 0 ? (
             <Records records={records} isFirstPage={after === undefined} />
           ) : isFiltered || after !== undefined ? (
-            <Empty title="No record matches" action={<a href={href.audit()}>Show all records</a>}>
-              Write an actor as type/key, and a caller by the exact name.
-            </Empty>
+            <Card>
+              <Empty title="No record matches" action={<a href={href.audit()}>Show all records</a>}>
+                Only operations and the events of signed-in callers are recorded. An actor is matched as
+                type/key, a caller by the exact name.
+              </Empty>
+            </Card>
           ) : (
-            <Empty title="No operation yet" icon="list">
-              Retries, resets, terminations and the events of signed-in callers will appear here.
-            </Empty>
+            <Card>
+              <Empty title="No operation yet" icon="list">
+                Retries, resets, terminations and the events of signed-in callers will appear here.
+              </Empty>
+            </Card>
           )
         }
       </Loaded>
@@ -105,13 +110,7 @@ export function AuditView() {
 
 /** @param actor a type, or an address as in links: percent-encoded, and perhaps of a child */
 function filterOf(actor: string | undefined): { type?: string; key?: string } {
-  const [type, key] = (actor?.split('/') ?? []).map(token => {
-    try {
-      return decodeURIComponent(token) || undefined
-    } catch {
-      return token
-    }
-  })
+  const [type, key] = (actor?.split('/') ?? []).map(token => decoded(token) || undefined)
   return { type, key }
 }
 

@@ -24,7 +24,7 @@ export function Results({ actors }: { actors: readonly ListedView[] }) {
       title: 'State',
       cell: actor => (
         <div class="find-state">
-          <Text>{stateText(actor.value)}</Text>
+          {actor.value !== actor.status && <Text>{stateText(actor.value)}</Text>}
           {failing.includes(actor) && <Reason address={actor.id} />}
         </div>
       ),

@@ -64,7 +64,8 @@ export function searchOf(parameters: URLSearchParams, types: readonly string[]):
       const named = types.find(one => text.startsWith(`${one}/`) && (type ?? one) === one)
       type ??= named
       prefix = named === undefined ? value : value.slice(named.length + 1)
-    } else if (text.trimEnd().endsWith(sign!) && value === '') problem = `Add a value after '${text.trim()}'.`
+    } else if (text.trimEnd().endsWith(sign!) && value === '')
+      problem = `Add a value after '${text.trim()}', or put it in double quotes if it is a key.`
     else
       try {
         where = withCondition(text.replace(/^([^"]*"[^"]*)$/, '$1"'), where)

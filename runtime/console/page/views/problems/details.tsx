@@ -5,7 +5,7 @@ import { call } from '../../api/client.js'
 import { useAction, useQuery } from '../../api/queries.js'
 import { Button } from '../../ui/controls.js'
 import { confirm, toast } from '../../ui/dialog.js'
-import { ActionError, Loaded } from '../../ui/states.js'
+import { Loaded, messageOf } from '../../ui/states.js'
 import { ActorLink, Ago, addressText, Countdown, Text } from '../../ui/text.js'
 import { ErrorDetails, Json } from '../../ui/values.js'
 import { type Column, Table } from '../../ui/view.js'
@@ -48,9 +48,14 @@ function Members({ problem: { id, kind, count, example } }: { problem: ProblemVi
     { keepsPrevious: true },
   )
   const retrying = useAction(async ({ address, letter }: ProblemMember) => {
-    if (letter === undefined) await call('retry', { address })
-    else await call('retryDeadLetter', { id: letter })
-    toast(`Retried ${addressText(address)}`)
+    try {
+      if (letter === undefined) await call('retry', { address })
+      else await call('retryDeadLetter', { id: letter })
+      toast(`Retried ${addressText(address)}.`)
+    } catch (error) {
+      // A dead letter that fails in another way leaves this group, which may then be gone.
+      toast(messageOf(error), 'danger')
+    }
   })
   const columns: (Column<ProblemMember> | false)[] = [
     {
@@ -74,7 +79,7 @@ function Members({ problem: { id, kind, count, example } }: { problem: ProblemVi
       cell: ({ attempt }) => attempt,
     },
     kind === 'retrying' && {
-      title: 'Next try',
+      title: 'Next attempt',
       cell: ({ dueAt }) => (dueAt === undefined ? 'running' : <Countdown to={dueAt} />),
     },
     kind !== 'failed' && {
@@ -100,7 +105,6 @@ function Members({ problem: { id, kind, count, example } }: { problem: ProblemVi
   ]
   return (
     <div class="stack">
-      <ActionError error={retrying.error} />
       <Loaded query={query}>
         {members => (
           <div class="card">
@@ -149,6 +153,6 @@ function drop({ address, letter }: ProblemMember): void {
     isDangerous: true,
     reason: 'optional',
     run: reason => call('dropDeadLetter', { id: letter!, reason: reason || undefined }),
-    done: 'The dead letter is dropped',
+    done: 'The dead letter is dropped.',
   })
 }

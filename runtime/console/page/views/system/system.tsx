@@ -17,7 +17,7 @@ export function SystemView() {
   const doctor = useDoctor()
   const critical = doctor.query.data?.filter(one => one.verdict === 'bad') ?? []
   return (
-    <View title="System">
+    <View title="System" description="Load, queues, schedules and health checks.">
       {critical.length > 0 && (
         <Notice tone="danger">
           Doctor found critical problems with <Text>{critical.map(one => one.about).join(', ')}</Text>. Its

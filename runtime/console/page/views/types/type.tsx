@@ -361,7 +361,7 @@ function fieldsOf(schema: DefinitionView['input']): string {
 function howItRuns({ kind, isEach, attempts, attemptMs, queue, actorType }: SourceView): string {
   const parts = [
     kind === 'child' ? 'as a child' : actorType !== undefined && `${kind}s ${actorType}`,
-    attempts !== undefined && (attempts === 1 ? '1 attempt' : `up to ${attempts} attempts`),
+    attempts !== undefined && (attempts === 1 ? '1 attempt' : `up to ${formatCount(attempts)} attempts`),
     attemptMs !== undefined && `timeout ${formatDuration(attemptMs)}`,
     queue !== undefined && (queue === '*' ? 'on a queue' : `on queue ${queue}`),
     isEach === true && 'for each item',
