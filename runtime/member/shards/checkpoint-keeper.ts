@@ -2,7 +2,8 @@
  * Makes checkpoints of shards on this member, and purges from the log what the checkpoints make unnecessary.
  *
  * The standby of a shard makes its checkpoints, in a thread of its own. The owner does it when there is no other member, or when a checkpoint is
- * long overdue, or when the log was recreated and has none: no other member could start the shard.
+ * long overdue. When the log was recreated and has none, no other member could start the shard: any member whose journal has reached the
+ * new log makes one at once, since the member that should own the shard may be waiting for it.
  * Then the owner raises the floor of the log to the oldest checkpoint kept. Conditions: there are as many complete checkpoints as are
  * kept, and a member other than the owner has made one of them, if there is another; so the purged history is in two journals.
  */
@@ -66,8 +67,11 @@ export class CheckpointKeeper {
   readonly #bytes = new Map<number, { readonly checkpoint: string | undefined; readonly bytes: number }>()
   /** Sequence up to which this member has purged each shard's log. */
   readonly #floors = new Map<number, number>()
+  /** Shards that were seen to have a checkpoint in this incarnation of the log. */
+  readonly #checkpointed = new Set<number>()
   #shards: () => Iterable<KeptShard> = () => []
   #cancel = () => {}
+  #cancelFirst = () => {}
   #lastTurn: Promise<unknown> = Promise.resolve()
 
   constructor(deps: CheckpointKeeperDeps) {
@@ -77,12 +81,14 @@ export class CheckpointKeeper {
   start(shards: () => Iterable<KeptShard>): void {
     this.#shards = shards
     this.#schedule()
+    if (this.#deps.incarnation > 1) this.#scheduleFirst(this.#deps.limits.shardRetryMs)
   }
 
   /** Resolves when no checkpoint is being made and no journal is read for one. Requests to the servers are not awaited. */
   async stop(): Promise<void> {
     this.#stopped.abort(new Error('the member is stopping'))
     this.#cancel()
+    this.#cancelFirst()
     await this.#deps.files.close()
   }
 
@@ -115,6 +121,22 @@ export class CheckpointKeeper {
     })
   }
 
+  /** Other members wait for a shard's first checkpoint in a recreated log, so it is tried until it exists, with growing pauses. */
+  #scheduleFirst(pauseMs: number): void {
+    if (this.#stopped.signal.aborted) return
+    const { clock, limits, incarnation } = this.#deps
+    this.#cancelFirst = clock.after(pauseMs, async () => {
+      let nextMs = limits.shardRetryMs
+      for (const shard of [...this.#shards()].filter(one => !this.#checkpointed.has(one.number)))
+        await this.#loggingFailure(shard.number, async () => {
+          if (shard.journal?.logPosition?.incarnation !== incarnation) return
+          nextMs = Math.min(2 * pauseMs, limits.imageLookMs)
+          await this.inTurn(() => this.#keep(shard))
+        })
+      this.#scheduleFirst(nextMs)
+    })
+  }
+
   /** Handles one shard after the other. Never rejects. */
   async #checkAll(): Promise<void> {
     for (const shard of [...this.#shards()]) {
@@ -144,11 +166,12 @@ export class CheckpointKeeper {
     if (journal?.logPosition?.incarnation !== this.#deps.incarnation) return
     // Read before the first await, since the journal may be closed later.
     const reached = { position: journal.position, bytes: journal.bytes() }
-    const { checkpoints } = this.#deps
+    const { checkpoints, incarnation } = this.#deps
     const kept = await checkpoints.kept(number)
     const good = await this.#usable(number, kept)
     const times = this.#timesDue(number, reached, good[0])
-    const isFirstAfterLoss = shard.isOwned && this.#deps.incarnation > 1 && good.length === 0
+    if (good.length > 0) this.#checkpointed.add(number)
+    const isFirstAfterLoss = incarnation > 1 && good.length === 0
     const isDue = (isFirstAfterLoss || times >= this.#overdueFactor(shard)) && this.#isReadableByAll()
     if (isDue) {
       shard.journal?.flush()

@@ -1,6 +1,8 @@
 /** A cluster whose streams were lost: restored from NATS's own snapshots, or continued from a member's journals. */
 import assert from 'node:assert/strict'
+import { mkdir, rmdir } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'
+import { assign } from '../../../cluster/members/assignment.js'
 import type { Runtime } from '../../../runtime/index.js'
 import { account, all, OPENING } from '../../support/bank.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
@@ -121,3 +123,26 @@ test('after an accepted loss, members with a shorter journal or none join, and a
     assert.equal(world.warnings.filter(({ message }) => message.includes('the event log was lost')).length, 1)
   }
 })
+
+for (const restarts of [false, true])
+  test(`the first checkpoint after a loss is made after a failure, ${restarts ? 'by a member that no longer owns the shard' : 'before the next periodic check'}`, async t => {
+    const world = await RepairWorld.open(t, [account])
+    const members = ['m1', 'm2'].map(id => ({ id, weight: 1 }))
+    const { owner: joining, standby: continuing } = assign(members, 1)[0]!
+    await book(await world.start(continuing!), 'before')
+    await world.stopAll()
+    await removeStreams(t, world.server.url)
+
+    const obstacle = `${world.shard(continuing!)}.image.db`
+    await mkdir(obstacle)
+    const limits = { logRemadeWaitMs: 1, imageLookMs: NEVER_MS }
+    await world.start(continuing!, { acceptLogLoss: true }, limits)
+    await until(() => world.warnings.find(({ message }) => message.includes('could not create a checkpoint')))
+    if (restarts) await world.stopAll()
+    await rmdir(obstacle)
+
+    const member = await world.start(joining!, {}, limits)
+    if (restarts) await world.start(continuing!, {}, limits)
+    await until(() => member.owned.length > 0 || undefined)
+    assert.equal(await member.actor(account, 'ann').select('balance'), OPENING + 1)
+  })
