@@ -57,6 +57,7 @@
  *    `Command.caller` and `Commit.audit` (audit.ts), and the request `audit` between members. Older members ignore the header `Perdure-Caller`
  *    and `caller` in requests, so those are sent at once.
  *    `isForEnd` in the request `follow`, which older members ignore.
+ *    The requests `definition`, `system`, `doctor` and `timeline`, and the order `longest`, which older members refuse.
  *    Baggage in trace contexts (trace-context.ts).
  *    `DeadLetter.heldFor`, `Command.callerVersion` and `Command.heldAs`. Older members ignore the header `Perdure-Version` and the `previous`
  *    of a heartbeat, so those are sent at once.

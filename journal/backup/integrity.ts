@@ -82,7 +82,7 @@ function findDamagedRecords(db: Connection, files: JournalFiles): Address[] {
 export function assertChainIntact(db: Connection, files: JournalFiles, end: HighWaterMark): void {
   const segments = new SegmentTable(db, files.journal)
   let number = segments.base()?.number ?? 0
-  for (const { stub } of segments.walkFrom(1)) number = stub.number
+  for (const { header } of segments.walkFrom(1)) number = header.number
   if (number !== end.number)
     throw new SetupError(
       'JournalCorrupt',

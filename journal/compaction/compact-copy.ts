@@ -159,7 +159,7 @@ function completeCopy(source: Connection, file: string): void {
   try {
     const [original, copied] = [new SegmentTable(source, source.name), new SegmentTable(db, file)]
     const end = endOf(copied.newest())
-    if (end.number > 0 && original.stub(end.number)?.hash.equals(end.hash) !== true)
+    if (end.number > 0 && original.header(end.number)?.hash.equals(end.hash) !== true)
       throw new SetupError('JournalCorrupt', `${file} differs from the journal at commit ${end.number}`, {
         file,
       })

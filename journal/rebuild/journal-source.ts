@@ -181,12 +181,12 @@ export class JournalSource {
 
   /** In the order of storage. @throws SetupError `JournalCorrupt` */
   *entries(): Generator<SourceEntry> {
-    for (const { stub, entries } of this.#segments.walkFrom(1)) {
+    for (const { header, entries } of this.#segments.walkFrom(1)) {
       if (entries === undefined) continue
       const { published } = tailOf(entries)
       let next = 0
       for (const index of keptIndexes(entries)) {
-        const location = stub.first + index
+        const location = header.first + index
         const events: PublishedEvent[] = []
         for (; next < published.length && published[next]!.position <= location; next++)
           if (published[next]!.position === location) events.push(published[next]!)

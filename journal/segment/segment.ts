@@ -104,7 +104,7 @@ function frameStart(joined: Buffer, index: number): number {
 }
 
 /** The part of a segment that remains when its buffers are deleted. */
-export interface SegmentStub {
+export interface SegmentHeader {
   /** From 1, without gaps. */
   readonly number: number
   /** Positions of its first and last entry; `last` is `first - 1` when it has none. */
@@ -129,7 +129,7 @@ export interface PackedSegment {
   readonly hasLetters?: boolean
 }
 
-export type Segment = SegmentStub & PackedSegment
+export type Segment = SegmentHeader & PackedSegment
 
 export interface SegmentRecord {
   /** As `writeRecord` wrote it. */
@@ -324,7 +324,7 @@ export function sealSegment(packed: PackedSegment, before: Buffer): Segment {
   return { ...fields, hash: chainHash(before, fields) }
 }
 
-export function chainHash(before: Buffer, fields: Omit<SegmentStub, 'hash'>): Buffer {
+export function chainHash(before: Buffer, fields: Omit<SegmentHeader, 'hash'>): Buffer {
   const { number, first, last, at, entriesHash, recordsHash } = fields
   return sha256(
     Buffer.concat([before, Buffer.from(`${number} ${first} ${last} ${at}`), entriesHash, recordsHash]),

@@ -54,7 +54,7 @@ import {
   type PackedSegment,
   packSegment,
   pendingBytes,
-  type SegmentStub,
+  type SegmentHeader,
   tailOf,
   unpackPending,
 } from '../segment/segment.js'
@@ -340,27 +340,27 @@ export class SqliteJournal implements Journal {
   }
 
   commits(after: number): IterableIterator<StoredCommit> {
-    return storedCommits(this.#walk(after, stub => this.#readers.segments.kept(stub)))
+    return storedCommits(this.#walk(after, header => this.#readers.segments.kept(header)))
   }
 
   published(after: number): IterableIterator<CommitEvents> {
-    return this.#walk(after, stub => {
-      const entries = this.#readers.segments.readEntries(stub)
-      return { last: stub.last, published: entries === undefined ? [] : tailOf(entries).published }
+    return this.#walk(after, header => {
+      const entries = this.#readers.segments.readEntries(header)
+      return { last: header.last, published: entries === undefined ? [] : tailOf(entries).published }
     })
   }
 
   /** Reads each retained segment that ends after a position. */
-  *#walk<Item>(after: number, read: (stub: SegmentStub) => Item): IterableIterator<Item> {
+  *#walk<Item>(after: number, read: (header: SegmentHeader) => Item): IterableIterator<Item> {
     this.flush()
-    let stub = this.#read(() =>
+    let header = this.#read(() =>
       this.#readers.segments.next(this.#readers.segments.at(after)?.number ?? Number.MAX_SAFE_INTEGER),
     )
     // A commit may be in the file before the writer has reported it. It must stay invisible until then.
-    while (stub !== undefined && stub.number <= this.#end.number) {
-      const current = stub
-      if (stub.first > after || stub.last > after) yield this.#read(() => read(current))
-      stub = this.#read(() => this.#readers.segments.next(current.number + 1))
+    while (header !== undefined && header.number <= this.#end.number) {
+      const current = header
+      if (header.first > after || header.last > after) yield this.#read(() => read(current))
+      header = this.#read(() => this.#readers.segments.next(current.number + 1))
     }
   }
 
@@ -428,7 +428,7 @@ export class SqliteJournal implements Journal {
     for (;;) {
       const { value, done } = this.#read(() => segments.next())
       if (done) return last
-      last = value.stub.last
+      last = value.header.last
     }
   }
 

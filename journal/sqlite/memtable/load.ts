@@ -7,10 +7,10 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import type { Connection } from '../../files/database.js'
 import type { JournalFiles } from '../../files/directory.js'
 import { type HighWaterMark, readHighWater } from '../../files/high-water.js'
-import { chainStart, type Segment, type SegmentStub } from '../../segment/segment.js'
+import { chainStart, type Segment, type SegmentHeader } from '../../segment/segment.js'
 import type { SegmentTable } from '../tables/segment-table.js'
 
-export function endOf(newest: SegmentStub | undefined): HighWaterMark {
+export function endOf(newest: SegmentHeader | undefined): HighWaterMark {
   if (newest === undefined) return { number: 0, position: 0, hash: chainStart }
   return { number: newest.number, position: newest.last, hash: newest.hash }
 }
@@ -43,7 +43,7 @@ export function checkHighWater(
         to: mark.position,
       },
     )
-  const marked = segments.stub(mark.number)
+  const marked = segments.header(mark.number)
   if (marked?.hash.equals(mark.hash)) return
   // The mark may lag so far that its commit was removed since. `next` checks that the gap is covered by a hash.
   if (marked === undefined && segments.next(mark.number)?.keptHash) return
@@ -85,10 +85,10 @@ export function* unmaterializedSegments(db: Connection, segments: SegmentTable):
 
 /** The commits after the one of that number, with their records. @throws SetupError `JournalCorrupt` */
 export function* segmentsWithRecords(segments: SegmentTable, after: number): IterableIterator<Segment> {
-  for (const { stub, entries, records } of segments.walkFrom(after + 1)) {
+  for (const { header, entries, records } of segments.walkFrom(after + 1)) {
     if (entries === undefined || records === undefined)
-      throw segments.corrupt(stub, 'its entries or records are missing')
-    yield { ...stub, entries, records }
+      throw segments.corrupt(header, 'its entries or records are missing')
+    yield { ...header, entries, records }
   }
 }
 

@@ -145,8 +145,8 @@ export class Derived {
     let count = 0
     for (const [, position] of this.#pageEntries(address)) {
       const entry = unlessDamaged(() => {
-        const stub = this.#segments.at(position)!
-        return entryAt(this.#segments.entries(stub)!, position - stub.first)
+        const header = this.#segments.at(position)!
+        return entryAt(this.#segments.entries(header)!, position - header.first)
       })
       if (entry === undefined || ++count > ERROR_ENTRIES_MAX) return
       yield entry

@@ -66,13 +66,13 @@ export class HistoryTable {
   }
 
   #add(into: EntryPage, position: number): void {
-    const stub = this.#segments.at(position)
-    const bytes = stub && this.#segments.entries(stub)
-    if (stub === undefined || bytes === undefined)
+    const header = this.#segments.at(position)
+    const bytes = header && this.#segments.entries(header)
+    if (header === undefined || bytes === undefined)
       throw new Error(
         `the entry at position ${position} is listed in a history page, but its segment is missing`,
       )
-    const index = position - stub.first
+    const index = position - header.first
     into.add(entryAt(bytes, index), entryBytes(bytes, index))
   }
 }

@@ -87,11 +87,11 @@ export class Readers {
 /** Decodes the retained commits of a journal, in order. */
 export function* storedCommits(segments: Iterable<KeptSegment>): IterableIterator<StoredCommit> {
   const walked = new WalkedRecords()
-  for (const { stub, entries, records } of segments) {
+  for (const { header, entries, records } of segments) {
     if (entries === undefined) continue
     yield {
-      first: stub.first,
-      at: stub.at,
+      first: header.first,
+      at: header.at,
       entries: keptIndexes(entries).map(index => entryAt(entries, index)),
       ...tailOf(entries),
       records: records === undefined ? [] : walked.next(records),

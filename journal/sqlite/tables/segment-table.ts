@@ -24,7 +24,7 @@ import {
   chainStart,
   firstAddressIn,
   type Segment,
-  type SegmentStub,
+  type SegmentHeader,
   sha256,
 } from '../../segment/segment.js'
 import { readCheckpointBase } from './facts.js'
@@ -42,7 +42,7 @@ const NO_NEW_SEGMENTS = `(SELECT ${STORED}, NULL AS base, NULL AS entries, NULL 
 const MERGED_MAX = 256
 
 /** A segment with the row before it, read together because the writer may merge rows at any time. */
-interface LinkedStub extends SegmentStub {
+interface LinkedHeader extends SegmentHeader {
   readonly keptHash: Buffer | null
   readonly beforeNumber: number | null
   readonly beforeHash: Buffer | null
@@ -50,7 +50,7 @@ interface LinkedStub extends SegmentStub {
 
 /** Entries are kept until they are pruned, records until they are materialized. */
 export interface KeptSegment {
-  readonly stub: SegmentStub
+  readonly header: SegmentHeader
   readonly entries: Buffer | undefined
   readonly records: Buffer | undefined
 }
@@ -179,22 +179,22 @@ export class SegmentTable {
     return this.#isCurrent ? compressed(bytes) : bytes
   }
 
-  stub(number: number): SegmentStub | undefined {
-    return this.#byNumber.get({ number }) as SegmentStub | undefined
+  header(number: number): SegmentHeader | undefined {
+    return this.#byNumber.get({ number }) as SegmentHeader | undefined
   }
 
   /** The commit after which the chain starts; undefined if the chain is complete. */
-  base(): SegmentStub | undefined {
-    return this.#base === 0 ? undefined : this.stub(this.#base)
+  base(): SegmentHeader | undefined {
+    return this.#base === 0 ? undefined : this.header(this.#base)
   }
 
-  newest(): SegmentStub | undefined {
-    return this.#newest.get() as SegmentStub | undefined
+  newest(): SegmentHeader | undefined {
+    return this.#newest.get() as SegmentHeader | undefined
   }
 
   /** The segment an entry is in; undefined past the end. */
-  at(position: number): SegmentStub | undefined {
-    const find = () => this.#byPosition.get(position) as SegmentStub | undefined
+  at(position: number): SegmentHeader | undefined {
+    const find = () => this.#byPosition.get(position) as SegmentHeader | undefined
     const old = find()
     if (old !== undefined) return old
     const found = this.#newAt(position)
@@ -203,27 +203,27 @@ export class SegmentTable {
   }
 
   /** A binary search, since an index would cost each commit another page. */
-  #newAt(position: number): SegmentStub | undefined {
+  #newAt(position: number): SegmentHeader | undefined {
     const firstFrom = this.#prepare(
       `SELECT ${COLUMNS} FROM ${this.#newSegments} WHERE number >= ? ORDER BY number LIMIT 1`,
     )
-    const oldest = firstFrom.get(0) as SegmentStub | undefined
+    const oldest = firstFrom.get(0) as SegmentHeader | undefined
     let found = this.newest()
     if (oldest === undefined || found === undefined || found.last < position) return undefined
     for (let [from, to] = [oldest.number, found.number]; from < to; ) {
       const middle = Math.floor((from + to) / 2)
-      const stub = firstFrom.get(middle) as SegmentStub | undefined
-      if (stub !== undefined && stub.last < position) from = middle + 1
-      else [to, found] = [middle, stub]
+      const header = firstFrom.get(middle) as SegmentHeader | undefined
+      if (header !== undefined && header.last < position) from = middle + 1
+      else [to, found] = [middle, header]
     }
     return found
   }
 
   /** Verified entry bytes; undefined when they are pruned. */
-  entries(stub: SegmentStub): Buffer | undefined {
-    const cached = this.#cache.get(stub.number)
+  entries(header: SegmentHeader): Buffer | undefined {
+    const cached = this.#cache.get(header.number)
     if (cached !== undefined) return cached
-    const bytes = this.readEntries(stub)
+    const bytes = this.readEntries(header)
     if (bytes === undefined) return undefined
     if (this.#cache.size >= ENTRIES_CACHED_MAX) {
       for (const oldest of this.#cache.keys()) {
@@ -231,7 +231,7 @@ export class SegmentTable {
         break
       }
     }
-    this.#cache.set(stub.number, bytes)
+    this.#cache.set(header.number, bytes)
     return bytes
   }
 
@@ -240,42 +240,42 @@ export class SegmentTable {
    * @throws SetupError `JournalCorrupt` with the positions of the first segment that fails verification.
    */
   *walkFrom(from: number): IterableIterator<KeptSegment> {
-    for (let stub = this.next(from); stub !== undefined; stub = this.next(stub.number + 1))
-      yield this.kept(stub)
+    for (let header = this.next(from); header !== undefined; header = this.next(header.number + 1))
+      yield this.kept(header)
   }
 
-  kept(stub: SegmentStub): KeptSegment {
-    return { stub, entries: this.readEntries(stub), records: this.#readRecords(stub) }
+  kept(header: SegmentHeader): KeptSegment {
+    return { header, entries: this.readEntries(header), records: this.#readRecords(header) }
   }
 
   /**
    * The first segment from a number on.
    * @throws SetupError `JournalCorrupt` when it does not follow from the row before it.
    */
-  next(from: number): LinkedStub | undefined {
-    const stub = this.#linked.get({ from: Math.max(from, this.#base + 1) }) as LinkedStub | undefined
-    if (stub === undefined) return undefined
-    const before = stub.beforeHash ?? chainStart
-    if ((stub.beforeNumber ?? 0) < stub.number - 1) {
-      if (stub.keptHash?.equals(gapHash(before, stub)) !== true)
-        throw this.corrupt(stub, `the preceding segment ${stub.number - 1} is missing`)
-    } else if (!chainHash(before, stub).equals(stub.hash))
-      throw this.corrupt(stub, 'its hash does not chain to the previous commit')
-    return stub
+  next(from: number): LinkedHeader | undefined {
+    const header = this.#linked.get({ from: Math.max(from, this.#base + 1) }) as LinkedHeader | undefined
+    if (header === undefined) return undefined
+    const before = header.beforeHash ?? chainStart
+    if ((header.beforeNumber ?? 0) < header.number - 1) {
+      if (header.keptHash?.equals(gapHash(before, header)) !== true)
+        throw this.corrupt(header, `the preceding segment ${header.number - 1} is missing`)
+    } else if (!chainHash(before, header).equals(header.hash))
+      throw this.corrupt(header, 'its hash does not chain to the previous commit')
+    return header
   }
 
   /** Replaces a segment's entries by the `live` ones that remain. */
-  rewrite(stub: SegmentStub, entries: Buffer, live: number): void {
+  rewrite(header: SegmentHeader, entries: Buffer, live: number): void {
     this.#prepare('UPDATE segment_entries SET bytes = ? WHERE number = ?').run(
       this.#stored(entries),
-      stub.number,
+      header.number,
     )
-    this.#mark(stub, live, remainderHash(stub, entries))
+    this.#mark(header, live, remainderHash(header, entries))
   }
 
-  empty(stub: SegmentStub): void {
-    this.#deleteEntries(stub.number, stub.number)
-    this.#mark(stub, 0, null)
+  empty(header: SegmentHeader): void {
+    this.#deleteEntries(header.number, header.number)
+    this.#mark(header, 0, null)
   }
 
   /** Deletes all but the last of the empty materialized segments around `number`. Returns the number of the last. */
@@ -304,33 +304,34 @@ export class SegmentTable {
     this.#prepare('DELETE FROM segment_entries WHERE number BETWEEN ? AND ?').run(from, to)
   }
 
-  #mark({ number }: SegmentStub, live: number, keptHash: Buffer | null): void {
+  #mark({ number }: SegmentHeader, live: number, keptHash: Buffer | null): void {
     this.#prepare('UPDATE segment SET live = ?, kept_hash = ? WHERE number = ?').run(live, keptHash, number)
   }
 
   /** Like `entries`, without the cache. */
-  readEntries(stub: SegmentStub): Buffer | undefined {
-    const row = this.#entries.get({ number: stub.number }) as
+  readEntries(header: SegmentHeader): Buffer | undefined {
+    const row = this.#entries.get({ number: header.number }) as
       | { bytes: Buffer; keptHash: Buffer | null }
       | undefined
     if (row === undefined) return undefined
     const bytes = decompressed(row.bytes)
     const isIntact =
-      bytes && (row.keptHash?.equals(remainderHash(stub, bytes)) ?? sha256(bytes).equals(stub.entriesHash))
-    if (!isIntact) throw this.corrupt(stub, 'its entries do not match their hash')
+      bytes &&
+      (row.keptHash?.equals(remainderHash(header, bytes)) ?? sha256(bytes).equals(header.entriesHash))
+    if (!isIntact) throw this.corrupt(header, 'its entries do not match their hash')
     return bytes
   }
 
-  #readRecords(stub: SegmentStub): Buffer | undefined {
-    const stored = this.#records.get({ number: stub.number }) as RecordsRow | undefined
+  #readRecords(header: SegmentHeader): Buffer | undefined {
+    const stored = this.#records.get({ number: header.number }) as RecordsRow | undefined
     if (stored === undefined) return undefined
     const bytes = recordsOf(stored)
-    if (bytes === undefined || !sha256(bytes).equals(stub.recordsHash))
-      throw this.corrupt(stub, 'its records do not match their hash')
+    if (bytes === undefined || !sha256(bytes).equals(header.recordsHash))
+      throw this.corrupt(header, 'its records do not match their hash')
     return bytes
   }
 
-  corrupt({ number, first, last }: SegmentStub, reason: string): SetupError {
+  corrupt({ number, first, last }: SegmentHeader, reason: string): SetupError {
     return new SetupError(
       'JournalCorrupt',
       `${this.#file}: the commit of positions ${first} to ${last} is damaged: ${reason}`,
@@ -355,10 +356,10 @@ function recordsOf({ bytes, base }: RecordsRow): Buffer | undefined {
   }
 }
 
-function remainderHash({ hash }: SegmentStub, entries: Buffer): Buffer {
+function remainderHash({ hash }: SegmentHeader, entries: Buffer): Buffer {
   return sha256(Buffer.concat([hash, sha256(entries)]))
 }
 
-function gapHash(before: Buffer, stub: SegmentStub): Buffer {
-  return sha256(Buffer.concat([stub.hash, chainHash(before, stub)]))
+function gapHash(before: Buffer, header: SegmentHeader): Buffer {
+  return sha256(Buffer.concat([header.hash, chainHash(before, header)]))
 }

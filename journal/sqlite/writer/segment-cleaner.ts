@@ -10,7 +10,7 @@
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { Connection, Statement } from '../../files/database.js'
 import { entryHead } from '../../segment/rows.js'
-import { entryBytesAt, keptIndexes, type SegmentStub, withEntriesAt } from '../../segment/segment.js'
+import { entryBytesAt, keptIndexes, type SegmentHeader, withEntriesAt } from '../../segment/segment.js'
 import { materializedFact } from '../memtable/load.js'
 import type { Damage } from '../tables/actor-table.js'
 import type { SegmentTable } from '../tables/segment-table.js'
@@ -91,41 +91,41 @@ export class SegmentCleaner {
   /** Returns the number of entries looked at; undefined when nothing is queued. */
   #cleanQueued(materialized: number, emptied: number[]): number | undefined {
     const position = this.#nextPosition.get(this.#after) as number | null
-    const stub = position === null ? undefined : this.#segments.at(position)
-    if (stub === undefined || stub.number > materialized) return undefined
-    const removed = new Set(this.#takePositions.all(position, stub.last) as number[])
-    this.#after = stub.last
-    return this.#rewrite(stub, emptied, at => !removed.has(at))
+    const header = position === null ? undefined : this.#segments.at(position)
+    if (header === undefined || header.number > materialized) return undefined
+    const removed = new Set(this.#takePositions.all(position, header.last) as number[])
+    this.#after = header.last
+    return this.#rewrite(header, emptied, at => !removed.has(at))
   }
 
   /** For a segment whose removed entries are unknown: determines them from the actors' histories. */
   #cleanUnchecked(materialized: number, emptied: number[]): number | undefined {
     const number = this.#takeUnchecked.get(materialized) as number | undefined
     if (number === undefined) return undefined
-    const stub = this.#segments.stub(number)
-    if (stub === undefined) return 0
-    return this.#rewrite(stub, emptied, (position, entries) => {
-      const { address } = entryHead(entryBytesAt(entries, position - stub.first))
+    const header = this.#segments.header(number)
+    if (header === undefined) return 0
+    return this.#rewrite(header, emptied, (position, entries) => {
+      const { address } = entryHead(entryBytesAt(entries, position - header.first))
       const first = this.#firstPosition.get(address) as number | undefined
       return first !== undefined && first <= position
     })
   }
 
   #rewrite(
-    stub: SegmentStub,
+    header: SegmentHeader,
     emptied: number[],
     isKept: (position: number, entries: Buffer) => boolean,
   ): number {
     this.#unlessDamaged(() => {
-      const entries = this.#segments.readEntries(stub)
+      const entries = this.#segments.readEntries(header)
       if (entries === undefined) return
-      const kept = keptIndexes(entries).filter(index => isKept(stub.first + index, entries))
+      const kept = keptIndexes(entries).filter(index => isKept(header.first + index, entries))
       if (kept.length > 0)
-        return this.#segments.rewrite(stub, withEntriesAt(entries, stub.first, kept), kept.length)
-      this.#segments.empty(stub)
-      emptied.push(stub.number)
+        return this.#segments.rewrite(header, withEntriesAt(entries, header.first, kept), kept.length)
+      this.#segments.empty(header)
+      emptied.push(header.number)
     })
-    return stub.last - stub.first + 1
+    return header.last - header.first + 1
   }
 
   #unlessDamaged(work: () => void): void {
