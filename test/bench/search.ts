@@ -11,6 +11,7 @@ import { thisProcess } from '../../runtime/compose.js'
 import { createRuntime, defineActor, type Query, type Runtime } from '../../runtime/index.js'
 import { CommitMaker } from '../support/journal-commits.js'
 import type { Bench, Line } from './bench.js'
+import { payment, viewTimes } from './console-views.js'
 import { Latencies, median, round } from './statistics.js'
 
 const ACTORS = 1_000_000
@@ -57,11 +58,12 @@ const searches: Readonly<Record<string, (n: number) => Search>> = {
 
 export const searchBench: Bench = {
   name: 'search',
-  question: 'how soon a search among many actors answers, and the latency of asks beside it',
+  question:
+    "how soon a search among many actors answers, the latency of asks beside it, and the console's views",
   async *run({ actors = ACTORS, seconds, directory, progress }) {
     const path = join(directory, 'search')
     await fill(path, actors, share => progress(`search: ${share} of ${actors} actors`))
-    const runtime = await createRuntime({ actors: [order], path })
+    const runtime = await createRuntime({ actors: [order, payment], path })
     try {
       progress('search: first pages')
       const pages: Record<string, number> = {}
@@ -70,6 +72,10 @@ export const searchBench: Bench = {
       progress(`search: asks alone, then beside lists, ${seconds} s in all`)
       const alone = await asked(runtime, (seconds * 1000) / 2, false)
       const beside = await asked(runtime, (seconds * 1000) / 2, true)
+      progress("search: the console's views")
+      const views = await viewTimes(runtime, n =>
+        runtime.actor(order, `changed-${scattered(n % 20_000)}`).send({ type: 'ADD' }),
+      )
       const holdsPages = Object.values(pages).every(ms => ms <= PAGE_MS_MAX)
       yield {
         bench: 'search',
@@ -78,6 +84,7 @@ export const searchBench: Bench = {
         holdsPages,
         ...named('alone', alone),
         ...named('beside', beside),
+        ...views,
       }
     } finally {
       await runtime.stop()
