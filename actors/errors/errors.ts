@@ -383,6 +383,14 @@ export class UnavailableError extends PerdureError {
   }
 }
 
+/** The owner of a shard runs an earlier release, which lacks a verb or a field of one. */
+export class OlderOwnerError extends UnavailableError {
+  constructor(shard: number, lacking: string) {
+    const why = `the owner of shard ${shard} runs an earlier version of Perdure, without ${lacking}: upgrade all members of the cluster`
+    super(why, undefined, false)
+  }
+}
+
 /** The reply to a command that is stored, and waits for a member that has the code of its actor. */
 export class CommandHeldError extends PerdureError {
   /** @param isFirst whether no earlier command waits for that actor */

@@ -5,6 +5,7 @@
 
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { MemberView, QueueView, SystemView } from '../../actors/contract/system.js'
+import { OlderOwnerError } from '../../actors/errors/errors.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ClusterTables, MemberRow } from '../../cluster/index.js'
@@ -78,16 +79,12 @@ async function partOf(
   try {
     return await Promise.race([deps.ofShard(shard), timeout])
   } catch (error) {
-    if (isUnknownVerb(error)) return `${who} runs an earlier version of Perdure, and must be upgraded`
+    if (error instanceof OlderOwnerError)
+      return `${who} runs an earlier version of Perdure, and must be upgraded`
     return `${who} failed: ${toErrorValue(error).message}`
   } finally {
     cancel()
   }
-}
-
-/** How a member of an earlier release refuses a verb that was added since. */
-export function isUnknownVerb(error: unknown): boolean {
-  return /^(unknown|no) verb '/.test(toErrorValue(error).message)
 }
 
 function missingNotices(parts: readonly Part[]): string[] {

@@ -4,8 +4,8 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { DefinitionView } from '../../../actors/contract/definition.js'
 import type { Finding } from '../../../actors/contract/system.js'
-import { UnavailableError } from '../../../actors/errors/errors.js'
-import { type ClusterSystemDeps, clusterSystem, isUnknownVerb } from '../../system/cluster-system.js'
+import { OlderOwnerError, UnavailableError } from '../../../actors/errors/errors.js'
+import { type ClusterSystemDeps, clusterSystem } from '../../system/cluster-system.js'
 import { findingsOf } from '../../system/findings.js'
 import type { ShardRequests, ShardWire } from './shard-requests.js'
 
@@ -47,9 +47,10 @@ function shared<Result>(read: () => Promise<Result>): () => Promise<Result> {
 }
 
 function notChecked(error: unknown): Finding {
-  const why = isUnknownVerb(error)
-    ? 'the member that was asked runs an earlier version of Perdure'
-    : toErrorValue(error).message
+  const why =
+    error instanceof OlderOwnerError
+      ? 'the member that was asked runs an earlier version of Perdure'
+      : toErrorValue(error).message
   const advice = "'perdure doctor --nats URL' checks servers, streams and members"
   return { about: 'cluster', verdict: 'poor', found: `not checked: ${why}`, advice }
 }
@@ -72,7 +73,7 @@ async function definitionOf(
   if (view !== undefined) return view
   const errors = results.flatMap(one => (one.status === 'rejected' ? [one.reason] : []))
   throw (
-    errors.find(error => !isUnknownVerb(error)) ??
+    errors.find(error => !(error instanceof OlderOwnerError)) ??
     new UnavailableError(
       `the definition of '${request.type}' is on a member with an earlier version of Perdure, which cannot describe it: upgrade that member`,
       undefined,

@@ -2,7 +2,7 @@
 
 import { decode, encode } from '../../../actors/codec/codec.js'
 import { newerFilterIn, type VerbName, verbOf } from '../../../actors/contract/contract.js'
-import { UnavailableError } from '../../../actors/errors/errors.js'
+import { OlderOwnerError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { encodeToken } from '../../../actors/model/address.js'
@@ -41,11 +41,6 @@ export function isFiltered(verb: string): boolean {
   return verb === 'list' || verb === 'count'
 }
 
-function olderOwner(shard: number, what: string): UnavailableError {
-  const why = `the owner of shard ${shard} runs an earlier version of Perdure, without ${what}: upgrade all members of the cluster`
-  return new UnavailableError(why, undefined, false)
-}
-
 export class ShardRequests {
   readonly #wire: ShardWire
   readonly #limits: Limits
@@ -72,10 +67,10 @@ export class ShardRequests {
     const { ok, result, format } = response as { ok: boolean; result: Result; format?: number }
     if (!ok) {
       const error = errorIn(response)
-      throw /^(no|unknown) verb '/.test(error.message) ? olderOwner(shard, `'${verb}'`) : error
+      throw /^(no|unknown) verb '/.test(error.message) ? new OlderOwnerError(shard, `'${verb}'`) : error
     }
     const ignored = isFiltered(verb) && format === undefined ? newerFilterIn(input) : undefined
-    if (ignored !== undefined) throw olderOwner(shard, `'${ignored}' in '${verb}'`)
+    if (ignored !== undefined) throw new OlderOwnerError(shard, `'${ignored}' in '${verb}'`)
     return result
   }
 

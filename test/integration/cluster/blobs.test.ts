@@ -113,11 +113,9 @@ test('a blob is not deleted with its last holder while a command that names it w
   const started = member.actor(slow, 's').start(item!)
   // The shard has touched it, so only the wait for the inbox protects it.
   await until(async () => (await store.state()).last_seq > stored || undefined)
-  const connection = await connectionTo(t, world.server.url)
-  const requests = connection.subscribe('perdure.o.0.blobs')
-  await connection.flush()
+  const requests = t.mock.method(member.shard(0)!.shard!.blobs, 'handle').mock
   const erased = member.actor(shelf, 'first').erase()
-  await until(() => requests.getReceived() === 2 || undefined)
+  await until(() => requests.callCount() === 2 || undefined)
   admission.notify()
   await Promise.all([started, erased])
   assert.equal(await (await member.actor(slow, 's').output()).text(), 'in transit')
