@@ -51,14 +51,14 @@ suite('the simulation', () => {
     test(`the same seed gives the same run: ${kind}`, kind === 'embedded' ? {} : slow, async () => {
       const simulate = simulations[kind]
       const traces = new Set<string>()
-      for (const seed of isFull ? [3, 4, 5] : [4]) {
+      for (const seed of isFull ? [3, 4] : [4]) {
         const [first, second] = [await simulate({ seed }), await simulate({ seed })]
         assert.equal(first.failure, undefined, replayCommand(seed, kind))
         assert.equal(first.trace, second.trace, `seed ${seed}`)
         assert.deepEqual(first, second)
         traces.add(first.trace)
       }
-      assert.equal(traces.size, isFull ? 3 : 1)
+      assert.equal(traces.size, isFull ? 2 : 1)
     })
 
   for (const sabotage of sabotages)

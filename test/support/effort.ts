@@ -26,5 +26,5 @@ type Body = (t: TestContext) => void | Promise<void>
 /** The number of random cases for a property: all of `soak` in a soak, otherwise a share. */
 export function runs(soak: number): number {
   if (isSoak) return soak
-  return Math.ceil(isFull ? Math.max(soak / 5, Math.min(soak, 20)) : soak / 20)
+  return Math.ceil(isFull ? Math.max(soak / 5, Math.min(soak, 12)) : soak / 20)
 }

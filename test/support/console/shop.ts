@@ -19,6 +19,33 @@ export const refundScript: Script = ({ messages }) =>
     ? says('I have refunded 80 for order o-1.')
     : callsTools(['refund', { id: 'o-1', amount: 80 }])
 
+const newsletter = workflow({
+  type: 'newsletter',
+  version: '1',
+  actors: { mail: activity(async () => 'sent', { queue: 'mail' }) },
+  types: { emitted: {} as { type: 'WRITTEN' } },
+  *run({ mail, emit }, _: { at?: number }) {
+    emit({ type: 'WRITTEN' })
+    yield* mail(undefined)
+  },
+})
+
+const refundsOf = (modelUrl: string) =>
+  agent({
+    type: 'refunds',
+    version: '1',
+    model: modelAt(modelUrl),
+    instructions: 'You help customers of a small shop.',
+    tools: {
+      refund: tool({
+        description: 'Gives money back',
+        inputSchema: z.object({ id: z.string(), amount: z.number() }),
+        execute: async ({ amount }) => `refunded ${amount}`,
+      }),
+    },
+    toolApproval: { refund: () => 'user-approval' },
+  })
+
 export type Shop = ReturnType<typeof shopOf>
 
 export function shopOf(modelUrl: string) {
@@ -52,30 +79,7 @@ export function shopOf(modelUrl: string) {
       return { tracking }
     },
   })
-  const newsletter = workflow({
-    type: 'newsletter',
-    version: '1',
-    actors: { mail: activity(async () => 'sent', { queue: 'mail' }) },
-    types: { emitted: {} as { type: 'WRITTEN' } },
-    *run({ mail, emit }, _: { at?: number }) {
-      emit({ type: 'WRITTEN' })
-      yield* mail(undefined)
-    },
-  })
-  const refunds = agent({
-    type: 'refunds',
-    version: '1',
-    model: modelAt(modelUrl),
-    instructions: 'You help customers of a small shop.',
-    tools: {
-      refund: tool({
-        description: 'Gives money back',
-        inputSchema: z.object({ id: z.string(), amount: z.number() }),
-        execute: async ({ amount }) => `refunded ${amount}`,
-      }),
-    },
-    toolApproval: { refund: () => 'user-approval' },
-  })
+  const refunds = refundsOf(modelUrl)
   const machine = setup({
     types: {
       input: {} as Purchase,
