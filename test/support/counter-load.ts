@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import type { Limits } from '../../actors/limits/limits.js'
 import { ChildMembers } from './child-members.js'
 import { testLimits } from './timeouts.js'
 
@@ -79,6 +80,7 @@ export class CounterLoad {
 export function counterMembers(
   t: Pick<TestContext, 'after'>,
   cluster: { readonly name: string; readonly shards: number; readonly replicas?: number },
+  limits: Partial<Limits> = {},
 ) {
   const members = new ChildMembers(t, PROGRAM)
   return {
@@ -87,7 +89,7 @@ export function counterMembers(
     start: (member: string, servers: string | readonly string[]) =>
       members.start(member, {
         path: join(members.directory, member),
-        limits: testLimits,
+        limits: { ...testLimits, ...limits },
         cluster: { ...cluster, servers, member },
       }),
   }

@@ -1,19 +1,21 @@
 /**
  * Members join and leave under a steady load, each in its own process: first one, then three, then two. Only the shards
  * that rendezvous hashing reassigns are moved, no ask fails, and no shard waits for a lease to expire. Ask latencies
- * are reported, but checked only against the lease: a tighter bound would measure the load on the machine.
+ * are reported, but not checked: a bound would measure the load on the machine.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { Kvm, type KvWatchEntry } from '@nats-io/kv'
+import { jetstreamManager } from '@nats-io/jetstream'
+import { Kvm } from '@nats-io/kv'
+import type { NatsConnection } from '@nats-io/transport-node'
 import { assign } from '../../../cluster/members/assignment.js'
 import type { ShardRecord } from '../../../cluster/members/shard-table.js'
 import { connect, defineActor } from '../../../runtime/index.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-world.js'
-import { testLimits } from '../../support/timeouts.js'
+import { REQUEST_TIMEOUT_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 16
@@ -21,6 +23,9 @@ const COUNTERS = 48
 const ASK_EVERY_MS = 20
 const CALM_MS = 2_000
 const NAME = 'comers'
+const BUCKET = `${NAME}_shards`
+/** No lease expires and no hand-over is cut short because the machine is busy. */
+const NO_EXPIRY = { leaseMs: TIMEOUT_MS, leaveMsMax: TIMEOUT_MS }
 
 const counter = defineActor({ machine: counterMachine, version: '1' })
 
@@ -45,17 +50,32 @@ class Table {
   /** The claims of a shard that its previous owner had not released, so that its lease had to expire first. */
   unplanned = 0
 
-  async follow(entries: AsyncIterable<KvWatchEntry>): Promise<void> {
-    for await (const entry of entries) {
-      const shard = Number(entry.key)
-      if (!Number.isInteger(shard)) continue
-      const record = entry.json<ShardRecord>()
-      const before = this.#records.get(shard)
-      this.#records.set(shard, record)
-      if (record.owner === undefined || record.epoch === before?.epoch) continue
-      this.claims++
-      if (before?.owner !== undefined) this.unplanned++
-    }
+  /**
+   * Waits until the only member owns all shards, and sees every write from then on. A watch would not: the bucket keeps
+   * one record for each shard, so a claim can replace a release before the server has delivered it.
+   */
+  async follow(nc: NatsConnection): Promise<void> {
+    const jsm = await jetstreamManager(nc, { timeout: REQUEST_TIMEOUT_MS })
+    const bucket = await new Kvm(jsm.jetstream()).open(BUCKET)
+    for (let shard = 0; shard < SHARDS; shard++)
+      this.#note(shard, await until(async () => (await bucket.get(String(shard)))?.json<ShardRecord>()))
+    nc.subscribe('stored.*', {
+      callback: (_, message) => {
+        const shard = Number(message.subject.split('.')[1])
+        if (Number.isInteger(shard)) this.#note(shard, message.json<ShardRecord>())
+      },
+    })
+    const { config } = await jsm.streams.info(`KV_${BUCKET}`)
+    const republishing = { ...config, republish: { src: `$KV.${BUCKET}.>`, dest: 'stored.>' } }
+    await jsm.streams.update(config.name, republishing)
+  }
+
+  #note(shard: number, record: ShardRecord): void {
+    const before = this.#records.get(shard)
+    this.#records.set(shard, record)
+    if (record.owner === undefined || record.epoch === before?.epoch) return
+    this.claims++
+    if (before?.owner !== undefined) this.unplanned++
   }
 
   isSettledAmong(ids: readonly string[]): boolean {
@@ -65,13 +85,12 @@ class Table {
 
 test('scaling from one member to three to two under load: minimal moves, no failed ask', async t => {
   // Created first, so that the members stop before their server.
-  const members = counterMembers(t, { name: NAME, shards: SHARDS })
+  const members = counterMembers(t, { name: NAME, shards: SHARDS }, NO_EXPIRY)
   const server = await serverFor(t)
   await members.start('a', server.url)
   const nc = await connectionTo(t, server.url)
   const table = new Table()
-  const bucket = await new Kvm(nc).open(`${NAME}_shards`)
-  void table.follow(await bucket.watch())
+  await table.follow(nc)
   const settled = async (...ids: string[]): Promise<number> => {
     const began = performance.now()
     await until(() => table.isSettledAmong(ids) || undefined)

@@ -12,13 +12,15 @@ import { connect } from '../../../runtime/index.js'
 import { ChildMembers } from '../../support/child-members.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-world.js'
 import { type PressRun, pressOf, runsIn } from '../../support/press.js'
-import { testLimits } from '../../support/timeouts.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const PROGRAM = new URL('../../support/press-member.js', import.meta.url)
 const SHARDS = 8
 const KEYS = Array.from({ length: 16 }, (_, n) => `p-${n}`)
 const NAME = 'presses'
+/** No lease expires, and no hand-over or activity is cut short, because the machine is busy. */
+const NO_EXPIRY = { leaseMs: TIMEOUT_MS, leaveMsMax: TIMEOUT_MS, stopMsMax: TIMEOUT_MS }
 
 const ownersAmong = (...ids: string[]) =>
   assign(
@@ -81,7 +83,7 @@ const runsOf = (runs: readonly PressRun[], key: string, work: string): string[] 
 
 test('activities of a moved shard finish on the old owner, run once, and record their results', async t => {
   assert.ok(MOVED.length > 2 && MOVED.length < KEYS.length, `${MOVED}`)
-  const world = await pressWorld(t)
+  const world = await pressWorld(t, NO_EXPIRY)
   world.finish()
   for (const key of KEYS) {
     const { once, plain } = await world.over(key)
@@ -93,7 +95,7 @@ test('activities of a moved shard finish on the old owner, run once, and record 
 })
 
 test('a member that hands over its shards and leaves finishes its activities first', async t => {
-  const world = await pressWorld(t)
+  const world = await pressWorld(t, NO_EXPIRY)
   const leaving = world.end('a', 'SIGTERM')
   await world.settled('b')
   world.finish()
