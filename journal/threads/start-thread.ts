@@ -7,24 +7,40 @@ import { here } from '../../actors/util/here.js'
 import { IF_BUNDLED } from '../files/database.js'
 import { program } from './program.js'
 import { type TaskResult, unwrapResult } from './result.js'
+import { loadingState, settleLoading } from './sqlite-loading.js'
 
 /** A thread's `workerData`. */
 export interface ThreadData {
   /** `write` writes journals, `wal` copies a write-ahead log, `checkpoint` packs and unpacks checkpoints, `copy` copies a journal. */
   readonly job: 'write' | 'wal' | 'checkpoint' | 'copy'
   readonly task?: unknown
+  readonly loading: Int32Array
+}
+
+class SqliteWorker extends Worker {
+  readonly #loading: Int32Array
+
+  constructor(source: string | URL, data: ThreadData) {
+    super(source, {
+      eval: typeof source === 'string',
+      workerData: data,
+      // Do not inherit flags: `--input-type` may not suit this program, and NODE_OPTIONS preloads should run only once.
+      execArgv: [],
+      env: {},
+    })
+    this.#loading = data.loading
+  }
+
+  override terminate(): Promise<number> {
+    settleLoading(this.#loading)
+    return super.terminate()
+  }
 }
 
 /** @throws SetupError `NativeModuleMissing` when the thread could not load SQLite. */
-export function startThread(data: ThreadData): Worker {
-  const isText = typeof program === 'string'
-  return new Worker(isText ? prelude() + program : program, {
-    eval: isText,
-    workerData: data,
-    // Do not inherit flags: `--input-type` may not suit this program, and NODE_OPTIONS preloads should run only once.
-    execArgv: [],
-    env: {},
-  })
+export function startThread(data: Omit<ThreadData, 'loading'>): Worker {
+  const source = typeof program === 'string' ? prelude() + program : program
+  return new SqliteWorker(source, { ...data, loading: loadingState() })
 }
 
 /**
