@@ -156,8 +156,11 @@ export class ThreadWriter implements JournalWriter {
     if (this.#failure !== undefined) throw this.#failure
     this.#reply = undefined
     // The caller is blocked, so buffered commits are materialized only on close.
-    if (!this.#buffer.isEmpty) this.#sendCommits(this.#buffer.take(request.kind === 'close'))
+    const isBuffered = !this.#buffer.isEmpty
+    if (isBuffered) this.#sendCommits(this.#buffer.take(request.kind === 'close'))
     this.#send(request)
+    // An idle journal would have materialized them when the buffer was due.
+    if (isBuffered && this.#isIdle && request.kind === 'run') this.#send({ kind: 'materialize' })
     for (;;) {
       const signalCount = Atomics.load(this.#signal, 0)
       this.#drain()

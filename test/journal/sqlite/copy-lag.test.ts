@@ -16,6 +16,7 @@ import { assertSameAsModel } from '../../support/journal-comparison.js'
 import { copyJournal, openForTest, temporaryDirectory } from '../../support/journal-files.js'
 import { journalFixture } from '../../support/journal-fixture.js'
 import type { MemoryJournal } from '../../support/memory-journal.js'
+import { until } from '../../support/until.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/3']
 const FOREVER_MS = 1_000_000
@@ -79,6 +80,15 @@ describe('commits that are durable in the log', () => {
     open({ limits: { copyHeldMs: 20 } })
     await commitSome(COMMITS)
     while (onDisk(reader => reader.position) < COMMITS) await new Promise(resolve => setTimeout(resolve, 5))
+    assertSameAsModel(journal, model, ADDRESSES)
+  })
+
+  it('are materialized when a flush writes them while the journal is idle', async () => {
+    open({ limits: { copyHeldMs: FOREVER_MS } })
+    await commitSome(2)
+    journal.materialize()
+    journal.flush()
+    await until(() => journal.backlog().segments === 0 || undefined)
     assertSameAsModel(journal, model, ADDRESSES)
   })
 
