@@ -15,7 +15,7 @@ import { isSoak } from '../support/effort.js'
 describe('the order pipeline, crashing at every commit of every path', () => {
   for (const [kind, mishapsMax] of [
     ['single', isSoak ? 2 : 1],
-    ['split', 1],
+    ['split', isSoak ? 1 : 0],
   ] as const)
     it(`of an order with ${kind} payment and seller, up to ${mishapsMax} deviations`, async t => {
       const world = new PipelineWorld()

@@ -1,6 +1,6 @@
 /**
  * How many cases the tests try, by `PERDURE_TEST_EFFORT`: `short` (the default) in `npm run check`, `full` in `npm test`, `soak` in
- * `npm run soak`. Every test runs with `full`; `soak` only adds cases.
+ * `npm run soak`. `soak` adds cases, and a few expensive variants of tests that `full` runs.
  */
 import { type TestContext, type TestOptions, test } from 'node:test'
 
@@ -15,11 +15,14 @@ export const isSoak = effort === 'soak'
 /** Options for a test or suite that takes too long for a short run, which reports it as skipped. */
 export const slow = { skip: !isFull && "too slow for a short run; 'npm test' runs it" }
 
-/** A test with these options. */
+/** A test with the options `slow`. */
 export function slowTest(name: string, ...rest: [Body] | [TestOptions, Body]): void {
   const [options, body] = rest.length === 1 ? [{}, ...rest] : rest
   test(name, isFull ? options : slow, body)
 }
+
+/** Options for an expensive variant of another test. `npm test` has a time limit, and reports it as skipped. */
+export const soakOnly = { skip: !isSoak && "'npm run soak' runs it" }
 
 type Body = (t: TestContext) => void | Promise<void>
 

@@ -2,11 +2,13 @@
  * A command that kills its process, in a cluster: it kills one member after another until it is given up. No other
  * command is affected.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
+import { isSoak } from '../../support/effort.js'
 import { counter, unborn, worker } from '../../support/troubled-actors.js'
 import { TroubledMembers } from '../../support/troubled-members.js'
 import { until } from '../../support/until.js'
@@ -93,7 +95,7 @@ test('an activity that kills one member after another is given up, and no other 
   assert.ok(members.deaths.length <= limits.poisonAttemptsMax + 4, members.deaths.join())
 })
 
-for (const how of ['a start', 'a first message'] as const)
+for (const how of isSoak ? (['a start', 'a first message'] as const) : (['a start'] as const))
   test(`a creation that kills its process is given up, and stays so when resent: ${how}`, async t => {
     const members = await TroubledMembers.on(t, { name: 'unborn', shards: 1 })
     for (const member of MEMBERS.slice(1)) await members.start(member)
