@@ -46,6 +46,27 @@ const refundsOf = (modelUrl: string) =>
     toolApproval: { refund: () => 'user-approval' },
   })
 
+function shipmentOf(check: (address: string) => void) {
+  const book = activity(
+    async ({ input }: { input: { address: string } }) => {
+      check(input.address)
+      return { tracking: 'T-4711' }
+    },
+    { retry: { attempts: 1 } },
+  )
+  return workflow({
+    type: 'shipment',
+    version: '1',
+    actors: { book },
+    types: { events: {} as { type: 'DELIVERED' } },
+    *run({ book, receive }, { address }: { address: string }) {
+      const { tracking } = yield* book({ address })
+      yield* receive(['DELIVERED'], { timeoutMs: 24 * NEVER_MS })
+      return { tracking }
+    },
+  })
+}
+
 export type Shop = ReturnType<typeof shopOf>
 
 export function shopOf(modelUrl: string) {
@@ -61,24 +82,7 @@ export function shopOf(modelUrl: string) {
     },
     { retry: { attempts: 20, initialMs: NEVER_MS, maxMs: NEVER_MS } },
   )
-  const book = activity(
-    async ({ input }: { input: { address: string } }) => {
-      check(input.address)
-      return { tracking: 'T-4711' }
-    },
-    { retry: { attempts: 1 } },
-  )
-  const shipment = workflow({
-    type: 'shipment',
-    version: '1',
-    actors: { book },
-    types: { events: {} as { type: 'DELIVERED' } },
-    *run({ book, receive }, { address }: { address: string }) {
-      const { tracking } = yield* book({ address })
-      yield* receive(['DELIVERED'], { timeoutMs: 24 * NEVER_MS })
-      return { tracking }
-    },
-  })
+  const shipment = shipmentOf(check)
   const refunds = refundsOf(modelUrl)
   const machine = setup({
     types: {
