@@ -8,10 +8,7 @@ const { job, task, loading } = workerData as ThreadData
 
 const jobs = {
   write: () => import('../sqlite/writer/thread.js'),
-  wal: async () =>
-    (await import('../sqlite/writer/wal-copier.js')).copyWhenAsked(
-      task as CopierTask,
-    ),
+  wal: async () => (await import('../sqlite/writer/wal-copier.js')).copyWhenAsked(task as CopierTask),
   checkpoint: () => import('../checkpoint/worker.js'),
   copy: () => import('../backup/worker.js'),
 }
