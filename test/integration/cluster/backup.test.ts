@@ -7,9 +7,13 @@ import { test } from 'node:test'
 import { Kvm } from '@nats-io/kv'
 import { Objm } from '@nats-io/obj'
 import { z } from 'zod'
+import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
+import { namesOf } from '../../../cluster/connection/names.js'
 import { defineActor, type Runtime, workflow } from '../../../runtime/index.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { account, all, BackupWorld, OPENING, report, textsIn, vault } from '../../support/bank.js'
+import { connectionFor } from '../../support/cluster-log.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-world.js'
 import { filesWith } from '../../support/stored-text.js'
 import { NEVER_MS } from '../../support/timeouts.js'
@@ -156,12 +160,20 @@ test('history that no copy has any more is reported, and the states are restored
   const { url } = await serverFor(t)
   const limits = { imageEntriesMin: 2, imageEntriesPerActor: 1, imageLookMs: 20 }
   const member = await world.start('a', { cluster: { servers: url, shards: 1 }, limits })
-  const notes = await new Kvm(jetstreamOf(await connectionTo(t, url))).open('perdure_shards')
+  const floors = new LogFloors(await connectionFor(t, url), { names: namesOf() })
   let balance = OPENING
-  await until(async () => {
+  const bookOne = async () => {
     await member.actor(account, 'ann').send(book(1))
     balance++
-    return (await notes.get('floor.0')) ?? undefined
+  }
+  await bookOne()
+  // A checkpoint includes the entries that are not materialized.
+  const journal = (member as ClusterMember).shard(0)!.journal!
+  await until(() => journal.backlog().segments === 0 || undefined)
+  const { position } = journal
+  await until(async () => {
+    await bookOne()
+    return ((await floors.get(0))?.position ?? 0) > position || undefined
   })
   assert.deepEqual((await report('backup', world.path('running'), '--nats', url)).warnings, [])
   assert.deepEqual(readdirSync(join(world.path('a'), 'transfers')), [])
