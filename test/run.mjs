@@ -24,6 +24,21 @@ const SLOW = ['test/scenarios/', 'test/integration/']
 const LONG = ['test/contracts/', 'test/scenarios/', 'test/simulation/']
 /** These tests mostly wait, for servers or for leases to expire. */
 const WAITING = 'test/integration/'
+/**
+ * With these, `npm test` would be too close to its limit of 20 minutes on two slow cores. They run in the soak, and when a
+ * prefix selects them. Other files test the same features with fewer kinds of faults.
+ */
+const SOAK_ONLY = [
+  'test/integration/cluster/divergence.test.ts',
+  'test/integration/cluster/faults-partition.test.ts',
+  'test/integration/cluster/faults-servers.test.ts',
+  'test/integration/cluster/journal-repair.test.ts',
+  'test/integration/cluster/members-come-and-go.test.ts',
+  'test/integration/cluster/members-faults.test.ts',
+  'test/integration/cluster/poison.test.ts',
+  'test/integration/cluster/real-nats.test.ts',
+  'test/scenarios/cluster-orders.test.ts',
+]
 const SUITES = {
   fast: {
     takes: path => !SLOW.some(folder => path.startsWith(folder)),
@@ -41,9 +56,12 @@ if (suite === undefined) fail(`no suite '${name}': expected one of ${Object.keys
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'))
 // Some tests run the bundle, which `tsc` does not update.
 await import('../bundle.mjs')
+const leftOut =
+  prefixes.length === 0 && process.env.PERDURE_TEST_EFFORT !== 'soak' ? SOAK_ONLY.filter(suite.takes) : []
+if (leftOut.length > 0) console.log(`left to 'npm run soak':\n  ${leftOut.join('\n  ')}`)
 const sources = readdirSync('test', { recursive: true })
   .map(path => posix.join('test', path.replaceAll('\\', '/')))
-  .filter(path => path.endsWith('.test.ts') && suite.takes(path))
+  .filter(path => path.endsWith('.test.ts') && suite.takes(path) && !leftOut.includes(path))
   .filter(path => prefixes.length === 0 || prefixes.some(prefix => path.startsWith(prefix)))
   .sort()
 if (sources.length === 0) fail(`no test in '${name}' begins with ${prefixes.join(' or ') || 'test/'}`)
