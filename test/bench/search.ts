@@ -63,7 +63,11 @@ export const searchBench: Bench = {
   async *run({ actors = ACTORS, seconds, directory, progress }) {
     const path = join(directory, 'search')
     await fill(path, actors, share => progress(`search: ${share} of ${actors} actors`))
-    const runtime = await createRuntime({ actors: [order, payment], path })
+    const runtime = await createRuntime({
+      actors: [order, payment],
+      path,
+      logger: { warn() {}, error: console.error },
+    })
     try {
       progress('search: first pages')
       const pages: Record<string, number> = {}
