@@ -69,8 +69,9 @@ export function childAddress(parent: Address, id: string): Address {
 
 /** The root's `{ type, key }`, decoded. */
 export function idOf(address: Address): ActorId {
-  const [type = '', key = ''] = address.split('/', 2)
-  return { type: decodeToken(type), key: decodeToken(key) }
+  const root = rootOf(address)
+  const slash = root.indexOf('/')
+  return { type: typeOf(root), key: slash === -1 ? '' : decodeToken(root.slice(slash + 1)) }
 }
 
 export function identityOf(address: Address): ActorIdentity {

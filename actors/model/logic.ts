@@ -88,6 +88,8 @@ export interface ActorLogic<State = unknown> {
   isCleaningUp?(state: State, self: Address): boolean
   /** Why an event must not be stored, if so. Not asked in a replay. Only a logic with this method takes calls. */
   refusal?(state: State, stimulus: EventStimulus, context: StepContext): PerdureError | undefined
+  /** Whether it copies inputs and outputs before user code gets them, and the inputs of the effects that it returns. */
+  readonly copiesValues?: boolean
   status(state: State): ActorStatus
   /** @throws UnserialisableError when the state contains something that cannot be encoded. */
   encode(state: State): Uint8Array

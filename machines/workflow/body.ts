@@ -123,6 +123,7 @@ interface Turn {
   readonly how: Settled | 'stop'
   /** Whether the branch was already stopping. */
   readonly wasStopping: boolean
+  next: Turn | undefined
 }
 
 /** Which event completed a wait by itself; the other ways to complete it are then cancelled. */
@@ -130,8 +131,7 @@ type EndedBy = 'result' | 'timer' | 'nothing'
 
 const BEGIN: Settled = { ok: true, value: undefined }
 const ENDED: Settled = { ok: true, value: STOPPED }
-const NO_CLAIMS: readonly Claim[] = []
-const NO_TASKS: readonly Task[] = []
+const NONE: readonly never[] = []
 const TASK_STOPPED: ErrorValue = {
   name: 'Stopped',
   code: 'Stopped',
@@ -164,7 +164,9 @@ export class Body {
   #polls: Set<Waiting> | undefined
   /** How often each name was used: the second `charge` gets the id `charge.2`. */
   readonly #uses = new Map<string, number>()
-  readonly #turns: Turn[] = []
+  /** The turns that wait, as a linked list: there is usually one. */
+  #firstTurn: Turn | undefined
+  #lastTurn: Turn | undefined
   #turnsTaken = 0
   readonly #main: Branch
   /** Branches that were stopped and have not ended. */
@@ -173,8 +175,8 @@ export class Body {
   #at = 0
   /** Set during a replay, whose effects were carried out before and whose events have left the mailbox already. */
   #replayed: Recorded | undefined
-  #effects: Effect[] = []
-  #outcomes: Outcome[] = []
+  #effects: readonly Effect[] = NONE
+  #outcomes: readonly Outcome[] = NONE
   #result: Settled | undefined
   #next: { readonly input: unknown } | undefined
   /** Becomes `#next` when the work that `continueAsNew` waits for has ended. */
@@ -183,7 +185,7 @@ export class Body {
   /** Tasks that the code has stopped in its present turn. */
   readonly #tasksToStop: Task[] = []
   #shields = 0
-  #logs: LogLine[] = []
+  #logs: readonly LogLine[] = NONE
   /** The events that the code has received, each with the id of its call while that has no reply. */
   #received: WeakMap<object, string | undefined> | undefined
 
@@ -230,7 +232,7 @@ export class Body {
 
   /** Ids of the pending waits whose actors were asked to end. Always empty under the rules of format 1. */
   get ending(): readonly string[] {
-    if (this.#rules === 1 || this.#endingCount === 0 || !this.isCleaningUp) return []
+    if (this.#rules === 1 || this.#endingCount === 0 || !this.isCleaningUp) return NONE
     return this.#waiting.all.filter(({ isEnding }) => isEnding).map(({ id }) => id)
   }
 
@@ -319,21 +321,21 @@ export class Body {
   /** The effects since the last call. */
   takeEffects(): readonly Effect[] {
     const effects = this.#effects
-    this.#effects = []
+    this.#effects = NONE
     return effects
   }
 
   /** What the code has logged since the last call. */
   takeLogs(): readonly LogLine[] {
     const logs = this.#logs
-    this.#logs = []
+    this.#logs = NONE
     return logs
   }
 
   /** The outcomes consumed since the last call. Replayed in this order, they lead to the same state. */
   takeOutcomes(): readonly Outcome[] {
     const outcomes = this.#outcomes
-    this.#outcomes = []
+    this.#outcomes = NONE
     return outcomes
   }
 
@@ -368,18 +370,19 @@ export class Body {
   }
 
   #run(): void {
-    for (let turn = 0; turn < this.#turns.length && this.#next === undefined; turn++) {
+    for (let turn = this.#firstTurn; turn !== undefined && this.#next === undefined; turn = turn.next) {
       if (this.#turnsTaken++ > TURNS_MAX)
         throw new WorkflowMistake(
           `the workflow took more than ${TURNS_MAX} steps without waiting for an activity, a timer or an event: check it for an endless loop`,
         )
-      const { branch, how, wasStopping } = this.#turns[turn]!
+      const { branch, how, wasStopping } = turn
       if (wasStopping === branch.isStopping) this.#proceed(branch, how)
       // Only now, since a task may stop itself.
       if (this.#tasksToStop.length > 0 && this.#next === undefined)
         for (const task of this.#tasksToStop.splice(0)) this.#stopTask(task)
     }
-    this.#turns.length = 0
+    this.#firstTurn = undefined
+    this.#lastTurn = undefined
     const isIdle = this.#waiting.size === 0 && this.#queue.isEmpty
     if (isIdle && this.#result === undefined && this.#next === undefined)
       throw new WorkflowMistake('deadlock: tasks of begin wait for each other or for themselves')
@@ -389,7 +392,7 @@ export class Body {
     if (how !== 'stop' && !how.ok) branch.cleanUpFailure = undefined
     if (!branch.isPlain && !branch.isAbandoned) {
       if (this.#rules > 1) this.#consume(branch.claims)
-      branch.claims = NO_CLAIMS
+      branch.claims = NONE
     }
     const progress = this.#resume(branch, how)
     if ('request' in progress) {
@@ -407,7 +410,7 @@ export class Body {
   #endIfIdle(branch: Branch): void {
     let { result } = branch
     if (result === undefined) return
-    for (const task of branch.tasks ?? NO_TASKS) {
+    for (const task of branch.tasks ?? NONE) {
       if (task.result === undefined) return
       if (result.ok) result = task.result
     }
@@ -485,7 +488,7 @@ export class Body {
 
   #failedTaskIn({ tasks, waits }: Branch): Task | undefined {
     const running = waits instanceof Join ? [...waits.running] : []
-    for (const task of tasks ?? NO_TASKS) {
+    for (const task of tasks ?? NONE) {
       if (task.result !== undefined) return task
       running.push(task.branch)
     }
@@ -566,7 +569,7 @@ export class Body {
     const isPoll = timeoutMs === 0
     const early = this.#rules === 1 ? this.#earlyOutcome(waiting.id, types, isPoll) : undefined
     if (early !== undefined) {
-      if (this.#replayed === undefined) this.#outcomes.push(early)
+      if (this.#replayed === undefined) this.#outcomes = appended(this.#outcomes, early)
       return this.#pass(early, waiting)
     }
     if (timeoutMs !== undefined && !isPoll) waiting.timer = this.#beginTimer(waiting.id, timeoutMs)
@@ -616,7 +619,7 @@ export class Body {
       result: undefined,
       ended,
       waits: undefined,
-      claims: NO_CLAIMS,
+      claims: NONE,
       isStopping: false,
       isAbandoned: false,
       unwinding: undefined,
@@ -646,7 +649,7 @@ export class Body {
 
   #interrupt(branch: Branch): void {
     this.#release(branch.claims)
-    branch.claims = NO_CLAIMS
+    branch.claims = NONE
     const { waits } = branch
     if (waits instanceof Join) return waits.stop()
     if (waits instanceof Task) {
@@ -681,7 +684,10 @@ export class Body {
   }
 
   #turn(branch: Branch, how: Settled | 'stop'): void {
-    this.#turns.push({ branch, how, wasStopping: branch.isStopping })
+    const turn: Turn = { branch, how, wasStopping: branch.isStopping, next: undefined }
+    if (this.#lastTurn === undefined) this.#firstTurn = turn
+    else this.#lastTurn.next = turn
+    this.#lastTurn = turn
   }
 
   #wait(waiting: Waiting): void {
@@ -717,7 +723,7 @@ export class Body {
   #cancelTimer({ id, effect }: BodyTimer): void {
     const index = this.#rules > 1 ? this.#effects.lastIndexOf(effect!) : -1
     if (index === -1) this.#do({ type: 'cancel', id })
-    else this.#effects.splice(index, 1)
+    else (this.#effects as Effect[]).splice(index, 1)
   }
 
   #do(effect: Effect): void {
@@ -725,7 +731,7 @@ export class Body {
   }
 
   #log(line: LogLine): void {
-    if (this.#replayed === undefined) this.#logs.push(line)
+    if (this.#replayed === undefined) this.#logs = appended(this.#logs, line)
   }
 
   /** Only the first reply counts, and only if the event is a call. */
@@ -788,16 +794,17 @@ export class Body {
   }
 }
 
-/** Most lists of an entry have one item, and a `push` to an empty one makes room for 17. */
-function appended<Item>(list: Item[], item: Item): Item[] {
+/** Appends in place, except to an empty list, which may be the shared `NONE`. */
+function appended<Item>(list: readonly Item[], item: Item): readonly Item[] {
   if (list.length === 0) return [item]
-  list.push(item)
-  return list
+  const own = list as Item[]
+  own.push(item)
+  return own
 }
 
 /** The branches directly below a branch that have not ended: those of its join, and its tasks. */
 function below({ waits, tasks }: Branch): readonly Branch[] {
-  const begun = [...(tasks ?? NO_TASKS)].filter(({ result }) => result === undefined)
+  const begun = [...(tasks ?? NONE)].filter(({ result }) => result === undefined)
   return [...(waits instanceof Join ? waits.running : []), ...begun.map(({ branch }) => branch)]
 }
 

@@ -17,6 +17,8 @@ export interface Wait {
   number: number
 }
 
+const NONE: readonly string[] = []
+
 export class PendingWaits<Waiting extends Wait> {
   readonly #byId = new LongList<string, Waiting>(({ id }) => idBytes(id))
   /** The pending `receive`s for each type. */
@@ -39,7 +41,7 @@ export class PendingWaits<Waiting extends Wait> {
 
   /** The event types that would be received, in the order of the waits. */
   get receives(): readonly string[] {
-    if (this.#receivers === undefined) return []
+    if (this.#receivers === undefined) return NONE
     return [...new Set(firstOfEach(this.#receivers).flatMap(({ types }) => types!))]
   }
 

@@ -58,19 +58,55 @@ const JOIN_OPTIONS = {
   allSettled: new OptionNames<JoinOptions>('allSettled', { concurrency: true }),
 }
 
+/** The name of a step, and where it was made. */
+interface Made {
+  readonly what: string
+  stack?: string
+  step: Step<never> | undefined
+}
+
+/** The steps that are not started yet, oldest first. Most are started before the next is made, and need no map. */
+class UntakenSteps {
+  #earlier: Map<unknown, Made> | undefined
+  #last: Made | undefined
+
+  get size(): number {
+    return (this.#earlier?.size ?? 0) + (this.#last === undefined ? 0 : 1)
+  }
+
+  add(made: Made): void {
+    if (this.#last !== undefined) this.#earlier = (this.#earlier ?? new Map()).set(this.#last.step, this.#last)
+    this.#last = made
+  }
+
+  /** Returns whether the step was among them. */
+  delete(step: unknown): boolean {
+    if (this.#last === undefined || this.#last.step !== step) return this.#earlier?.delete(step) === true
+    this.#last = undefined
+    return true
+  }
+
+  /** Removes all, and returns the oldest. */
+  clear(): Made | undefined {
+    const first = this.#earlier?.values().next().value ?? this.#last
+    this.#earlier = undefined
+    this.#last = undefined
+    return first
+  }
+}
+
 export class StepMaker {
-  /** Steps that are not started yet, with their names and where they were made. */
-  readonly #untaken = new Map<unknown, { readonly what: string; stack?: string }>()
+  readonly #untaken = new UntakenSteps()
   /** A replay takes no stacks: its steps were checked when they were first made. */
   isReplay = false
 
   make(what: string, request: Request): Step<never> {
-    const step: Step<never> = requesting(request, () => this.#untaken.delete(step))
-    const made = { what }
+    const made: Made = { what, step: undefined }
+    made.step = requesting(request, made, this.#untaken)
     if (takesStacks && !this.isReplay && this.#untaken.size < STACKS_MAX)
       Error.captureStackTrace(made, this.make)
-    this.#untaken.set(step, made)
-    return step
+    this.#untaken.add(made)
+    return made.step
   }
 
   join(kind: 'all' | 'allSettled', steps: readonly Step<unknown>[], options: JoinOptions = {}): Step<never> {
@@ -146,9 +182,8 @@ export class StepMaker {
    * after it
    */
   assertAllTaken(cause?: unknown): void {
-    const [first] = this.#untaken.values()
+    const first = this.#untaken.clear()
     if (first === undefined) return
-    this.#untaken.clear()
     const { what, stack } = first
     const mistake = new WorkflowMistake(
       `the step '${what}' was created but not awaited, so it would never run: write yield* ${what}(…), or pass it to all, allSettled or race`,
@@ -161,8 +196,8 @@ export class StepMaker {
   }
 }
 
-function* requesting(request: Request, taken: () => void): Generator<StepRequest, never> {
-  taken()
+function* requesting(request: Request, made: Made, untaken: UntakenSteps): Generator<StepRequest, never> {
+  untaken.delete(made.step)
   return (yield request) as never
 }
 

@@ -32,10 +32,10 @@ import {
   type Stimulus,
 } from '../../actors/model/logic.js'
 import { VersionedMap } from '../../actors/util/versioned-map.js'
-import { runDeterministically } from '../common/deterministic-window.js'
+import { closeWindow, openWindow, runDeterministically } from '../common/deterministic-window.js'
 import { seedAfter } from '../common/random.js'
 import { isReservedType } from '../common/reserved-events.js'
-import { type ActorKind, BEGINNING, Body, type BodyDefinition, CANCELLED } from './body.js'
+import { type ActorKind, BEGINNING, Body, type BodyDefinition, type BodyStart, CANCELLED } from './body.js'
 import type { StoredCall } from './calls.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
@@ -59,7 +59,7 @@ export interface WorkflowState {
   readonly recorded: RecordedSteps
   readonly data: WorkflowData
   /** Shared by successive states with long lists. */
-  readonly writer?: RowWriter
+  readonly writer?: RowWriter | undefined
 }
 
 export interface WorkflowDefinition extends Pick<BodyDefinition, 'run' | 'replies'> {
@@ -93,20 +93,76 @@ interface Progress {
   deliveredIn: number
 }
 
-interface Running {
+/** Whether to adopt a code change that the body asks for the first time. */
+type Adopter = Pick<FormatGate, 'adoptsChange'>
+
+/** A body in memory, with the code changes that it has asked for. */
+class Running {
   readonly body: Body
-  /** Code changes that the body asked for and runs with, not recorded yet. */
-  readonly patches: string[]
-  /** Whether to adopt a code change that the body asks for the first time. */
-  adoptsChange: (change: string) => boolean
+  readonly definition: BodyDefinition
+  /** Set only during a step or a replay. */
+  adopter: Adopter | undefined
+  #decided: Map<string, boolean> | undefined
+  #patches: readonly string[] = NONE
+
+  constructor(definition: BodyDefinition, start: Omit<BodyStart, 'patched'>, adopter: Adopter | undefined) {
+    this.definition = definition
+    this.adopter = adopter
+    const { input, mailbox, key, context } = start
+    this.body = new Body(definition, { input, mailbox, key, context, patched: this.#patched.bind(this) })
+  }
+
+  /** The code changes that the body has asked for since the last call, and runs with. */
+  takePatches(): readonly string[] {
+    const patches = this.#patches
+    this.#patches = NONE
+    return patches
+  }
+
+  /** Outside the engine, every code change is adopted. */
+  #patched(change: string): boolean {
+    const known = this.#decided?.get(change)
+    if (known !== undefined) return known
+    const isAdopted = this.adopter?.adoptsChange(change) ?? true
+    this.#decided = (this.#decided ?? new Map<string, boolean>()).set(change, isAdopted)
+    if (isAdopted) this.#patches = [...this.#patches, change]
+    return isAdopted
+  }
 }
+
+class State implements WorkflowState {
+  readonly recorded: RecordedSteps
+  readonly data: WorkflowData
+  readonly writer: RowWriter | undefined
+  /** The body, or else the mailbox, in memory. It changes in place, so a step passes it on to the next state. */
+  #cached: Running | Mailbox | undefined
+
+  constructor(recorded: RecordedSteps, data: WorkflowData, writer?: RowWriter) {
+    this.recorded = recorded
+    this.data = data
+    this.writer = data instanceof LongData ? (writer ?? new RowWriter()) : undefined
+  }
+
+  static keep(state: WorkflowState, cached: Running | Mailbox | undefined): void {
+    if (#cached in state) state.#cached = cached
+  }
+
+  /** A body that another definition has made is not used. */
+  static take(state: WorkflowState, of: BodyDefinition): Running | Mailbox | undefined {
+    if (!(#cached in state)) return undefined
+    const cached = state.#cached
+    state.#cached = undefined
+    return cached instanceof Running && cached.definition !== of ? undefined : cached
+  }
+}
+
+const NONE: readonly never[] = []
+const NOT_BEGUN = { recorded: RecordedSteps.none() }
 
 export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   readonly #definition: WorkflowDefinition
   readonly #body: BodyDefinition
-  readonly #bodies = new WeakMap<WorkflowState, Running>()
-  /** Like a body, for a state whose body is not in memory. */
-  readonly #mailboxes = new WeakMap<WorkflowState, Mailbox>()
+  readonly copiesValues = true
 
   constructor(definition: WorkflowDefinition) {
     this.#definition = definition
@@ -147,15 +203,14 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       return { state, effects: [], handled: true, isUntouched: true }
     const call = newCall(stimulus)
     if (event !== undefined && !this.#receives(state, event, context)) return this.#kept(state, event, call)
-    const apply = (body: Body) =>
-      event === undefined ? settle(body, stimulus) : body.mailbox.add(event, call)
-    return locatingForgotten(() => this.#proceed(state, context, apply))
+    const input: BodyInput = event === undefined ? stimulus : { type: 'received', event, call }
+    return locatingForgotten(() => this.#proceed(state, context, input))
   }
 
   /** Stops the body's steps like those that lose a race: `finally` blocks run completely. */
   cancel(state: WorkflowState, context: StepContext): Step<WorkflowState> {
     if (state.data.status !== 'active') return { state, effects: [], handled: false }
-    return locatingForgotten(() => this.#proceed(state, context, body => body.cancel()))
+    return locatingForgotten(() => this.#proceed(state, context, { type: 'cancel' }))
   }
 
   isCancelled({ recorded }: WorkflowState): boolean {
@@ -172,22 +227,29 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     }
   }
 
-  #proceed(state: WorkflowState, context: StepContext, apply: (body: Body) => void): Step<WorkflowState> {
-    const running = this.#bodies.get(state) ?? this.#runAgain(state, context)
-    // The body continues and then belongs to the next state.
-    this.#bodies.delete(state)
-    running.adoptsChange = change => adoptsChange(change, context)
+  #proceed(state: WorkflowState, context: StepContext, input: BodyInput): Step<WorkflowState> {
+    const running = this.#takeBody(state, context)
+    running.adopter = context.formats
     const { body } = running
     const progress = firstProgress(context)
     body.mailbox.calls?.trim()
-    const step = runDeterministically(context, () => {
+    let step: Step<WorkflowState> | undefined
+    const outer = openWindow(context)
+    try {
       body.open(context.at, progress.rules, progress.capacity)
-      apply(body)
-      return this.#finish(running, state, [], context, progress)
-    })
+      pass(body, input)
+      step = this.#finish(running, state, NONE, context, progress)
+    } finally {
+      closeWindow(outer)
+    }
     if (step !== undefined) return step
     progress.beginning++
     return this.#begin(body.next!.input, body.mailbox, context, progress)
+  }
+
+  #takeBody(state: WorkflowState, context: StepContext): Running {
+    const cached = State.take(state, this.#body)
+    return cached instanceof Running ? cached : this.#runAgain(state, context)
   }
 
   /**
@@ -198,8 +260,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const wasAwaited = state.data.receives.includes(type)
     if (state.data.receives.length === 0) return false
     try {
-      const running = this.#bodies.get(state) ?? this.#runAgain(state, context)
-      this.#bodies.set(state, running)
+      const running = this.#takeBody(state, context)
+      State.keep(state, running)
       const isAwaited = running.body.isReceiving(type)
       if (wasAwaited && !isAwaited) throw changed(`receive ${type}`, running.body)
       return isAwaited
@@ -213,18 +275,17 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   /** Keeps an event that the body is not waiting for. */
   #kept(state: WorkflowState, event: ActorEvent, call: StoredCall | undefined): Step<WorkflowState> {
     const { recorded, data } = state
-    const running = this.#bodies.get(state)
-    const mailbox = running?.body.mailbox ?? this.#mailboxes.get(state) ?? new Mailbox(data)
-    if (mailbox.freeCount >= EVENTS_MAX)
+    const cached = State.take(state, this.#body) ?? new Mailbox(data)
+    const mailbox = cached instanceof Running ? cached.body.mailbox : cached
+    if (mailbox.freeCount >= EVENTS_MAX) {
+      State.keep(state, cached)
       throw new Error(
         `the workflow's mailbox is full (${EVENTS_MAX} events), and it is not waiting for '${event.type}': send the event again when it has received some`,
       )
-    this.#bodies.delete(state)
-    this.#mailboxes.delete(state)
+    }
     mailbox.add(event, call)
-    const next = stateOf(recorded, withMailbox(data, mailbox), state.writer)
-    if (running === undefined) this.#mailboxes.set(next, mailbox)
-    else this.#bodies.set(next, running)
+    const next = new State(recorded, withMailbox(data, mailbox), state.writer)
+    State.keep(next, cached)
     return quietStep(next)
   }
 
@@ -243,18 +304,12 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
         )
       mailbox.restart()
       // In a replay, the random numbers of each restart begin with the first.
-      own = { ...own, seed: seedAfter(own.seed, progress.beginning - 1) }
+      if (progress.beginning > 1) own = { ...own, seed: seedAfter(own.seed, progress.beginning - 1) }
       const step = runDeterministically(own, () => {
-        const running = this.#newBody(input, mailbox, own, change => adoptsChange(change, own))
+        const running = this.#newBody(input, mailbox, own, own.formats)
         const { body } = running
         body.open(own.at, progress.rules, progress.capacity)
-        const finished = this.#finish(
-          running,
-          { recorded: RecordedSteps.none() },
-          [{ id: BEGINNING, output: input }],
-          own,
-          progress,
-        )
+        const finished = this.#finish(running, NOT_BEGUN, [{ id: BEGINNING, output: input }], own, progress)
         if (finished === undefined) input = body.next!.input
         return finished
       })
@@ -270,7 +325,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     { at, seed, formats }: StepContext,
     progress: Progress,
   ): Step<WorkflowState> | undefined {
-    const { body, patches } = running
+    const { body } = running
     const isDrained = deliverEvents(body, progress)
     body.close()
     const capacity = body.queue.binding
@@ -282,9 +337,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const { rules, effects, logs } = progress
     if (body.next !== undefined) return undefined
     const outcomes = first.length === 0 ? body.takeOutcomes() : [...first, ...body.takeOutcomes()]
-    const recorded = before.recorded.with({ at, seed, outcomes, patches: patches.splice(0), rules, capacity })
-    const state = stateOf(recorded, dataOf(body), before.writer)
-    if (body.result === undefined) this.#bodies.set(state, running)
+    const patches = running.takePatches()
+    const recorded = before.recorded.with({ at, seed, outcomes, patches, rules, capacity })
+    const state = new State(recorded, dataOf(body), before.writer)
+    running.adopter = undefined
+    if (body.result === undefined) State.keep(state, running)
     return {
       state,
       effects,
@@ -299,26 +356,15 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     input: unknown,
     mailbox: Mailbox,
     { self }: Pick<StepContext, 'self'>,
-    adoptsChange: Running['adoptsChange'],
+    adopter: Adopter | undefined,
   ): Running {
-    const decided = new Map<string, boolean>()
-    const patched = (change: string): boolean => {
-      const known = decided.get(change)
-      if (known !== undefined) return known
-      const isAdopted = running.adoptsChange(change)
-      decided.set(change, isAdopted)
-      if (isAdopted) running.patches.push(change)
-      return isAdopted
-    }
     const start = {
       input: codec.normalize(input),
       mailbox,
       key: decodeToken(self.slice(self.lastIndexOf('/') + 1)),
       context: codec.normalize(this.#definition.context),
-      patched,
     }
-    const running: Running = { body: new Body(this.#body, start), patches: [], adoptsChange }
-    return running
+    return new Running(this.#body, start, adopter)
   }
 
   /** Restores the body by a replay. @throws WorkflowMistake when the code asks for other steps than those recorded */
@@ -326,7 +372,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const groups = recorded.read()
     const patches = new Set(groups.flatMap(one => one.patches))
     const { output: input } = groups[0]!.outcomes[0] as { readonly output: unknown }
-    const running = this.#newBody(input, new Mailbox(data), context, change => patches.has(change))
+    const running = this.#newBody(input, new Mailbox(data), context, { adoptsChange: change => patches.has(change) })
     const { body } = running
     for (const group of groups) {
       const unexpected = runDeterministically(group, () => body.replay(group))
@@ -339,7 +385,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     // Effects of a `run` that is a plain function and returns a generator.
     body.takeEffects()
     body.takeLogs()
-    running.patches.length = 0
+    running.takePatches()
     return running
   }
 
@@ -352,7 +398,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   decode(bytes: Uint8Array): WorkflowState {
-    return readWorkflowState(bytes)
+    const { recorded, data } = readWorkflowState(bytes)
+    return new State(recorded, data)
   }
 
   snapshot({ data }: WorkflowState): ActorSnapshot {
@@ -396,11 +443,26 @@ function eventIn(stimulus: Stimulus, data: WorkflowData): ActorEvent | undefined
   return isDelayed ? stimulus.event : undefined
 }
 
+/** What a step passes to the body. */
+type BodyInput =
+  | Stimulus
+  | { readonly type: 'received'; readonly event: ActorEvent; readonly call: StoredCall | undefined }
+  | { readonly type: 'cancel' }
+
 /** Children of workflows do not report snapshots, so there are none. */
-function settle(body: Body, stimulus: Stimulus): void {
-  if (stimulus.type === 'timer') body.timeOut(stimulus.id)
-  if (stimulus.type === 'done') body.settle({ id: stimulus.id, output: stimulus.output })
-  if (stimulus.type === 'error') body.settle({ id: stimulus.id, error: stimulus.error }, stimulus.isOfCleanUp)
+function pass(body: Body, input: BodyInput): void {
+  switch (input.type) {
+    case 'done':
+      return body.settle({ id: input.id, output: input.output })
+    case 'error':
+      return body.settle({ id: input.id, error: input.error }, input.isOfCleanUp)
+    case 'timer':
+      return body.timeOut(input.id)
+    case 'received':
+      return body.mailbox.add(input.event, input.call)
+    case 'cancel':
+      return body.cancel()
+  }
 }
 
 function firstProgress(context: StepContext): Progress {
@@ -408,8 +470,8 @@ function firstProgress(context: StepContext): Progress {
   return {
     rules,
     capacity: rules > 1 ? context.formats?.capacity?.() : undefined,
-    effects: [],
-    logs: [],
+    effects: NONE,
+    logs: NONE,
     deliveries: 0,
     beginning: 1,
     deliveredIn: 0,
@@ -437,10 +499,6 @@ function kindOf(source: Source): ActorKind {
   return source.kind === 'each' ? 'each start' : 'start'
 }
 
-function stateOf(recorded: RecordedSteps, data: WorkflowData, writer: RowWriter | undefined): WorkflowState {
-  return data instanceof LongData ? { recorded, data, writer: writer ?? new RowWriter() } : { recorded, data }
-}
-
 function dataOf(body: Body): WorkflowData {
   const { waits, ending, mailbox, result } = body
   const { receives } = waits
@@ -453,7 +511,7 @@ function dataOf(body: Body): WorkflowData {
       mailbox.share(),
     )
   if (mailbox.size + ending.length === 0)
-    return { status: 'active', waits: waits.ids, receives, context, events: [] }
+    return { status: 'active', waits: waits.ids, receives, context, events: NONE }
   return {
     status: 'active',
     waits: waits.ids,
@@ -538,9 +596,4 @@ function changed(recorded: string, body: Body): WorkflowMistake {
       "Guard the change with patched('…'), or give the new code a new version and list the old one under 'previous'",
     body.result?.ok === false ? { cause: body.result.error } : {},
   )
-}
-
-/** Outside the engine, every code change is adopted. */
-function adoptsChange(change: string, { formats }: StepContext): boolean {
-  return formats === undefined || formats.adoptsChange(change)
 }

@@ -275,6 +275,16 @@ export class ShardService implements ActorService {
     return { now: this.getState(address), stop }
   }
 
+  watchForEnd(address: Address, listener: (state: CommittedState) => void): Watch {
+    const stop = this.#deps.shard().host.followers.onStep(address, step => {
+      const { entry, instance } = step
+      const { status, incarnation } = instance.record
+      const isBetween = status === 'active' && entry.outcome !== 'failed' && entry.position !== incarnation
+      if (!isBetween && !isHeartbeat(entry.command)) listener(followedState(step))
+    })
+    return { now: this.getState(address), stop }
+  }
+
   followEvents(address: Address, listener: (event: ActorEvent, seq?: number) => void): () => void {
     const { followers } = this.#deps.shard().host
     const ends = [
@@ -473,16 +483,10 @@ function stateAfter({ command, outcome, error }: JournalEntry, instance: ActorIn
   return { ...stateOf(instance), failure }
 }
 
-const followedStates = new WeakMap<FollowedStep, CommittedState>()
-
 /** One for all listeners of a step, since each pending call of a workflow has a listener. */
-function followedState(step: FollowedStep): CommittedState {
-  let state = followedStates.get(step)
-  if (state === undefined) {
-    state = stateAfter(step.entry, step.instance)
-    followedStates.set(step, state)
-  }
-  return state
+function followedState(step: FollowedStep & { state?: CommittedState }): CommittedState {
+  step.state ??= stateAfter(step.entry, step.instance)
+  return step.state
 }
 
 function stateOf(instance: ActorInstance): CommittedState {

@@ -30,7 +30,8 @@ export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
   if (effects.length > draft.effectsMax && !fitByKind(draft, effects))
     throw new Error(`one step has ${effects.length} effects, at most ${draft.effectsMax} are allowed`)
   const sortKey = sortKeyOfStep(draft, effects)
-  for (const [index, effect] of effects.entries()) {
+  for (let index = 0; index < effects.length; index++) {
+    const effect = effects[index]!
     // XState starts the children of a new actor before it executes any other action.
     const turn = draft.isStartEntry && effect.type === 'spawn' ? index - effects.length : index
     applyEffect(draft, effect, sortKey && [...sortKey, turn])
@@ -145,26 +146,21 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
   if (source === undefined || source.kind === 'child')
     throw new Error(`'${src}' cannot be invoked: it is no activity, ask, started actor or 'each'`)
   const epoch = nextEpoch(draft, effect.epoch)
-  const stored = draft.stored(`the input of '${id}'`, input)
-  const inputs = source.kind === 'each' ? inputsOf(draft, id, stored) : [stored]
+  const stored = draft.stored(`the input of '${id}'`, input, draft.binding.logic.copiesValues)
   const of = source.kind === 'each' ? source.of : source
   const startable = source.kind === 'each' ? source.concurrency : 1
-  const invocation: Invocation = {
-    id,
-    src,
-    epoch,
-    position: draft.position,
-    startedAt: draft.at,
-    deadlineAt: draft.at + overallTimeoutMs(draft.taskSource(src, DEADLINE_FIELDS)!),
-    tasks: inputs.map(
-      (one, index): Task => ({
-        input: one,
-        attempt: 1,
-        state: index < startable ? startState(of, draft) : 'queued',
-      }),
-    ),
-    ...traced(draft),
-  }
+  const deadlineAt = draft.at + overallTimeoutMs(draft.taskSource(src, DEADLINE_FIELDS)!)
+  const tasks: readonly Task[] =
+    source.kind === 'each'
+      ? inputsOf(draft, id, stored).map((one, index) => ({
+          input: one,
+          attempt: 1,
+          state: index < startable ? startState(of, draft) : 'queued',
+        }))
+      : [{ input: stored, attempt: 1, state: startState(of, draft) }]
+  const { position, at: startedAt, trace } = draft
+  const untraced: Invocation = { id, src, epoch, position, startedAt, deadlineAt, tasks }
+  const invocation = trace === undefined ? untraced : { ...untraced, ...traced(draft) }
   draft.invocationsById = withItem(draft.invocationsById, invocation)
   if (invocation.tasks.length === 0)
     return sendResult(draft, draft.token(id, epoch, 0, 1), { status: 'done', output: [] })
@@ -365,13 +361,15 @@ function cancelTimer(draft: Draft, id: string): void {
   if (index !== -1) draft.timers = draft.timers.filter((_, at) => at !== index)
 }
 
+const NONE: readonly never[] = []
+
 /** Cancels everything that an ended actor still has running, and notifies its watchers. */
 export function release(draft: Draft, cleansUp = true): void {
   for (const token of draft.watchers) sendResult(draft, token, { status: 'done', output: undefined })
-  draft.watchers = []
-  draft.timers = []
+  draft.watchers = NONE
+  draft.timers = NONE
   for (const invocation of draft.invocations) cancelLinked(draft, invocation)
-  draft.invocations = []
+  draft.invocations = NONE
   for (const child of itemsOf(draft.children)) stop(draft, child.id, cleansUp)
   if (draft.successor !== undefined) draft.released = [...draft.released, ...draft.successor]
   draft.successor = undefined

@@ -272,7 +272,8 @@ export class Draft implements FormatGate {
 
   /** Starts the actor with the initial state of its logic. Returns the effects, which the caller applies. */
   begin(input: unknown): readonly Effect[] {
-    return this.#take(this.binding.logic.initial(copyKnown(input), this.context))
+    const { logic } = this.binding
+    return this.#take(logic.initial(logic.copiesValues === true ? input : copyKnown(input), this.context))
   }
 
   /**
@@ -280,7 +281,9 @@ export class Draft implements FormatGate {
    * original. Returns the effects, which the caller applies.
    */
   step(stimulus: Stimulus): readonly Effect[] {
-    const step = this.binding.logic.step(this.state, copyKnown(stimulus), this.context)
+    const { logic } = this.binding
+    const needsCopy = logic.copiesValues !== true || stimulus.type !== 'done'
+    const step = logic.step(this.state, needsCopy ? copyKnown(stimulus) : stimulus, this.context)
     this.handled = step.handled
     return this.#take(step)
   }
@@ -327,11 +330,11 @@ export class Draft implements FormatGate {
     return this.status === 'error' && this.mayUse(format) ? ERROR_BYTES_MAX : 0
   }
 
-  /** Encodes and decodes a value, so that a live step and a replay see the same. @throws TooLargeError */
-  stored(what: string, value: unknown): unknown {
+  /** Encodes and decodes a value, so that a live step and a replay see the same. @param isCopy whether it is such a value already @throws TooLargeError */
+  stored(what: string, value: unknown, isCopy = false): unknown {
     if (value === undefined || value === null || typeof value === 'boolean') return value
     const { payloadBytesMax } = this.limits
-    const taken = takePayload(value)
+    const taken = takePayload(value, isCopy)
     if (taken.bytes > payloadBytesMax)
       throw new ValueTooLargeError(this.address, what, taken.bytes, payloadBytesMax)
     this.#weight += taken.bytes
