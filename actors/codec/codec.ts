@@ -134,6 +134,11 @@ export function writeKnown(to: PlainWriter, value: unknown): void {
   if (!to.write(value, LEVELS_MAX, false)) to.writeBytes(encode(value))
 }
 
+/** Writes what `encode` returns. @throws UnserialisableError */
+export function writeEncoded(to: PlainWriter, value: unknown): void {
+  if (!to.write(value, LEVELS_MAX, true)) to.writeBytes(specialBytes(value, LEVELS_MAX))
+}
+
 function encodeWithin(value: unknown, levels: number): Uint8Array {
   return plainBytes(value, levels) ?? specialBytes(value, levels)
 }
@@ -180,8 +185,37 @@ export function decode(bytes: Uint8Array): unknown {
  * @throws UnserialisableError as `encode` does.
  */
 export function normalize<Value>(value: Value): Value {
-  if (plainLength(value, LEVELS_MAX) === undefined) rewriteRoot(value, stored)
+  const plain = plainCopy(value, 0)
+  if (plain !== NOT_PLAIN) return plain as Value
+  rewriteRoot(value, stored)
   return copy(value) as Value
+}
+
+const NOT_PLAIN = Symbol('not plain')
+
+/** Checks and copies in one pass. `NOT_PLAIN` at the first part that may not be storable. */
+function plainCopy(value: unknown, depth: number): unknown {
+  if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean') return value
+  if (value === undefined || value === null) return value
+  if (typeof value !== 'object' || depth > LEVELS_MAX) return NOT_PLAIN
+  const prototype = prototypeHere(value)
+  if (prototype === Array.prototype) {
+    const items = [...(value as unknown[])]
+    for (let index = 0; index < items.length; index++) {
+      const item = plainCopy(items[index], depth + 1)
+      if (item === NOT_PLAIN) return item
+      items[index] = item
+    }
+    return items
+  }
+  if (prototype !== Object.prototype || Object.getOwnPropertySymbols(value).length > 0) return NOT_PLAIN
+  const fields: Record<string, unknown> = {}
+  for (const key of Object.keys(value)) {
+    const item = plainCopy((value as Record<string, unknown>)[key], depth + 1)
+    if (item === NOT_PLAIN || key === '__proto__') return NOT_PLAIN
+    fields[key] = item
+  }
+  return fields
 }
 
 /** `normalize` for a value that was decoded or checked before. */

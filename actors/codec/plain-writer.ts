@@ -10,7 +10,7 @@ const KEPT_BYTES_MAX = 4 * 1024 * 1024
 /** The largest encoded size of a number or header. */
 const WORD_BYTES = 9
 /** Longer strings are written by native functions; for shorter ones the call costs more than a loop. */
-const SHORT_CHARS = 28
+const SHORT_CHARS = 24
 const UTF8_BYTES_PER_CHAR = 3
 /** Up to that many bytes are copied in a loop, for the same reason. */
 const LOOP_COPY_BYTES_MAX = 64
@@ -40,16 +40,17 @@ export class PlainWriter {
 
   /** A copy of everything written since a position. */
   since(start: number): Buffer {
-    const length = this.#end - start
-    const copy = Buffer.allocUnsafe(length)
-    if (length > LOOP_COPY_BYTES_MAX) this.#bytes.copy(copy, 0, start, this.#end)
-    else for (let at = 0; at < length; at++) copy[at] = this.#bytes[start + at]!
+    const copy = Buffer.allocUnsafe(this.#end - start)
+    this.copySince(start, copy, 0)
     return copy
   }
 
   /** Copies everything written since a position into other bytes, which must be large enough. */
   copySince(start: number, target: Buffer, at: number): void {
-    this.#bytes.copy(target, at, start, this.#end)
+    const bytes = this.#bytes
+    const length = this.#end - start
+    if (length > LOOP_COPY_BYTES_MAX) bytes.copy(target, at, start, this.#end)
+    else for (let index = 0; index < length; index++) target[at + index] = bytes[start + index]!
   }
 
   /** Removes everything written after a position. */

@@ -4,6 +4,7 @@
  * from other states: what is stored and sent is the concatenation.
  */
 import { createHash, type Hash } from 'node:crypto'
+import type { PlainWriter } from './plain-writer.js'
 
 interface Shared {
   buffer: Buffer
@@ -44,13 +45,19 @@ export class GrowingBytes {
     else for (let at = 0; at < this.length; at++) target[at] = buffer[at]!
   }
 
-  /** Appends `bytes`, after their length as a 32-bit integer if `hasLength`. */
-  with(bytes: Uint8Array, hasLength = false): GrowingBytes {
-    const start = hasLength ? this.length + Uint32Array.BYTES_PER_ELEMENT : this.length
-    const length = start + bytes.length
+  with(bytes: Uint8Array): GrowingBytes {
+    const length = this.length + bytes.length
     const shared = this.#withCapacity(length)
-    if (hasLength) shared.buffer.writeUInt32LE(bytes.length, this.length)
-    shared.buffer.set(bytes, start)
+    shared.buffer.set(bytes, this.length)
+    shared.filled = length
+    return new GrowingBytes(shared, length)
+  }
+
+  /** Appends all that the writer holds. */
+  withWritten(writer: PlainWriter): GrowingBytes {
+    const length = this.length + writer.length
+    const shared = this.#withCapacity(length)
+    writer.copySince(0, shared.buffer, this.length)
     shared.filled = length
     return new GrowingBytes(shared, length)
   }

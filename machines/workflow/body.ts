@@ -52,29 +52,36 @@ export interface BodyStart {
 }
 
 /** A sequence of steps that runs by itself: the body, a branch of a join, or a task of `begin`. */
-interface Branch {
+class Branch {
   readonly steps: Step<unknown>
   /** Whether it is a single step, without code of the workflow. */
   readonly isPlain: boolean
   readonly ended: (result: Settled, claims: readonly Claim[]) => void
   /** What the branch is waiting for. */
-  waits: Waiting | Join<Branch> | Task | undefined
+  waits: Waiting | Join<Branch> | Task | undefined = undefined
   /** For a plain branch: the nearest branch with code, which owns the tasks that the plain one begins. */
   readonly codeBranch: Branch | undefined
   /** The tasks that it has begun: those that run, and those whose errors no code has seen. */
-  tasks: Set<Task> | undefined
+  tasks: Set<Task> | undefined = undefined
   /** Set when its generator has ended, while it waits for its tasks to end. */
-  result: Settled | undefined
+  result: Settled | undefined = undefined
   /** The events within the result of its last step, until code of the workflow gets that result. */
-  claims: readonly Claim[]
+  claims: readonly Claim[] = NONE
   /** Set when the branch is stopped: a turn scheduled before that is skipped. */
-  isStopping: boolean
+  isStopping = false
   /** Set by `continueAsNew`: the branch ends like a stopped one, but none of its code runs anymore. */
-  isAbandoned: boolean
+  isAbandoned = false
   /** Set once its generators were asked to end. */
-  unwinding: Unwinding | undefined
+  unwinding: Unwinding | undefined = undefined
   /** The error of a clean-up that it has waited for, until its code gets that error. */
-  cleanUpFailure: Settled | undefined
+  cleanUpFailure: Settled | undefined = undefined
+
+  constructor(steps: Step<unknown>, codeBranch: Branch | undefined, ended: Branch['ended']) {
+    this.steps = steps
+    this.isPlain = codeBranch !== undefined
+    this.codeBranch = codeBranch
+    this.ended = ended
+  }
 }
 
 class Waiting implements Wait {
@@ -611,20 +618,7 @@ export class Body {
 
   /** A new branch, which begins in its turn. @param codeBranch only for a plain branch */
   #branch(steps: Step<unknown>, codeBranch: Branch | undefined, ended: Branch['ended']): Branch {
-    const branch: Branch = {
-      steps,
-      isPlain: codeBranch !== undefined,
-      codeBranch,
-      tasks: undefined,
-      result: undefined,
-      ended,
-      waits: undefined,
-      claims: NONE,
-      isStopping: false,
-      isAbandoned: false,
-      unwinding: undefined,
-      cleanUpFailure: undefined,
-    }
+    const branch = new Branch(steps, codeBranch, ended)
     this.#turn(branch, BEGIN)
     return branch
   }

@@ -6,7 +6,7 @@
  * steps as after ten thousand: successive states share the buffer, and the journal reads and writes only the new part.
  */
 
-import { decode, encode } from '../../actors/codec/codec.js'
+import { decode, plainWriter, writeKnown } from '../../actors/codec/codec.js'
 import { GrowingBytes } from '../../actors/codec/split-bytes.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Capacity } from '../../actors/model/formats.js'
@@ -44,6 +44,7 @@ type Row = [
 ]
 
 const LENGTH_BYTES = 4
+const writer = plainWriter()
 /** Begins the state of a workflow: a MessagePack extension type that is used for nothing else here. */
 export const MARK = Buffer.from([0xd4, 0x77])
 
@@ -76,7 +77,11 @@ export class RecordedSteps {
     const row: Row = rules > 1 ? [at, seed, rows, patches, rules] : [at, seed, rows]
     if (rules === 1 && patches.length > 0) row.push(patches)
     if (capacity !== undefined) row.push(capacity)
-    return new RecordedSteps(this.head.with(encode(row), true))
+    writer.truncate(0)
+    writer.reserve(LENGTH_BYTES)
+    writeKnown(writer, row)
+    writer.setUint32(0, writer.length - LENGTH_BYTES)
+    return new RecordedSteps(this.head.withWritten(writer))
   }
 
   read(): Recorded[] {

@@ -75,7 +75,8 @@ class UntakenSteps {
   }
 
   add(made: Made): void {
-    if (this.#last !== undefined) this.#earlier = (this.#earlier ?? new Map()).set(this.#last.step, this.#last)
+    if (this.#last !== undefined)
+      this.#earlier = (this.#earlier ?? new Map()).set(this.#last.step, this.#last)
     this.#last = made
   }
 

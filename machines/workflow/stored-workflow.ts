@@ -4,7 +4,7 @@
  * little for a long workflow.
  */
 
-import { decode, encode, encodedLength } from '../../actors/codec/codec.js'
+import { decode, encodedLength, plainWriter, writeEncoded } from '../../actors/codec/codec.js'
 import { GrowingBytes, NO_HEAD, SplitBytes, type StateBytes } from '../../actors/codec/split-bytes.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
@@ -31,6 +31,7 @@ type Row = [
 ]
 
 const LENGTH_BYTES = 4
+const tailWriter = plainWriter()
 
 /** The fields `waits`, `events` and `calls` of a row. */
 const LONG_LISTS = [1, 4, 9]
@@ -57,9 +58,10 @@ export function writeWorkflowState(head: GrowingBytes, data: WorkflowData, write
     if (data.calls !== undefined) writtenCalls.set(written, data.calls)
     return written
   }
-  const tail = encode(row)
-  const bytes = stateWith(head, tail.length)
-  bytes.set(tail, head.length)
+  tailWriter.truncate(0)
+  writeEncoded(tailWriter, row)
+  const bytes = stateWith(head, tailWriter.length)
+  tailWriter.copySince(0, bytes, head.length)
   return bytes
 }
 

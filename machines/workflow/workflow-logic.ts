@@ -372,7 +372,9 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const groups = recorded.read()
     const patches = new Set(groups.flatMap(one => one.patches))
     const { output: input } = groups[0]!.outcomes[0] as { readonly output: unknown }
-    const running = this.#newBody(input, new Mailbox(data), context, { adoptsChange: change => patches.has(change) })
+    const running = this.#newBody(input, new Mailbox(data), context, {
+      adoptsChange: change => patches.has(change),
+    })
     const { body } = running
     for (const group of groups) {
       const unexpected = runDeterministically(group, () => body.replay(group))

@@ -31,7 +31,7 @@ interface AlarmList {
   timer: NodeJS.Timeout | undefined
 }
 
-interface Alarm {
+class Alarm {
   readonly due: number
   readonly dueElapsed: number
   /** Sequence number within its list, from 1. */
@@ -39,7 +39,19 @@ interface Alarm {
   /** Undefined once it has fired or was cancelled. */
   task: (() => void) | undefined
   before: Alarm | undefined
-  after: Alarm | undefined
+  after: Alarm | undefined = undefined
+
+  /** Appends the alarm to the list. */
+  constructor(list: AlarmList, now: number, elapsed: number, task: () => void) {
+    this.due = now + list.delayMs
+    this.dueElapsed = elapsed + list.delayMs
+    this.number = ++list.made
+    this.task = task
+    this.before = list.last
+    if (list.last === undefined) list.first = this
+    else list.last.after = this
+    list.last = this
+  }
 }
 
 export class SystemClock implements Clock {
@@ -68,20 +80,7 @@ export class SystemClock implements Clock {
   after(delayMs: number, task: () => void): () => void {
     const elapsed = performance.now()
     const list = this.#lists.get(delayMs) ?? this.#begin(delayMs)
-    const { last } = list
-    const due = this.#nowAt(elapsed) + delayMs
-    const number = ++list.made
-    const alarm: Alarm = {
-      due,
-      dueElapsed: elapsed + delayMs,
-      number,
-      task,
-      before: last,
-      after: undefined,
-    }
-    if (last === undefined) list.first = alarm
-    else last.after = alarm
-    list.last = alarm
+    const alarm = new Alarm(list, this.#nowAt(elapsed), elapsed, task)
     return () => {
       if (unlink(list, alarm) !== undefined && list.first === undefined) this.#end(list)
     }

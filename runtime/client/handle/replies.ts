@@ -9,8 +9,8 @@ import type { Address } from '../../../actors/model/address.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { callsIn, readableState } from '../../../machines/index.js'
-import { type WaitOptions, wait } from './first-state.js'
 import type { ActorService, CommittedState } from './service.js'
+import { type WaitOptions, wait } from './wait.js'
 
 interface CalledState {
   readonly state: Uint8Array

@@ -17,10 +17,11 @@ import type { Duration } from '../../../actors/options/duration.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { mapMaybePromise } from '../../util/map-maybe-promise.js'
 import { admitCommandId, admitDelay, admitEvent, admitInput, admitReason, admitWait } from './admission.js'
-import { firstSince, type StateCondition, type WaitOptions, wait } from './first-state.js'
+import { firstSince, type StateCondition } from './first-state.js'
 import { awaitReply } from './replies.js'
 import type { ActorService, SubmitUntil } from './service.js'
 import type { Receipt } from './types.js'
+import { type WaitOptions, wait } from './wait.js'
 
 /** The target of a command, with the definition that checks it. */
 export interface Recipient {

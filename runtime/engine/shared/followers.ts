@@ -112,6 +112,8 @@ export class Followers {
   }
 }
 
+const nothing = () => {}
+
 function add<Item>(
   map: Map<Address, Listeners<Item>>,
   address: Address,
@@ -128,7 +130,7 @@ function add<Item>(
       map.delete(address)
       // The map may keep the old array in memory after it grows, so the array must not hold the listener.
       const emptied = now as Listener<Item>[]
-      emptied.length = 0
+      emptied[0] = nothing
     } else map.set(address, now.toSpliced(now.indexOf(listener), 1))
   }
 }
