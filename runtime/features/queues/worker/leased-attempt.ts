@@ -1,11 +1,9 @@
 /**
  * An attempt on a worker: runs it as the runtime would, renews its lease, and reports in order what it does. Reports are
- * repeated for as long as the lease lasts. When the lease is lost, the function's signal is aborted. `Reporter` batches the reports of
- * all attempts of a worker.
+ * repeated for as long as the lease lasts. When the lease is lost, the function's signal is aborted.
  */
 
-import { encodedLength, takePayload, toErrorValue } from '../../../../actors/codec/codec.js'
-import type { Api } from '../../../../actors/contract/contract.js'
+import { takePayload } from '../../../../actors/codec/codec.js'
 import type { LeasedTask, ReportResult, WorkerReport } from '../../../../actors/contract/queues.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
 import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limits/limits.js'
@@ -21,6 +19,7 @@ import type { ActivityHooks } from '../../../engine/shared/hooks.js'
 import type { Observer } from '../../../engine/shared/observer.js'
 import type { AttemptRequest } from '../../../engine/step/attempt-commands.js'
 import type { HostLogger } from '../../../util/default-logger.js'
+import type { Reporter } from './reporter.js'
 
 const RENEWALS_PER_LEASE = 3
 
@@ -32,19 +31,25 @@ export interface LeaseDeps {
   readonly observer?: Pick<Observer, 'attempt'> | undefined
   readonly reporter: Reporter
   readonly blobs: BlobStore
+  /** Called once, when the function no longer takes a slot. */
+  freed(): void
   /** Called once, when there is nothing more to report. */
   closed(attempt: LeasedAttempt): void
 }
 
 export class LeasedAttempt {
   readonly attempt: Attempt
+  /** Its place in the worker's list. */
+  index = 0
   readonly #task: LeasedTask
   readonly #deps: LeaseDeps
   #unsent: WorkerReport[] = []
   #isSending = false
+  #pauseMs = RECONNECT_INITIAL_MS
+  #hasSlot = true
   #isClosed = false
-  #cancelRenewal: (() => void) | undefined
-  #cancelExpiry: (() => void) | undefined
+  /** Of the next renewal, or after that of the expiry. */
+  #cancelTimer: (() => void) | undefined
 
   constructor(task: LeasedTask, source: ActivitySource, deps: LeaseDeps) {
     this.#task = task
@@ -59,11 +64,12 @@ export class LeasedAttempt {
         logger: deps.logger,
         hooks: deps.hooks,
         emit: (_, event) => this.#emit(event),
-        beat: (_, details) => this.#report({ type: 'beat', details }),
+        beat: (_, details) => this.#report({ token: task.token, type: 'beat', details }),
         ended: (_, outcome) => this.#ended(outcome),
         handedOff: attempt => {
           attempt.leave()
-          this.#report({ type: 'handOff' })
+          this.#freeSlot()
+          this.#report({ token: task.token, type: 'handOff' })
         },
       },
       deps.observer?.attempt(request),
@@ -81,67 +87,79 @@ export class LeasedAttempt {
   close(reason: string): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#cancelRenewal?.()
-    this.#cancelExpiry?.()
+    this.#cancelTimer?.()
     if (!this.attempt.isOver) this.attempt.cancel(reason)
+    this.#freeSlot()
     this.#deps.closed(this)
+  }
+
+  #freeSlot(): void {
+    if (this.#hasSlot) this.#deps.freed()
+    this.#hasSlot = false
   }
 
   #renewed(): void {
     const { clock } = this.#deps
-    const { leaseMs } = this.#task
-    this.#cancelRenewal?.()
-    this.#cancelExpiry?.()
-    this.#cancelRenewal = clock.after(leaseMs / RENEWALS_PER_LEASE, () => {
-      if (!this.attempt.isOver) this.#report({ type: 'beat' })
+    const { token, leaseMs } = this.#task
+    const expiresAt = clock.elapsed() + leaseMs
+    this.#cancelTimer?.()
+    this.#cancelTimer = clock.after(leaseMs / RENEWALS_PER_LEASE, () => {
+      this.#cancelTimer = clock.after(Math.max(0, Math.ceil(expiresAt - clock.elapsed())), () =>
+        this.#expire(),
+      )
+      if (!this.attempt.isOver) this.#report({ token, type: 'beat' })
     })
-    this.#cancelExpiry = clock.after(leaseMs, () => {
-      this.#warn('the lease of an attempt could not be renewed in time', { leaseMs })
-      this.close('the lease of this attempt has expired')
-    })
+  }
+
+  #expire(): void {
+    this.#warn('the lease of an attempt could not be renewed in time', { leaseMs: this.#task.leaseMs })
+    this.close('the lease of this attempt has expired')
   }
 
   /** Live events are best effort: they are dropped when too many wait or their request fails. */
   #emit(event: ActorEvent): void {
     const { limits } = this.#deps
+    const { token, actor } = this.#task
     if (this.#unsent.length < limits.eventsWaitingMax)
       this.#report({
+        token,
         type: 'emit',
-        event: admitPayload(this.#task.actor, 'an event', event, limits, takePayload),
+        event: admitPayload(actor, 'an event', event, limits, takePayload),
       })
   }
 
   #ended(outcome: Outcome | undefined): void {
-    if (outcome === undefined) this.#report({ type: 'release', lease: this.#task.lease })
-    else if (outcome.status === 'done') this.#report({ type: 'done', output: outcome.output })
+    const { token, lease } = this.#task
+    this.#freeSlot()
+    if (outcome === undefined) this.#report({ token, type: 'release', lease })
+    else if (outcome.status === 'done') this.#report({ token, type: 'done', output: outcome.output })
     else if (outcome.status === 'error') {
       const { error, retry, retryAfterMs, stack, heartbeat } = outcome
-      if (heartbeat !== undefined) this.#report({ type: 'beat', details: heartbeat })
-      this.#report({ type: 'done', error: { ...error, retry, retryAfterMs, stack } })
+      if (heartbeat !== undefined) this.#report({ token, type: 'beat', details: heartbeat })
+      this.#report({ token, type: 'done', error: { ...error, retry, retryAfterMs, stack } })
     }
   }
 
-  #report(report: Omit<WorkerReport, 'token'>): void {
-    this.#unsent.push({ token: this.#task.token, ...report })
-    if (!this.#isSending) void this.#sendAll()
+  #report(report: WorkerReport): void {
+    this.#unsent.push(report)
+    if (!this.#isSending) this.#sendNext()
   }
 
-  async #sendAll(): Promise<void> {
-    const { clock, reporter } = this.#deps
-    this.#isSending = true
-    let pauseMs = RECONNECT_INITIAL_MS
-    while (this.#unsent.length > 0 && !this.#isClosed) {
-      const results = await reporter.send(this.#unsent)
-      const again = this.#unsent
-        .splice(0, results.length)
-        .filter((report, at) => !this.#handleResult(report, results[at]!))
-      if (again.length === 0) continue
-      this.#unsent = [...again, ...this.#unsent]
-      await new Promise<void>(resolve => clock.after(pauseMs, resolve))
-      pauseMs = Math.min(2 * pauseMs, RECONNECT_MS_MAX)
-    }
-    this.#isSending = false
+  #sendNext(): void {
+    this.#isSending = this.#unsent.length > 0 && !this.#isClosed
+    if (this.#isSending) return this.#deps.reporter.send(this.#unsent, results => this.#received(results))
+    this.#pauseMs = RECONNECT_INITIAL_MS
     if (this.attempt.isOver) this.close('the attempt has ended')
+  }
+
+  #received(results: readonly ReportResult[]): void {
+    const again = this.#unsent
+      .splice(0, results.length)
+      .filter((report, at) => !this.#handleResult(report, results[at]!))
+    if (again.length === 0) return this.#sendNext()
+    this.#unsent = [...again, ...this.#unsent]
+    this.#deps.clock.after(this.#pauseMs, () => this.#sendNext())
+    this.#pauseMs = Math.min(2 * this.#pauseMs, RECONNECT_MS_MAX)
   }
 
   /** False if the report must be sent again. */
@@ -180,59 +198,5 @@ function attemptRequestOf(task: LeasedTask, source: ActivitySource): AttemptRequ
     src: task.activity,
     deadlineAt: Number.POSITIVE_INFINITY,
     trace: joinTrace(task),
-  }
-}
-
-interface Unsent {
-  readonly report: WorkerReport
-  resolve(result: ReportResult): void
-}
-
-export interface ReporterDeps {
-  readonly api: Pick<Api, 'report'>
-  readonly clock: Clock
-  readonly limits: Limits
-}
-
-/** Sends the reports that a worker's attempts make in one turn of the event loop as one request. */
-export class Reporter {
-  readonly #deps: ReporterDeps
-  #batch: Unsent[] = []
-  #bytes = 0
-
-  constructor(deps: ReporterDeps) {
-    this.#deps = deps
-  }
-
-  /** Sends the first of the reports and as many more as fit the same request, so that they arrive in order. Never rejects. */
-  send(reports: readonly WorkerReport[]): Promise<ReportResult[]> {
-    const { clock, limits } = this.#deps
-    const results: Promise<ReportResult>[] = []
-    for (const report of reports) {
-      const bytes = encodedLength(report)
-      if (this.#batch.length >= limits.queueBatchMax || this.#bytes + bytes > limits.payloadBytesMax) {
-        if (results.length > 0) break
-        void this.#flush()
-      }
-      if (this.#batch.length === 0) clock.soon(() => void this.#flush())
-      this.#bytes += bytes
-      results.push(new Promise(resolve => this.#batch.push({ report, resolve })))
-    }
-    return Promise.all(results)
-  }
-
-  async #flush(): Promise<void> {
-    const batch = this.#batch
-    if (batch.length === 0) return
-    this.#batch = []
-    this.#bytes = 0
-    try {
-      const results = await this.#deps.api.report({ reports: batch.map(({ report }) => report) })
-      for (const [at, { resolve }] of batch.entries()) resolve(results[at]!)
-    } catch (thrown) {
-      const { code = 'Unavailable', message } = toErrorValue(thrown)
-      for (const { resolve } of batch)
-        resolve({ error: { code, message, retryable: code !== 'InvalidEvent' } })
-    }
   }
 }

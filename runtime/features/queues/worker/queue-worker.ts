@@ -1,5 +1,6 @@
 /**
  * A worker: polls a queue for as many attempts as it has free slots for, and runs them. It outlasts any outage of the runtime.
+ * A slot is free once its function has ended, so the next claims are committed together with the results.
  *
  * Invariant: a poll is not abandoned while the runtime responds, since the response may hold leases. Polls are short instead.
  */
@@ -10,11 +11,15 @@ import type { LeasedTask } from '../../../../actors/contract/queues.js'
 import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limits/limits.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
 import { within } from '../../../util/within.js'
-import { type LeaseDeps, LeasedAttempt, Reporter } from './leased-attempt.js'
+import { type LeaseDeps, LeasedAttempt } from './leased-attempt.js'
+import { Reporter } from './reporter.js'
+
+/** Attempts that a worker holds for each slot, including those that have ended and whose results are not yet confirmed. */
+const LEASES_PER_SLOT_MAX = 2
 
 export type WorkerApi = Pick<Api, 'poll' | 'report'>
 
-export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'closed'> {
+export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'freed' | 'closed'> {
   readonly api: WorkerApi
   readonly blobs: LeaseDeps['blobs']
   readonly queue: string
@@ -29,18 +34,28 @@ export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'closed
 export class QueueWorker {
   readonly #options: QueueWorkerOptions
   readonly #leaseDeps: LeaseDeps
-  readonly #attempts = new Set<LeasedAttempt>()
+  /** In no order. The discarded tables of a `Set` would keep every attempt until a full collection. */
+  readonly #attempts: LeasedAttempt[] = []
+  #takenSlots = 0
   #running: Promise<void> = Promise.resolve()
   #isStopping = false
   #wake: () => void = () => {}
 
   constructor(options: QueueWorkerOptions) {
     this.#options = options
-    const closed = (attempt: LeasedAttempt) => {
-      this.#attempts.delete(attempt)
+    const freed = () => {
+      this.#takenSlots--
       this.#wake()
     }
-    this.#leaseDeps = { ...options, reporter: new Reporter(options), closed }
+    const closed = (attempt: LeasedAttempt) => {
+      const last = this.#attempts.pop()!
+      if (last !== attempt) {
+        last.index = attempt.index
+        this.#attempts[last.index] = last
+      }
+      this.#wake()
+    }
+    this.#leaseDeps = { ...options, reporter: new Reporter(options), freed, closed }
   }
 
   /** Tells the runtime that this worker is connected. @throws PerdureError when that fails */
@@ -58,11 +73,11 @@ export class QueueWorker {
     this.#isStopping = true
     this.#wake()
     await within(clock, graceMs, () => this.#running)
-    for (const { attempt } of this.#attempts) attempt.interrupt('the worker is stopping')
+    for (const { attempt } of [...this.#attempts]) attempt.interrupt('the worker is stopping')
     await within(clock, limits.stopMsMax, () => this.#running)
-    for (const { attempt } of this.#attempts) attempt.abandon()
+    for (const { attempt } of [...this.#attempts]) attempt.abandon()
     await within(clock, limits.remoteReplyMsMax, () => this.#running)
-    for (const attempt of this.#attempts) attempt.close('the worker has stopped')
+    for (const attempt of [...this.#attempts]) attempt.close('the worker has stopped')
   }
 
   #poll(max: number): Promise<readonly LeasedTask[]> {
@@ -78,14 +93,21 @@ export class QueueWorker {
     })
   }
 
+  get #wanted(): number {
+    const { concurrency } = this.#options
+    return Math.min(concurrency - this.#takenSlots, LEASES_PER_SLOT_MAX * concurrency - this.#attempts.length)
+  }
+
   async #run(): Promise<void> {
-    const { limits, logger, queue, concurrency } = this.#options
+    const { clock, limits, logger, queue } = this.#options
     let failures = 0
     while (!this.#isStopping) {
       try {
-        for (const task of await this.#poll(concurrency - this.#attempts.size)) this.#begin(task)
+        for (const task of await this.#poll(this.#wanted)) this.#begin(task)
         failures = 0
-        if (this.#attempts.size >= concurrency) await this.#pause(limits.queueRefreshMs)
+        if (this.#wanted === 0) await this.#pause(limits.queueRefreshMs)
+        // One poll for all slots that become free in this turn.
+        await new Promise<void>(resolve => clock.soon(resolve))
       } catch (error) {
         if (this.#isStopping) break
         if (failures === 1)
@@ -96,7 +118,7 @@ export class QueueWorker {
         await this.#pause(Math.min(RECONNECT_INITIAL_MS * 2 ** failures++, RECONNECT_MS_MAX))
       }
     }
-    while (this.#attempts.size > 0) await this.#pause(limits.queueRefreshMs)
+    while (this.#attempts.length > 0) await this.#pause(limits.queueRefreshMs)
   }
 
   #begin(task: LeasedTask): void {
@@ -104,12 +126,13 @@ export class QueueWorker {
     // An upgrade of the actor may have renamed the activity while it was claimed.
     const source = activities.get(task.activity)
     const leased = new LeasedAttempt(task, source ?? [...activities.values()][0]!, this.#leaseDeps)
-    this.#attempts.add(leased)
+    leased.index = this.#attempts.push(leased) - 1
+    this.#takenSlots++
     if (this.#isStopping || source === undefined) leased.release()
     else leased.attempt.start(clock.now())
   }
 
-  /** Ends early when an attempt closes or the worker is stopping. */
+  /** Ends early when an attempt ends or closes, or the worker is stopping. */
   #pause(ms: number): Promise<void> {
     return new Promise(resolve => {
       const cancel = this.#options.clock.after(ms, resolve)
