@@ -4,7 +4,6 @@ import { decode, encode } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { LeasedTask, ReportResult } from '../../../actors/contract/queues.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { ClusterClient } from '../../../cluster/index.js'
 import { errorIn } from '../../api/control/wire-reply.js'
 import { COORDINATOR_SHARD, type QueueNetwork, type SyncReply } from '../../engine/shared/queues.js'
@@ -56,10 +55,9 @@ export function workerVerbs(
       }
     },
     report: async input => {
-      const reports = admitReports(input, limits)
-      const shards = reports.map(({ token }) => wire.shardOf(readAttemptToken(token).actor))
+      const shards = admitReports(input, limits).map(({ actor }) => wire.shardOf(actor))
       const responses = [...new Set(shards)].map(async shard => {
-        const own = reports.filter((_, at) => shards[at] === shard)
+        const own = input.reports.filter((_, at) => shards[at] === shard)
         const results = await requests
           .of<ReportResult[]>(shard, 'report', { reports: own })
           .catch((error: unknown) => own.map(() => refusedReport(error)))

@@ -5,7 +5,7 @@ import { ERROR_BYTES_MAX } from '../../../actors/codec/error-value.js'
 import type { Input } from '../../../actors/contract/contract.js'
 import { AttemptOverError, type ErrorValue, InvalidEventError } from '../../../actors/errors/errors.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
-import type { Command, Outcome } from '../../../actors/model/command.js'
+import type { Command, InvocationToken, Outcome } from '../../../actors/model/command.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { defined } from '../../../actors/util/defined.js'
 import { isWait } from '../../engine/dispatch/thrown-failure.js'
@@ -13,20 +13,10 @@ import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
 import { admitPayload } from './admission.js'
 import type { ActorService } from './service.js'
 
-/**
- * The command's id derives from the token, so a worker that lost the response may report the same result again: it gets the first response, as
- * long as the actor remembers the id.
- * @throws InvalidKeyError, InvalidEventError, TooLargeError, AttemptOverError
- */
+/** @throws InvalidKeyError, InvalidEventError, TooLargeError, AttemptOverError */
 export async function completed(service: ActorService, request: Input<'complete'>): Promise<AppliedCommand> {
   const token = readAttemptToken(request.token)
-  const outcome = outcomeOf(token.actor, request, service)
-  const commandId = `${idempotencyKeyOf(token)}.done.${token.attempt}`
-  return submitForAttempt(
-    service,
-    { kind: 'result', commandId, target: token.actor, token, outcome },
-    token.attempt,
-  )
+  return submitForAttempt(service, completionCommand(service, token, request), token.attempt)
 }
 
 /** @throws InvalidKeyError, TooLargeError, AttemptOverError */
@@ -35,21 +25,32 @@ export async function recordHeartbeat(
   request: { readonly token: string; readonly details?: unknown },
 ): Promise<AppliedCommand> {
   const token = readAttemptToken(request.token)
-  const { details } = request
+  return submitForAttempt(service, heartbeatCommand(service, token, request.details), token.attempt)
+}
+
+/**
+ * The command's id derives from the token, so a worker that lost the response may report the same result again: it gets the first response, as
+ * long as the actor remembers the id.
+ * @throws InvalidEventError, TooLargeError
+ */
+export function completionCommand(
+  service: ActorService,
+  token: InvocationToken,
+  request: Input<'complete'>,
+): Command {
+  const outcome = outcomeOf(token.actor, request, service)
+  const commandId = `${idempotencyKeyOf(token)}.done.${token.attempt}`
+  return { kind: 'result', commandId, target: token.actor, token, outcome }
+}
+
+/** @throws InvalidEventError, TooLargeError */
+export function heartbeatCommand(service: ActorService, token: InvocationToken, details: unknown): Command {
   const given =
     details === undefined
       ? {}
       : { details: admitPayload(token.actor, 'the details of a heartbeat', details, service.limits) }
-  return submitForAttempt(
-    service,
-    {
-      kind: 'operator',
-      commandId: service.mintId(),
-      target: token.actor,
-      order: { type: 'beat', token, ...given },
-    },
-    token.attempt,
-  )
+  const order = { type: 'beat', token, ...given } as const
+  return { kind: 'operator', commandId: service.mintId(), target: token.actor, order }
 }
 
 async function submitForAttempt(

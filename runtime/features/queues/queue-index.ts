@@ -7,9 +7,10 @@
  * keeps the first attempts of every key (keyed-offers.ts).
  */
 
+import { encodedLength } from '../../../actors/codec/codec.js'
 import { isQueued, queueOptions } from '../../../actors/contract/queues.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { InvocationToken } from '../../../actors/model/command.js'
+import type { Failure, InvocationToken } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
@@ -25,6 +26,8 @@ import { type Route, routeOf } from './route.js'
 const SCAN_PAGE = 250
 /** Changed keys in one reply to the coordinator. */
 const REPORTED_KEYS_MAX = 400
+/** Up to this many attempts of an actor are searched without a map. */
+const SEARCHED_ATTEMPTS_MAX = 8
 
 type State = 'waiting' | 'claiming' | 'local' | 'leased' | 'handedOff'
 
@@ -34,8 +37,12 @@ export interface IndexedAttempt extends Offer, Route {
   /** Of the definition that its route comes from. */
   readonly version: string
   readonly trace: string | undefined
+  /** What it adds to the response to a poll, if it waits in a queue. */
+  readonly bytes: number
   /** Undefined once it is removed. */
   state: State | undefined
+  /** The last call of `note` that found it unchanged. */
+  keptAt: number
 }
 
 /** The attempts of one activity in one queue. */
@@ -57,11 +64,15 @@ export class QueueIndex {
   readonly #options: IndexOptions
   readonly #host: Pick<QueueHost, 'read' | 'submit'>
   readonly #groups = new Map<string, Group>()
+  /** Saves computing the id of a group for each attempt. */
+  readonly #lastGroups = new Map<ActivityPolicy, Group>()
   /** Groups with attempts that are only in the journal, or with a scan in progress. */
   readonly #partial = new Set<Group>()
   readonly #counts = noAttempts()
   readonly #actors = new Map<Address, readonly IndexedAttempt[]>()
   #firstScan: WorkCursor | undefined
+  /** Calls of `note`. */
+  #passes = 0
   /** Grows with every change. */
   revision = 0
 
@@ -116,8 +127,10 @@ export class QueueIndex {
       return { ...backlogOf(group, now), keys }
     })
     for (const group of groups)
-      if (group.activity.isQueueComputed === true && isEmpty(group) && !this.#partial.has(group))
+      if (group.activity.isQueueComputed === true && isEmpty(group) && !this.#partial.has(group)) {
         this.#groups.delete(group.activity.id)
+        this.#lastGroups.clear()
+      }
     return backlogs
   }
 
@@ -138,39 +151,53 @@ export class QueueIndex {
 
   /** Updates the index to a committed record. @param scanned the group for which a scan has found it. */
   note(actor: ActorWork, scanned?: Group): void {
-    const { address, incarnation, version, invocations } = actor.record
+    const { address, invocations } = actor.record
     const before = this.#actors.get(address)
     if (before === undefined && invocations.length === 0) return
-    const known = before && new Map(before.map(one => [`${one.token.epoch}.${one.token.task}`, one]))
+    const known = before && new ByTask(before)
     const attempts: IndexedAttempt[] = []
+    const pass = ++this.#passes
     for (const invocation of invocations) {
       const policy = policyOf(actor, invocation)
       if (policy === undefined || !(isQueued(policy) || invocation.tasks.some(isOffered))) continue
-      for (const [index, task] of invocation.tasks.entries()) {
+      for (let index = 0; index < invocation.tasks.length; index++) {
+        const task = invocation.tasks[index]!
         const state = stateOf(task, actor)
         if (state === undefined) continue
-        const name = `${invocation.epoch}.${index}`
-        const found = known?.get(name)
-        const isSame =
-          found?.token.incarnation === incarnation &&
-          found.version === version &&
-          found.group.activity.src === invocation.src
-        const old = isSame ? found : undefined
-        if (old !== undefined && isUnchanged(old, state, task)) {
-          known!.delete(name)
+        const found = known?.get(invocation.epoch, index)
+        const old = found !== undefined && isOf(found, actor, invocation) ? found : undefined
+        if (old !== undefined && this.#continues(old, state, task)) {
+          old.keptAt = pass
           attempts.push(old)
           continue
         }
-        const added = this.#create(actor, invocation, index, policy, old)
-        if (added === undefined || (state === 'waiting' && !this.#admits(added, scanned))) continue
-        this.#set(added, state)
-        attempts.push(added)
+        const route = old ?? routeOf(invocation.src, policy, task.input)
+        if ('status' in route) this.#fail(actor, invocation, index, route)
+        else {
+          const added = this.#create(actor, invocation, index, policy, route)
+          if (state !== 'waiting' || this.#admits(added, scanned)) attempts.push(this.#set(added, state))
+        }
       }
     }
-    for (const old of known?.values() ?? []) this.#set(old, undefined)
-    if (attempts.length > 0) this.#actors.set(address, attempts)
-    else if (before !== undefined) this.#actors.delete(address)
+    if (before !== undefined) for (const old of before) if (old.keptAt !== pass) this.#set(old, undefined)
+    if (attempts.length === 0) this.#actors.delete(address)
+    else if (!isSameList(attempts, before)) this.#actors.set(address, attempts)
     for (const { group } of attempts) this.#cutIfFull(group)
+  }
+
+  /** Whether the indexed attempt still stands for the task; if so, it gets the state. One that waits again needs a new place. */
+  #continues(old: IndexedAttempt, state: State, task: Task): boolean {
+    if (old.token.attempt !== task.attempt) return false
+    if (state === 'waiting') return old.state === 'waiting' || old.state === 'claiming'
+    if (old.state !== state) this.#set(old, state)
+    return true
+  }
+
+  /** Ends an offered attempt whose route cannot be computed. */
+  #fail(actor: ActorWork, invocation: Invocation, task: number, failure: Failure): void {
+    if (!isOffered(invocation.tasks[task]!)) return
+    const token = tokenOf(actor, invocation, task)
+    this.#host.submit(resultOf(token, idempotencyKeyOf(token), failure, invocation.trace))
   }
 
   /** While attempts are left out, new ones do not pass them. */
@@ -199,57 +226,48 @@ export class QueueIndex {
     this.#partial.add(group)
   }
 
-  /**
-   * Undefined if the route cannot be computed; a waiting attempt then fails.
-   * @param old the same task in its previous state, whose route it keeps.
-   */
   #create(
-    { record }: ActorWork,
-    { id, src, epoch, startedAt, trace, tasks }: Invocation,
-    task: number,
+    actor: ActorWork,
+    invocation: Invocation,
+    index: number,
     policy: ActivityPolicy,
-    old: Route | undefined,
-  ): IndexedAttempt | undefined {
-    const { input, attempt, state, dueAt = startedAt } = tasks[task]!
-    const token = { actor: record.address, incarnation: record.incarnation, id, epoch, task, attempt }
-    const route = old ?? routeOf(src, policy, input)
-    if ('status' in route) {
-      if (state === 'offered') this.#host.submit(resultOf(token, idempotencyKeyOf(token), route, trace))
-      return undefined
-    }
-    const { queue, key, priority } = route
-    const group = this.#groupOf(src, policy, queue)
-    const since = this.#options.time === 'event' ? this.#options.clock.now() : dueAt
+    { queue, key, priority }: Route,
+  ): IndexedAttempt {
+    const { src, startedAt, trace, tasks } = invocation
+    const task = tasks[index]!
     return {
-      token,
-      group,
-      version: record.version,
+      token: tokenOf(actor, invocation, index),
+      group: this.#groupOf(src, policy, queue),
+      version: actor.record.version,
       queue,
       key,
       priority,
-      since,
+      since: this.#options.time === 'event' ? this.#options.clock.now() : (task.dueAt ?? startedAt),
       number: this.revision,
       trace,
+      bytes: isOffered(task) && queue !== undefined ? encodedLength(task) : 0,
       state: undefined,
+      keptAt: 0,
     }
   }
 
-  #set(attempt: IndexedAttempt, state: State | undefined): void {
+  #set(attempt: IndexedAttempt, state: State | undefined): IndexedAttempt {
     const { counts, offers, keyed } = attempt.group
     const before = attempt.state
-    for (const one of [counts, this.#counts]) {
-      if (before !== undefined) one[before]--
-      if (state !== undefined) one[state]++
-    }
+    recount(counts, before, state)
+    recount(this.#counts, before, state)
     attempt.state = state
     this.revision++
     keyed?.update(attempt, before)
     if (state === 'waiting') offers.push(attempt)
     if (offers.size > 2 * counts.waiting + SCAN_PAGE)
       offers.replace(offers.toArray().filter(one => one.state === 'waiting'))
+    return attempt
   }
 
   #groupOf(src: string, policy: ActivityPolicy, queue: string | undefined): Group {
+    const last = this.#lastGroups.get(policy)
+    if (last?.activity.src === src && last.activity.queue === queue) return last
     const { throttle: own, priority } = policy
     const isPerKey = typeof own?.key === 'function'
     const hasPriorities = typeof priority === 'function'
@@ -283,6 +301,7 @@ export class QueueIndex {
       }
       this.#groups.set(id, group)
     }
+    this.#lastGroups.set(policy, group)
     return group
   }
 
@@ -349,6 +368,28 @@ export class QueueIndex {
   }
 }
 
+/** Finds the attempts of one actor. */
+class ByTask {
+  readonly #attempts: readonly IndexedAttempt[]
+  readonly #byName: Map<string, IndexedAttempt> | undefined
+
+  constructor(attempts: readonly IndexedAttempt[]) {
+    this.#attempts = attempts
+    if (attempts.length > SEARCHED_ATTEMPTS_MAX)
+      this.#byName = new Map(attempts.map(one => [`${one.token.epoch}.${one.token.task}`, one]))
+  }
+
+  get(epoch: number, task: number): IndexedAttempt | undefined {
+    if (this.#byName !== undefined) return this.#byName.get(`${epoch}.${task}`)
+    return this.#attempts.find(({ token }) => token.epoch === epoch && token.task === task)
+  }
+}
+
+function recount(counts: Record<State, number>, from: State | undefined, to: State | undefined): void {
+  if (from !== undefined) counts[from]--
+  if (to !== undefined) counts[to]++
+}
+
 function noAttempts(): Record<State, number> {
   return { waiting: 0, claiming: 0, local: 0, leased: 0, handedOff: 0 }
 }
@@ -384,7 +425,20 @@ function stateOf({ state, lease }: Task, { record }: ActorWork): State | undefin
   return state === 'ready' || state === 'started' ? 'local' : undefined
 }
 
-function isUnchanged(old: IndexedAttempt, state: State, task: Task): boolean {
-  if (old.token.attempt !== task.attempt) return false
-  return old.state === state || (old.state === 'claiming' && state === 'waiting')
+function tokenOf({ record }: ActorWork, { id, epoch, tasks }: Invocation, task: number): InvocationToken {
+  const { address: actor, incarnation } = record
+  return { actor, incarnation, id, epoch, task, attempt: tasks[task]!.attempt }
+}
+
+/** Whether the attempt was indexed for this incarnation, definition and activity. */
+function isOf(
+  { token, version, group }: IndexedAttempt,
+  { record }: ActorWork,
+  { src }: Invocation,
+): boolean {
+  return token.incarnation === record.incarnation && version === record.version && group.activity.src === src
+}
+
+function isSameList(one: readonly IndexedAttempt[], other: readonly IndexedAttempt[] | undefined): boolean {
+  return one.length === other?.length && one.every((attempt, at) => attempt === other[at])
 }

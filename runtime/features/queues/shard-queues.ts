@@ -5,17 +5,17 @@
  * Invariant: no more attempts run in the shard than its last reply says, plus the grants sent with that reply's ticket.
  */
 
-import { copyKnown, encodedLength, toErrorValue } from '../../../actors/codec/codec.js'
+import { copyKnown, toErrorValue } from '../../../actors/codec/codec.js'
 import { type LeasedTask, queueOptions } from '../../../actors/contract/queues.js'
 import type { QueueView } from '../../../actors/contract/system.js'
 import { JournalFullError, UnavailableError } from '../../../actors/errors/errors.js'
 import { attemptToken } from '../../../actors/model/attempt-token.js'
-import type { Command, InvocationToken } from '../../../actors/model/command.js'
+import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { invocationIn, partsOf } from '../../../actors/model/large-record.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
-import { defined } from '../../../actors/util/defined.js'
 import type { PollRequest, QueueHost, Queues } from '../../engine/shared/queues.js'
 import {
   type Backlog,
@@ -238,34 +238,30 @@ export class ShardQueues implements Queues {
     return { ticket: this.#ticket, tasks, backlogs, isReset, isComplete: !this.#isReportPartial, room }
   }
 
-  async #claimAll(
-    { activity, count, key, leaseMs, worker }: Grant,
-    budget: { bytes: number },
-  ): Promise<LeasedTask[]> {
-    const claims: Promise<LeasedTask | undefined>[] = []
-    while (claims.length < count && budget.bytes > 0) {
-      const attempt = this.#index!.take(activity, key)
+  async #claimAll(grant: Grant, budget: { bytes: number }): Promise<LeasedTask[]> {
+    const isLease = grant.leaseMs !== undefined
+    const attempts: IndexedAttempt[] = []
+    while (attempts.length < grant.count && budget.bytes > 0) {
+      const attempt = this.#index!.take(grant.activity, grant.key)
       if (attempt === undefined) break
-      const actor = leaseMs === undefined ? undefined : this.#host.read(attempt.token.actor)
-      if (actor !== undefined)
-        budget.bytes -= encodedLength(currentTask(actor.record.invocations, attempt.token))
-      claims.push(this.#claim(attempt, leaseMs, worker))
+      if (isLease) budget.bytes -= attempt.bytes
+      attempts.push(attempt)
     }
-    return (await Promise.all(claims)).filter(task => task !== undefined)
+    if (attempts.length === 0) return []
+    const positions = await this.#commitClaims(attempts, grant)
+    const tasks = attempts.map((attempt, at) => this.#claimEnded(attempt, positions[at], isLease))
+    return tasks.filter(task => task !== undefined)
   }
 
-  async #claim(attempt: IndexedAttempt, leaseMs?: number, name?: string): Promise<LeasedTask | undefined> {
+  /** @param position of the claim; undefined if it was refused */
+  #claimEnded(
+    attempt: IndexedAttempt,
+    position: number | undefined,
+    isLease: boolean,
+  ): LeasedTask | undefined {
     const { clock, limits, observer } = this.#options
-    const { token, trace, since, group } = attempt
-    const worker = (this.#options.format?.() ?? CURRENT_FORMAT) >= 5 ? name : undefined
-    const command = reportCommand({ type: 'claim', token, ...defined({ leaseMs, worker }) }, trace)
-    const outcome = await new Promise<CommandOutcome>(resolve => {
-      const settle = (given: CommandOutcome) => {
-        if (!isProvisional(given)) resolve(given)
-      }
-      this.#host.deliver({ command, bytes: 0, wantsNoReply: true, settle })
-    })
-    if (!('applied' in outcome)) {
+    const { token, since, group } = attempt
+    if (position === undefined) {
       if (attempt.state === 'claiming' && this.#host.refusal === undefined)
         clock.after(limits.queueRefreshMs, () => {
           this.#index!.putBack(attempt)
@@ -275,9 +271,39 @@ export class ShardQueues implements Queues {
     }
     this.#index!.putBack(attempt)
     observer?.claimed?.(group.activity, Math.max(0, clock.now() - since))
-    const actor = leaseMs === undefined ? undefined : this.#host.read(token.actor)
-    return actor && leasedTask(actor, token, outcome.applied.position)
+    const actor = isLease ? this.#host.read(token.actor) : undefined
+    return actor && leasedTask(actor, token, position)
   }
+
+  /** Resolves with the position of each claim; undefined if it was refused. */
+  #commitClaims(
+    attempts: readonly IndexedAttempt[],
+    { leaseMs, worker }: Grant,
+  ): Promise<readonly (number | undefined)[]> {
+    const name = (this.#options.format?.() ?? CURRENT_FORMAT) >= 5 ? worker : undefined
+    const positions: (number | undefined)[] = attempts.map(() => undefined)
+    let left = attempts.length
+    return new Promise(resolve => {
+      attempts.forEach(({ token, trace }, at) => {
+        const settle = (outcome: CommandOutcome) => {
+          if (isProvisional(outcome)) return
+          if ('applied' in outcome) positions[at] = outcome.applied.position
+          if (--left === 0) resolve(positions)
+        }
+        const command = reportCommand(claimOf(token, leaseMs, name), trace)
+        this.#host.deliver({ command, bytes: 0, wantsNoReply: true, settle })
+      })
+    })
+  }
+}
+
+function claimOf(
+  token: InvocationToken,
+  leaseMs: number | undefined,
+  worker: string | undefined,
+): Extract<Operation, { type: 'claim' }> {
+  if (leaseMs === undefined) return { type: 'claim', token }
+  return worker === undefined ? { type: 'claim', token, leaseMs } : { type: 'claim', token, leaseMs, worker }
 }
 
 /** The command is still committed once there is space, and gets a second reply. */
@@ -293,12 +319,12 @@ function isClaim(command: Command): boolean {
 
 /** Undefined if the lease has ended in the commit that began it. */
 function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): LeasedTask | undefined {
-  const { invocations, at } = actor.record
+  const { invocations } = partsOf(actor.record)
   const task = currentTask(invocations, token)
   if (task?.state !== 'elsewhere' || task.lease?.id !== lease) return undefined
-  const invocation = invocations.find(one => one.epoch === token.epoch)!
+  const invocation = invocationIn(invocations, token)!
   const policy = policyOf(actor, invocation)!
-  return {
+  const leased: LeasedTask = {
     token: attemptToken(token),
     lease,
     activity: invocation.src,
@@ -306,11 +332,15 @@ function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): Le
     input: copyKnown(task.input),
     attempt: token.attempt,
     idempotencyKey: idempotencyKeyOf(token),
-    timeoutMs: Math.max(0, task.endsAt! - at),
+    timeoutMs: Math.max(0, task.endsAt! - actor.record.at),
     leaseMs: heartbeatDueMs(task, policy),
     heartbeatMs: policy.heartbeatMs,
     once: policy.once,
     nonRetryable: policy.nonRetryable,
+  }
+  if (task.heartbeat === undefined && invocation.trace === undefined) return leased
+  return {
+    ...leased,
     ...(task.heartbeat !== undefined && { lastHeartbeat: copyKnown(task.heartbeat) }),
     ...(invocation.trace !== undefined && splitTrace(invocation.trace)),
   }

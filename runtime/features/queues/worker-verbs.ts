@@ -7,9 +7,10 @@ import { asPublicError, toWireError } from '../../../actors/errors/wire-error.js
 import type { Limits } from '../../../actors/limits/limits.js'
 import { idOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
-import type { ActorEvent, Operation } from '../../../actors/model/command.js'
+import type { ActorEvent, InvocationToken, Operation } from '../../../actors/model/command.js'
+import { partsOf } from '../../../actors/model/large-record.js'
 import { admitPayload } from '../../client/handle/admission.js'
-import { completed, recordHeartbeat } from '../../client/handle/completing.js'
+import { completionCommand, heartbeatCommand } from '../../client/handle/completing.js'
 import type { PollRequest } from '../../engine/shared/queues.js'
 import { currentTask, isStopping } from '../../engine/step/apply-result.js'
 import type { Bindings } from '../../engine/step/bindings.js'
@@ -62,19 +63,15 @@ export function admitPoll(input: Input<'poll'>, limits: Limits): PollRequest {
   }
 }
 
-/** @throws PerdureError `InvalidEvent` */
-export function admitReports(
-  { reports }: Input<'report'>,
-  { queueBatchMax }: Limits,
-): readonly WorkerReport[] {
+/** Returns the tokens of the reports. @throws PerdureError `InvalidEvent` */
+export function admitReports({ reports }: Input<'report'>, { queueBatchMax }: Limits): InvocationToken[] {
   if (
     !Array.isArray(reports) ||
     reports.length > queueBatchMax ||
     reports.some(one => typeof one?.token !== 'string')
   )
     throw invalid('reports', `an array of at most ${queueBatchMax} objects with a token`, reports)
-  for (const { token } of reports) readAttemptToken(token)
-  return reports
+  return reports.map(({ token }) => readAttemptToken(token))
 }
 
 function isName(value: unknown): boolean {
@@ -107,15 +104,8 @@ export function refusedReport(thrown: unknown): ReportResult {
 }
 
 export function applyReports(input: Input<'report'>, deps: ReportDeps): Promise<ReportResult[]> {
-  const reports = admitReports(input, deps.service.limits)
-  return Promise.all(
-    reports.map(report =>
-      applyReport(report, deps).then(
-        () => (report.type === 'beat' ? stopRequestFor(report.token, deps.shard()) : {}),
-        refusedReport,
-      ),
-    ),
-  )
+  const tokens = admitReports(input, deps.service.limits)
+  return Promise.all(input.reports.map((report, at) => applyReport(report, tokens[at]!, deps)))
 }
 
 /** For the response to a heartbeat. */
@@ -126,40 +116,60 @@ export function stopRequestFor(attempt: string, { host }: Shard): { readonly sto
   return record !== undefined && isStopping(record, token) ? { stop: true } : {}
 }
 
-async function applyReport(report: WorkerReport, deps: ReportDeps): Promise<unknown> {
+/** Submits before its first `await`, which keeps the order of reports. */
+async function applyReport(
+  report: WorkerReport,
+  token: InvocationToken,
+  deps: ReportDeps,
+): Promise<ReportResult> {
   const { service, bindings } = deps
-  const token = readAttemptToken(report.token)
   const { actor } = token
-  bindings.current(idOf(actor).type)
-  if (report.type === 'done') return completed(service, report)
-  if (report.type === 'beat') return recordHeartbeat(service, report)
-  const { host } = deps.shard()
-  if (host.refusal !== undefined) throw host.refusal
-  const record = host.read(actor)?.record
+  try {
+    bindings.current(idOf(actor).type)
+    const { host } = deps.shard()
+    if (host.refusal !== undefined) throw host.refusal
+    if (report.type === 'done' || report.type === 'beat') {
+      const command =
+        report.type === 'done'
+          ? completionCommand(service, token, report)
+          : heartbeatCommand(service, token, report.details)
+      if (host.cache.get(actor, service.clock.now()) === undefined)
+        throw new AttemptOverError(actor, token.attempt)
+      await service.submit(command)
+      return report.type === 'beat' ? stopRequestFor(report.token, deps.shard()) : {}
+    }
+    assertLeased(host, token)
+    if (report.type === 'emit') host.followers.notifyLive(actor, liveEventOf(report, token, service.limits))
+    else {
+      const order = operationOf(report, token)
+      await service.submit({ kind: 'operator', commandId: service.mintId(), target: actor, order })
+    }
+    return {}
+  } catch (thrown) {
+    return refusedReport(thrown)
+  }
+}
+
+function assertLeased(host: Shard['host'], token: InvocationToken): void {
+  const record = host.read(token.actor)?.record
   if (
     record?.incarnation !== token.incarnation ||
-    currentTask(record.invocations, token)?.lease === undefined
+    currentTask(partsOf(record).invocations, token)?.lease === undefined
   )
-    throw new AttemptOverError(actor, token.attempt)
-  const submit = async (order: Operation) => {
-    // As `completed` and `beaten` do, which keeps the order of reports.
-    await service.getState(actor)
-    return service.submit({ kind: 'operator', commandId: service.mintId(), target: actor, order })
-  }
-  switch (report.type) {
-    case 'release':
-      if (!Number.isSafeInteger(report.lease))
-        throw invalid('lease', "the lease number that 'poll' returned for the attempt", report.lease)
-      return submit({ type: 'unclaim', token, lease: report.lease! })
-    case 'handOff':
-      return submit({ type: 'handOff', token })
-    case 'emit': {
-      const event = admitPayload(actor, 'an event', report.event, service.limits) as ActorEvent | undefined
-      if (typeof event?.type !== 'string')
-        throw new InvalidEventError(actor, "an event with a 'type'", typeof event)
-      return host.followers.notifyLive(actor, event)
-    }
-    default:
-      throw invalid('type', 'done, beat, release, handOff or emit', report.type)
-  }
+    throw new AttemptOverError(token.actor, token.attempt)
+}
+
+function liveEventOf(report: WorkerReport, { actor }: InvocationToken, limits: Limits): ActorEvent {
+  const event = admitPayload(actor, 'an event', report.event, limits) as ActorEvent | undefined
+  if (typeof event?.type !== 'string')
+    throw new InvalidEventError(actor, "an event with a 'type'", typeof event)
+  return event
+}
+
+function operationOf({ type, lease }: WorkerReport, token: InvocationToken): Operation {
+  if (type === 'handOff') return { type: 'handOff', token }
+  if (type !== 'release') throw invalid('type', 'done, beat, release, handOff or emit', type)
+  if (!Number.isSafeInteger(lease))
+    throw invalid('lease', "the lease number that 'poll' returned for the attempt", lease)
+  return { type: 'unclaim', token, lease: lease! }
 }
