@@ -287,8 +287,8 @@ export class ShardHost {
 
   #turn(): void {
     this.#runTurn(() => {
-      this.#fill()
-      this.#sendCommit()
+      const expectsClaims = this.#fill()
+      if (!expectsClaims) this.#sendCommit()
     })
   }
 
@@ -304,12 +304,12 @@ export class ShardHost {
     this.#scheduleNext()
   }
 
-  /** Steps waiting commands into the open batch. */
-  #fill(): void {
+  /** Steps waiting commands into the open batch. Returns whether the next turn may add claims of the attempts that they offer. */
+  #fill(): boolean {
     const { limits, clock } = this.#options
     // The poison detector steps only on what is durable.
     if (this.#open === undefined && this.#inFlightCommit !== undefined && this.#poisonDetector.isActive)
-      return
+      return false
     const now = clock.now()
     if (this.#state === 'running') {
       this.#sources.replenish(now, address => this.read(address))
@@ -319,22 +319,24 @@ export class ShardHost {
     const observer = this.#open === undefined ? this.#options.observer?.batch() : this.#open.observer
     const deps = this.#deps(now, observer)
     if (this.#poisonDetector.isActive) {
-      if (this.#isBlocked) return
+      if (this.#isBlocked) return false
       this.#open = { ...this.#poisonDetector.next(deps, this.#sources), observer }
       observer?.paused()
-      return
+      return false
     }
     const batchBuilder =
       this.#open instanceof BatchBuilder ? this.#open : new BatchBuilder(new Batch(deps), limits, observer)
     this.#open = batchBuilder
     batchBuilder.batch.setTime(deps)
     observer?.resumed()
+    const steppedBefore = batchBuilder.batch.stepped.length
     // Step one slice per turn, so that a completed commit is noticed promptly. If none is being written, this slice is
     // committed alone and the rest is stepped meanwhile. With everything in one commit, stepping and writing would
     // alternate instead of overlapping.
     batchBuilder.fill(this.#sources, SLICE_COMMANDS_MAX)
     observer?.paused()
     this.#open = batchBuilder.hasContent || this.#wantsCommit || this.#isFull ? batchBuilder : undefined
+    return this.queues.noteSteps(batchBuilder.batch, steppedBefore)
   }
 
   /** While the journal is full, even empty commits are attempted, to detect when commands can be accepted again. */
@@ -467,6 +469,7 @@ export class ShardHost {
     }
     this.retention.lost(error)
     rollBack([inFlightCommit, open], error, from)
+    this.queues.discardAfter(this.#base.position)
     this.heldForCode.load()
     this.#options.storage?.fails('journal', error.message)
     this.#loopTimer.backOff(this.#options.limits.journalFullRetryMs)

@@ -113,6 +113,14 @@ export interface QueueHost {
   deliver(delivery: Delivery): void
 }
 
+/** The actors of a batch that is not committed yet. */
+export interface Steps {
+  /** After each entry. */
+  readonly stepped: readonly ActorWork[]
+  /** After their last entries. */
+  readonly instances: ReadonlyMap<Address, ActorWork>
+}
+
 /** One shard's part in queues and limits. */
 export interface Queues {
   /** Whether records are being read, after which attempts may begin. */
@@ -126,6 +134,13 @@ export interface Queues {
   isElsewhere(policy: ActivityPolicy, input: unknown): boolean
   /** Called when an attempt is offered. */
   activate(): void
+  /**
+   * Takes the offers of the entries from index `from` on. Returns whether claims for them may be delivered before the next
+   * turn of the event loop, in which case the commit should wait for that turn.
+   */
+  noteSteps(steps: Steps, from: number): boolean
+  /** Called when the entries after that position were discarded. */
+  discardAfter(position: number): void
   /** Called after an actor was committed. */
   note(actor: ActorWork): void
   poll(request: PollRequest): Promise<readonly LeasedTask[]>

@@ -1,6 +1,7 @@
 /**
  * The attempts of one shard that wait in a queue or count towards a limit: an index in memory on committed records. It is
- * filled by a scan of the actors with pending work and updated after each commit.
+ * filled by a scan of the actors with pending work and updated after each commit. Only new offers are added before their
+ * commit, so that their claims can be a part of it. An attempt stops counting as running only once that is durable.
  *
  * At most `queueOffersMax` waiting attempts of an activity are kept. The others are read by further scans, which pause while
  * that limit is reached, so a long backlog is read about once. Where keys take turns, a scan reads all records instead, and
@@ -29,6 +30,8 @@ const REPORTED_KEYS_MAX = 400
 /** Up to this many attempts of an actor are searched without a map. */
 const SEARCHED_ATTEMPTS_MAX = 8
 
+const NONE: readonly IndexedAttempt[] = []
+
 type State = 'waiting' | 'claiming' | 'local' | 'leased' | 'handedOff'
 
 export interface IndexedAttempt extends Offer, Route {
@@ -36,13 +39,15 @@ export interface IndexedAttempt extends Offer, Route {
   readonly group: Group
   /** Of the definition that its route comes from. */
   readonly version: string
+  /** Of the last record in which it was found. Beyond the journal's while its offer is not committed. */
+  position: number
   readonly trace: string | undefined
   /** What it adds to the response to a poll, if it waits in a queue. */
   readonly bytes: number
   /** Undefined once it is removed. */
   state: State | undefined
-  /** The last call of `note` that found it unchanged. */
-  keptAt: number
+  /** The last call of `note` that found its task. */
+  foundAt: number
 }
 
 /** The attempts of one activity in one queue. */
@@ -151,7 +156,7 @@ export class QueueIndex {
 
   /** Updates the index to a committed record. @param scanned the group for which a scan has found it. */
   note(actor: ActorWork, scanned?: Group): void {
-    const { address, invocations } = actor.record
+    const { address, invocations, position } = actor.record
     const before = this.#actors.get(address)
     if (before === undefined && invocations.length === 0) return
     const known = before && new ByTask(before)
@@ -165,9 +170,10 @@ export class QueueIndex {
         const state = stateOf(task, actor)
         if (state === undefined) continue
         const found = known?.get(invocation.epoch, index)
+        if (found !== undefined) found.foundAt = pass
         const old = found !== undefined && isOf(found, actor, invocation) ? found : undefined
         if (old !== undefined && this.#continues(old, state, task)) {
-          old.keptAt = pass
+          old.position = position
           attempts.push(old)
           continue
         }
@@ -177,12 +183,66 @@ export class QueueIndex {
           const added = this.#create(actor, invocation, index, policy, route)
           if (state !== 'waiting' || this.#admits(added, scanned)) attempts.push(this.#set(added, state))
         }
+        if (found !== undefined) this.#set(found, undefined)
       }
     }
-    if (before !== undefined) for (const old of before) if (old.keptAt !== pass) this.#set(old, undefined)
+    for (const old of before ?? NONE) {
+      if (old.foundAt === pass) continue
+      // It was offered in the next commit.
+      if (old.position > position) attempts.push(old)
+      else this.#set(old, undefined)
+    }
     if (attempts.length === 0) this.#actors.delete(address)
     else if (!isSameList(attempts, before)) this.#actors.set(address, attempts)
     for (const { group } of attempts) this.#cutIfFull(group)
+  }
+
+  /**
+   * Adds what the actor's last step has offered, before it is committed. Offers that replace an indexed attempt, or whose
+   * route fails, are left to `note`. Returns whether one of them is the first in its line.
+   */
+  addOffers(actor: ActorWork): boolean {
+    const { address, invocations, at, quarantine } = actor.record
+    if (quarantine !== undefined) return false
+    let known: ByTask | undefined
+    let added: IndexedAttempt[] | undefined
+    let isFirst = false
+    for (const invocation of invocations)
+      for (let index = 0; index < invocation.tasks.length; index++) {
+        const task = invocation.tasks[index]!
+        if (!isOffered(task) || (task.dueAt ?? invocation.startedAt) < at) continue
+        known ??= new ByTask(this.#actors.get(address) ?? NONE)
+        const policy =
+          known.get(invocation.epoch, index) === undefined ? policyOf(actor, invocation) : undefined
+        if (policy === undefined) continue
+        const route = routeOf(invocation.src, policy, task.input)
+        const attempt = 'status' in route ? undefined : this.#create(actor, invocation, index, policy, route)
+        if (attempt === undefined || !this.#admits(attempt, undefined)) continue
+        isFirst ||= attempt.group.counts.waiting === 0
+        if (added === undefined) added = [attempt]
+        else added.push(attempt)
+        this.#set(attempt, 'waiting')
+      }
+    if (added === undefined) return false
+    this.#actors.set(address, this.#actors.get(address)?.concat(added) ?? added)
+    for (const { group } of added) this.#cutIfFull(group)
+    return isFirst
+  }
+
+  /** Removes the offers of steps that were discarded. @param position of the last durable entry */
+  removeAfter(position: number): void {
+    for (const [address, attempts] of this.#actors) {
+      const discarded = attempts.filter(attempt => attempt.position > position)
+      if (discarded.length === 0) continue
+      for (const attempt of discarded) this.#set(attempt, undefined)
+      this.#dropRemoved(address)
+    }
+  }
+
+  #dropRemoved(address: Address): void {
+    const left = this.#actors.get(address)!.filter(({ state }) => state !== undefined)
+    if (left.length > 0) this.#actors.set(address, left)
+    else this.#actors.delete(address)
   }
 
   /** Whether the indexed attempt still stands for the task; if so, it gets the state. One that waits again needs a new place. */
@@ -217,11 +277,7 @@ export class QueueIndex {
     if (group.keyed === undefined || group.counts.waiting <= queueOffersMax) return
     const removed = group.keyed.cutTo(Math.ceil(0.75 * queueOffersMax))
     for (const attempt of removed) this.#set(attempt, undefined)
-    for (const address of new Set(removed.map(({ token }) => token.actor))) {
-      const left = this.#actors.get(address)!.filter(({ state }) => state !== undefined)
-      if (left.length > 0) this.#actors.set(address, left)
-      else this.#actors.delete(address)
-    }
+    for (const address of new Set(removed.map(({ token }) => token.actor))) this.#dropRemoved(address)
     group.hasOverflowed = true
     this.#partial.add(group)
   }
@@ -239,6 +295,7 @@ export class QueueIndex {
       token: tokenOf(actor, invocation, index),
       group: this.#groupOf(src, policy, queue),
       version: actor.record.version,
+      position: actor.record.position,
       queue,
       key,
       priority,
@@ -247,7 +304,7 @@ export class QueueIndex {
       trace,
       bytes: isOffered(task) && queue !== undefined ? encodedLength(task) : 0,
       state: undefined,
-      keptAt: 0,
+      foundAt: 0,
     }
   }
 

@@ -16,7 +16,7 @@ import { invocationIn, partsOf } from '../../../actors/model/large-record.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
-import type { PollRequest, QueueHost, Queues } from '../../engine/shared/queues.js'
+import type { PollRequest, QueueHost, Queues, Steps } from '../../engine/shared/queues.js'
 import {
   type Backlog,
   COORDINATOR_SHARD,
@@ -76,15 +76,14 @@ export class ShardQueues implements Queues {
   }
 
   views(): QueueView[] {
-    const { bindings, queues: settings, queueNetwork } = this.#options
+    const { bindings, queues: settings } = this.#options
     const workers = this.#coordinator?.workers
-    const isCoordinator = (queueNetwork?.shard ?? COORDINATOR_SHARD) === COORDINATOR_SHARD
     return queueViews({
       backlogs: this.backlogs(),
       definitions: bindings.defined,
       settings,
       workersOf: (queue, src) =>
-        isCoordinator
+        this.#isCoordinator
           ? {
               hasWorker: workers?.isConnected(queue, src) === true,
               workers: workers?.namesOf(queue, src) ?? [],
@@ -107,6 +106,10 @@ export class ShardQueues implements Queues {
     return 'status' in route || queueOptions(queues, route.queue).elsewhere === true
   }
 
+  get #isCoordinator(): boolean {
+    return (this.#options.queueNetwork?.shard ?? COORDINATOR_SHARD) === COORDINATOR_SHARD
+  }
+
   get #isSupported(): boolean {
     return (this.#options.format?.() ?? CURRENT_FORMAT) >= 4
   }
@@ -114,6 +117,25 @@ export class ShardQueues implements Queues {
   activate(): void {
     if (this.#index !== undefined || this.#host.refusal !== undefined) return
     this.#index = new QueueIndex(this.#options, this.#host)
+    this.#update()
+  }
+
+  noteSteps({ stepped, instances }: Steps, from: number): boolean {
+    const index = this.#index
+    if (index === undefined || this.#host.refusal !== undefined) return false
+    let hasFirst = false
+    for (let at = from; at < stepped.length; at++) {
+      const actor = stepped[at]!
+      if (instances.get(actor.record.address) === actor && index.addOffers(actor)) hasFirst = true
+    }
+    const maySync = !this.#isSyncExpected && this.#isCoordinator
+    this.#update()
+    return hasFirst && maySync
+  }
+
+  discardAfter(position: number): void {
+    if (this.#index === undefined) return
+    this.#index.removeAfter(position)
     this.#update()
   }
 

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { Input } from '../../../actors/contract/contract.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Commit } from '../../../actors/model/commit.js'
 import { activity, createRuntime } from '../../../runtime/index.js'
 import { type VirtualTimeOptions, VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
 import { assertRefolds, listeningLogger } from '../../support/engine-world.js'
@@ -22,6 +24,66 @@ function world(t: TestContext, options: VirtualTimeOptions) {
   }
   return { rt, api, poll, logger }
 }
+
+/** The commands of each commit from now on. While `disk.isFull`, commits fail. */
+function commitsOf(t: TestContext, rt: VirtualTimeRuntime, disk = { isFull: false }): string[] {
+  const { journal } = rt.engine.shard
+  const append = journal.append.bind(journal)
+  const commits: string[] = []
+  t.mock.method(journal, 'append', async (commit: Commit) => {
+    if (disk.isFull) throw new SetupError('JournalFull', 'no room')
+    const names = commit.entries.map(({ command }) =>
+      'order' in command ? command.order.type : command.kind,
+    )
+    if (names.length > 0) commits.push(names.join(' '))
+    return append(commit)
+  })
+  return commits
+}
+
+test('open polls get attempts with the commit that offers them, by priority and within the limit', async t => {
+  const job = queuedJob({ queue: 'mail', priority: (input: number) => -input })
+  const { rt, api, poll } = world(t, { actors: [job], queues: { mail: { concurrency: 2, elsewhere: true } } })
+  await poll()
+  const commits = commitsOf(t, rt)
+  const waiting = api.poll({ queue: 'mail', max: 10 })
+  await startJobs(rt, job, 3)
+  assert.deepEqual(
+    (await waiting).map(task => task.input),
+    [2, 1],
+  )
+  assert.deepEqual(commits, ['start start start claim claim'])
+  await rt.crash()
+  assert.deepEqual(await poll(), [])
+})
+
+test('a limited activity of the runtime begins with the commit that offers it', async t => {
+  const job = queuedJob({ concurrency: 1 })
+  const { rt } = world(t, { actors: [job] })
+  await (await startJobs(rt, job, 1))()
+  const commits = commitsOf(t, rt)
+  await (await startJobs(rt, job, 2, 1))()
+  assert.deepEqual(commits, ['start start claim', 'result', 'claim', 'result'])
+})
+
+test('offers and claims of a commit that fails are forgotten', async t => {
+  const job = queuedJob({ queue: 'mail', concurrency: 1 })
+  const { rt, api, poll } = world(t, { actors: [job], queues: 'elsewhere' })
+  await poll()
+  const disk = { isFull: true }
+  commitsOf(t, rt, disk)
+  const waiting = api.poll({ queue: 'mail', max: 10 })
+  await assert.rejects(startJobs(rt, job, 2), { code: 'JournalFull' })
+  const [backlog] = rt.engine.shard.host.queues.backlogs()
+  assert.deepEqual([backlog?.waiting, backlog?.running], [0, 0])
+  disk.isFull = false
+  await rt.advance(10_000)
+  await startJobs(rt, job, 1, 2)
+  assert.deepEqual(
+    (await waiting).map(task => task.input),
+    [2],
+  )
+})
 
 test('a lease lasts while heartbeats come, also through a crash; then the next attempt is offered', async t => {
   const job = queuedJob({ queue: 'mail' })
