@@ -20,13 +20,18 @@ const CHUNK_BYTES_MAX = 1024 * 1024
 
 const MARK = COMPRESSED_MARK.readUInt32LE(0)
 
-/** Returns `bytes` itself unless compressing saves an eighth. */
-export function compressed(bytes: Buffer): Buffer {
+/**
+ * Returns `bytes` itself unless compressing saves an eighth.
+ * @param isTemporary whether they are deleted soon, so that half the time is worth a tenth more space.
+ */
+export function compressed(bytes: Buffer, isTemporary = false): Buffer {
   if (bytes.length < BYTES_MIN) return bytes
+  const isSmall = bytes.length < SMALL_BYTES
   const stream = brotliCompressSync(bytes, {
-    chunkSize: Math.min(bytes.length, CHUNK_BYTES_MAX),
+    // Most streams fit in one chunk.
+    chunkSize: Math.min(isSmall ? bytes.length : bytes.length >> 1, CHUNK_BYTES_MAX),
     params: {
-      [constants.BROTLI_PARAM_QUALITY]: bytes.length < SMALL_BYTES ? 2 : 1,
+      [constants.BROTLI_PARAM_QUALITY]: isTemporary ? 0 : isSmall ? 2 : 1,
       [constants.BROTLI_PARAM_LGWIN]: WINDOW_BITS,
     },
   })

@@ -143,7 +143,7 @@ export class SegmentTable {
     const { number, first, last, at, entriesHash, recordsHash, hash, entries, records } = segment
     if (this.#isCurrent) {
       const insert = this.#prepare('INSERT INTO new_segment VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)')
-      const { base, bytes } = patches?.of(segment) ?? { base: null, bytes: compressed(records) }
+      const { base, bytes } = patches?.of(segment) ?? { base: null, bytes: compressed(records, true) }
       insert.run(number, first, last, at, entriesHash, recordsHash, hash, base, compressed(entries), bytes)
       return
     }
