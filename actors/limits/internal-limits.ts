@@ -38,7 +38,7 @@ export const internalLimits = {
   /** Commits that may wait to be materialized; beyond that, a commit materializes first. */
   unsettledSegmentsMax: 256,
   /** Entries materialized before a slice looks whether a commit waits. */
-  settleSliceEntriesMax: 128,
+  settleSliceEntriesMax: 256,
   /** Idle time after which commits are materialized. */
   settleAfterMs: 50,
   /** Size at which the write-ahead log is emptied during a pause between commits. */

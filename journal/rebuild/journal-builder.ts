@@ -30,7 +30,7 @@ import { migrate } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import { HistoryJson } from '../sqlite/writer/history-json.js'
 import { KindRows } from '../sqlite/writer/kind-rows.js'
-import { PAGE_ENTRIES_MAX } from '../sqlite/writer/materializer.js'
+import { PAGE_ENTRIES_MAX } from '../sqlite/writer/prepared-rows.js'
 import { LetterRows } from '../sqlite/writer/row-removal.js'
 import { SummaryRows } from '../sqlite/writer/summary-rows.js'
 import {

@@ -7,8 +7,10 @@
 
 import type { Limits } from '../../../actors/limits/limits.js'
 import { contentsOf, type PackedSegment } from '../../segment/segment.js'
-import { MemTable, type MemTableActor, type StatesBefore } from '../memtable/memtable.js'
-import { ACTORS_AT_ONCE, type Materializer } from './materializer.js'
+import { MemTable, type StatesBefore } from '../memtable/memtable.js'
+import { GROUP_ROWS_MAX } from './grouped-insert.js'
+import type { Materializer } from './materializer.js'
+import { RowQueue } from './row-queue.js'
 import type { RemovalStep } from './row-removal.js'
 
 /** Bytes of commits that may wait to be materialized; beyond that, a commit materializes first. The file keeps their space. */
@@ -52,19 +54,17 @@ const ACTOR_ROW_BYTES = 512
 
 interface Materializing {
   readonly memTable: MemTable
-  readonly actors: readonly MemTableActor[]
+  readonly rows: RowQueue
   /** The first `stepsBefore` are done before the actors are written, the others after. */
   readonly steps: readonly RemovalStep[]
   readonly stepsBefore: number
   readonly cursor: Cursor
 }
 
-/** The next actor, its next entry, and the row numbers of the actors from there on whose rows are already written. */
+/** The numbers of steps and rows that are done. */
 interface Cursor {
   readonly step: number
-  readonly actor: number
-  readonly entry: number
-  readonly numbers: readonly number[]
+  readonly row: number
 }
 
 /** The result of a slice; valid once its transaction has committed. */
@@ -139,9 +139,15 @@ export class Backlog {
     return this.#materializing !== undefined && this.#isBehindAt(this.#materializing.cursor)
   }
 
-  #isBehindAt(cursor: Cursor): boolean {
-    const { actors, steps } = this.#materializing!
-    return cursor.actor + cursor.step < (actors.length + steps.length) * 2 * this.#fill
+  #isBehindAt({ step, row }: Cursor): boolean {
+    const { rows, steps } = this.#materializing!
+    return rows.actorsBefore(row) + step < (rows.actorCount + steps.length) * 2 * this.#fill
+  }
+
+  /** Whether rows are still to be deleted. Counts and the cleaner wait for that. */
+  get hasRemovals(): boolean {
+    const memTable = this.#materializing?.memTable
+    return this.#active.removed.size + (memTable ? memTable.removed.size + memTable.bases.size : 0) > 0
   }
 
   /** Freezes the active memtable for materialization. No other may be in progress. */
@@ -149,11 +155,19 @@ export class Backlog {
     const { removal } = materializer
     const memTable = this.#active
     this.#active = new MemTable(this.#before)
-    const actors = memTable.keptActors()
+    const rows = new RowQueue(memTable.keptActors(), materializer.preparer)
     const removals = removal.removals(memTable)
     const steps = [...removals, ...removal.prunings(memTable), ...materializer.segmentSteps(memTable)]
-    const cursor = { step: 0, actor: 0, entry: 0, numbers: [] }
-    this.#materializing = { memTable, actors, steps, stepsBefore: removals.length, cursor }
+    const cursor = { step: 0, row: 0 }
+    this.#materializing = { memTable, rows, steps, stepsBefore: removals.length, cursor }
+  }
+
+  /** Prepares rows until `isAwaited`, at most those of the longest slice. Returns whether more could be prepared. */
+  prepare(isAwaited: () => boolean): boolean {
+    const { rows } = this.#materializing!
+    while (rows.cost < SLICE_PARTS_MAX * this.#limits.settleSliceEntriesMax && rows.prepareNext())
+      if (isAwaited()) return true
+    return false
   }
 
   /** Writes rows for about `entriesMax` entries. Call it in a transaction, and `materialized` after that. */
@@ -162,46 +176,39 @@ export class Backlog {
     entriesMax: number,
     cursor = this.#materializing!.cursor,
   ): Progress {
-    const { memTable, actors, steps, stepsBefore } = this.#materializing!
-    let { step, actor: at, entry, numbers } = cursor
+    const { memTable, rows, steps, stepsBefore } = this.#materializing!
+    let { step, row } = cursor
     let budget = entriesMax
     const stepUpTo = (end: number) => {
       while (step < end && budget > 0) {
-        const { rows, isDone } = steps[step]!()
-        budget -= rows + 1
-        if (isDone) step++
+        const done = steps[step]!()
+        budget -= done.rows + 1
+        if (done.isDone) step++
       }
     }
     stepUpTo(stepsBefore)
-    for (let actor = actors[at]; actor !== undefined; actor = actors[at]) {
-      if (budget <= 0) return { step, actor: at, entry, numbers }
-      if (numbers.length === 0) {
-        numbers = materializer.writeActors(actors.slice(at, at + ACTORS_AT_ONCE))
-        budget -= numbers.length
-      }
-      const from = entry
-      if (entry < actor.entryCount) entry = materializer.writePage(numbers[0]!, actor, entry)
-      budget -= entry - from
-      if (entry < actor.entryCount) continue
-      at++
-      entry = 0
-      numbers = numbers.slice(1)
+    while (!rows.endsAt(row)) {
+      if (budget <= 0) return { step, row }
+      const group = rows.from(row, GROUP_ROWS_MAX, budget)
+      materializer.write(group)
+      for (const { cost } of group) budget -= cost
+      row += group.length
     }
     stepUpTo(steps.length)
-    if (step < steps.length) return { step, actor: at, entry, numbers }
+    if (step < steps.length) return { step, row }
     materializer.finish(memTable)
     return 'finished'
   }
 
   /**
-   * As `materialize`, but goes on while it is behind or nobody waits. Each transaction writes the pages that it changed,
+   * As `materialize`, but goes on while it is behind or has time. Each transaction writes the pages that it changed,
    * and many rows share pages of the indexes.
    */
-  materializeLong(materializer: Materializer, isAwaited: () => boolean): Progress {
+  materializeLong(materializer: Materializer, hasTime: () => boolean): Progress {
     const entriesMax = this.#limits.settleSliceEntriesMax
     let progress = this.materialize(materializer, entriesMax)
     for (let parts = 1; parts < SLICE_PARTS_MAX && progress !== 'finished'; parts++) {
-      if (isAwaited() && !this.#isBehindAt(progress)) break
+      if (!hasTime() && !this.#isBehindAt(progress)) break
       progress = this.materialize(materializer, entriesMax, progress)
     }
     return progress
@@ -211,6 +218,7 @@ export class Backlog {
   materialized(progress: Progress): number | undefined {
     const materializing = this.#materializing!
     if (progress !== 'finished') {
+      materializing.rows.dropBefore(progress.row)
       this.#materializing = { ...materializing, cursor: progress }
       return undefined
     }

@@ -1,6 +1,6 @@
 /**
- * Writes a memtable into the tables: actors, history pages, persisted snapshots and dead letters. Works actor by actor
- * and page by page, within the caller's transactions.
+ * Writes a memtable into the tables: actors, history pages, persisted snapshots and dead letters. Takes prepared
+ * rows in groups, within the caller's transactions.
  *
  * Invariant: it is idempotent, so it can start over after a crash.
  */
@@ -8,56 +8,48 @@
 import { crc32 } from 'node:zlib'
 import type { Address } from '../../../actors/model/address.js'
 import type { AttributeIndexBatch } from '../../../actors/ports/journal.js'
-import { statePaths } from '../../common/query.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import type { Connection, Statement } from '../../files/database.js'
 import { ERASURE_FACT, REMOVAL_FACT, readRemovalMark } from '../../files/file-space.js'
-import { compressed } from '../../segment/compression.js'
-import { entryBytesAt, pendingBytes } from '../../segment/segment.js'
+import { type PackedSegment, pendingBytes } from '../../segment/segment.js'
+import { blobHoldsIn } from '../memtable/blob-holds.js'
 import { materializedFact } from '../memtable/load.js'
-import type { MemTable, MemTableActor } from '../memtable/memtable.js'
+import type { MemTable } from '../memtable/memtable.js'
 import { writeAttributes } from '../tables/attribute-text.js'
 import { AuditTable } from '../tables/audit-table.js'
 import { AttributeProgress } from '../tables/facts.js'
 import { hasCurrentSchema } from '../tables/schema.js'
 import type { SegmentTable } from '../tables/segment-table.js'
 import { BlobRows } from './blob-rows.js'
-import { HistoryJson } from './history-json.js'
+import { GROUP_ROWS_MAX, GroupedInsert } from './grouped-insert.js'
 import type { KindRows } from './kind-rows.js'
+import { type PreparedRow, RowPreparer } from './prepared-rows.js'
 import { type LetterRows, type RemovalStep, RowRemoval } from './row-removal.js'
-import { SummaryRows } from './summary-rows.js'
-
-/** Entries in one row of history. */
-export const PAGE_ENTRIES_MAX = 256
-
-/** Rows per statement, to amortize its overhead: 13 µs for a single row, 8 µs per row in a group. */
-export const ACTORS_AT_ONCE = 25
+import { SummaryRows, type WrittenActor } from './summary-rows.js'
 
 const SEGMENT_STEP_BYTES = 256 * 1024
-/** Copying this many bytes of a segment takes about as long as materializing an entry. */
-const SEGMENT_BYTES_PER_ROW = 8 * 1024
+/** Handling this many bytes of a segment's entries takes about as long as materializing an entry. */
+const SEGMENT_BYTES_PER_ROW = 4 * 1024
 
 export class Materializer {
   readonly removal: RowRemoval
   readonly blobs: BlobRows
   readonly summaries: SummaryRows
+  readonly preparer: RowPreparer
   /** Whether materialized segments keep their records, because a compaction has to copy them. */
   keepsRecords = false
-  readonly #upsertActor: Statement
-  readonly #upsertActors: Statement
-  readonly #writePage: Statement
+  readonly #actors: GroupedInsert
+  readonly #pages: GroupedInsert
+  readonly #numberOf: Statement
   readonly #writeSnapshot: Statement
   readonly #dropSnapshots: Statement
   readonly #letters: LetterRows
   readonly #kinds: KindRows
   readonly #segments: SegmentTable
-  readonly #mayCompress: boolean
   readonly #audit: AuditTable
   readonly #auditRetainMs: number
   readonly #writeFact: Statement
   readonly #removalMark: () => number
-  readonly #json: HistoryJson
-  #columnsByValue = new Map<string, ValueColumns>()
 
   constructor(
     db: Connection,
@@ -73,12 +65,14 @@ export class Materializer {
     this.summaries = new SummaryRows(db)
     this.#letters = letters
     this.#kinds = kinds
-    this.#upsertActor = db.prepare(upsertOf(1)).raw()
-    this.#upsertActors = db.prepare(upsertOf(ACTORS_AT_ONCE)).raw()
-    this.#writePage = db.prepare(
-      `INSERT INTO page (actor, seq, last, entries) VALUES (?, ?, ?, CAST(? AS TEXT))
-       ON CONFLICT (actor, seq) DO UPDATE SET last = excluded.last, entries = excluded.entries`,
+    this.#actors = new GroupedInsert(db, `(${['address', ...COLUMNS].fill('?').join(', ')})`, upsertOf)
+    this.#pages = new GroupedInsert(
+      db,
+      '(?, ?, ?, CAST(? AS TEXT))',
+      rows => `INSERT OR FAIL INTO page (actor, seq, last, entries) VALUES ${rows}
+        ON CONFLICT (actor, seq) DO UPDATE SET last = excluded.last, entries = excluded.entries`,
     )
+    this.#numberOf = db.prepare('SELECT no FROM actor WHERE address = ?').pluck()
     this.#writeSnapshot = db.prepare(
       'INSERT OR REPLACE INTO snapshot (actor, seq, checksum, record) VALUES (?, ?, ?, ?)',
     )
@@ -89,103 +83,104 @@ export class Materializer {
          AND older.seq < snapshot.seq AND older.seq / ${MILESTONE_ENTRIES} = snapshot.seq / ${MILESTONE_ENTRIES}))`,
     )
     this.#segments = segments
-    this.#mayCompress = hasCurrentSchema(db)
-    this.#json = new HistoryJson({ isShort: this.#mayCompress })
+    this.preparer = new RowPreparer(hasCurrentSchema(db))
     this.#writeFact = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
     this.#removalMark = () => readRemovalMark(db)
   }
 
   writeAll(memTable: MemTable): void {
     for (const step of this.removal.removals(memTable)) while (!step().isDone);
-    const actors = memTable.keptActors()
-    for (let at = 0; at < actors.length; at += ACTORS_AT_ONCE) {
-      const some = actors.slice(at, at + ACTORS_AT_ONCE)
-      const numbers = this.writeActors(some)
-      some.forEach((actor, index) => {
-        for (let entry = 0; entry < actor.entryCount; ) entry = this.writePage(numbers[index]!, actor, entry)
-      })
+    const rows: PreparedRow[] = []
+    for (const actor of memTable.keptActors()) {
+      let from = 0
+      do {
+        const row = this.preparer.row(actor, from)
+        if (rows.push(row) === GROUP_ROWS_MAX) this.write(rows.splice(0))
+        from = row.end
+      } while (from < actor.entryCount)
     }
+    this.write(rows)
     for (const step of this.removal.prunings(memTable)) while (!step().isDone);
     this.finish(memTable)
   }
 
-  /** Steps that copy the memtable's segments to their tables, which leaves little for `finish`. */
+  /** Steps that copy the memtable's segments to their tables and search them for blobs, which leaves little for `finish`. */
   segmentSteps({ segments }: MemTable): RemovalStep[] {
     const steps: RemovalStep[] = []
+    let some: PackedSegment[] = []
     let bytes = 0
-    for (const { number, entries } of segments) {
-      bytes += entries.length
+    for (const segment of segments) {
+      some.push(segment)
+      bytes += segment.entries.length
       if (bytes < SEGMENT_STEP_BYTES) continue
-      const rows = Math.ceil(bytes / SEGMENT_BYTES_PER_ROW)
+      const [kept, rows] = [some, Math.ceil(bytes / SEGMENT_BYTES_PER_ROW)]
       steps.push(() => {
-        this.#segments.keepUpTo(number)
+        this.#segments.keepUpTo(segment.number)
+        for (const one of kept) blobHoldsIn(one)
         return { rows, isDone: true }
       })
+      some = []
       bytes = 0
     }
     return steps
   }
 
-  /** Writes up to `ACTORS_AT_ONCE` actors, without their history. Returns their row numbers in the same order. */
-  writeActors(actors: readonly MemTableActor[]): readonly number[] {
+  /** An actor's rows must be written in their order. */
+  write(rows: readonly PreparedRow[]): void {
+    const numbers = this.#writeActors(rows)
+    const pages: unknown[] = []
+    for (const { actor, page } of rows) {
+      if (page === undefined) continue
+      pages.push(
+        numbers.get(actor.address) ?? this.#numberOf.get(actor.address),
+        page.seq,
+        page.last,
+        page.json,
+      )
+    }
+    this.#pages.run(pages)
+  }
+
+  /** Returns their row numbers. */
+  #writeActors(rows: readonly PreparedRow[]): ReadonlyMap<Address, number> {
     this.#kinds.makeSpace()
-    const rows = actors.map(actor => this.#rowOf(actor))
-    const written = this.#upsert(rows)
-    const numbers = actors.map(({ address, snapshots }) => {
-      const no = written.get(address)!
-      for (const { seq, record } of snapshots) this.#writeSnapshot.run(no, seq, crc32(record), record)
-      if (snapshots.length > 0) this.#dropSnapshots.run({ no })
-      return no
-    })
-    const kinds = rows.map(row => row[KIND_AT] as number)
-    this.summaries.writeActors(actors, numbers, kinds)
+    const values: unknown[] = []
+    const written: WrittenActor[] = []
+    for (const { actor, columns } of rows) {
+      if (columns === undefined) continue
+      const { index } = actor
+      const kind = this.#kinds.idOf(columns)
+      written.push({ actor, kind, times: columns.times })
+      values.push(
+        actor.address,
+        actor.status,
+        actor.version,
+        actor.seq,
+        actor.position,
+        actor.at,
+        columns.value,
+        columns.states,
+        columns.tags,
+        finite(index.timerDueAt),
+        finite(index.retryDueAt),
+        index.owes ? 1 : 0,
+        columns.checksum,
+        columns.record,
+        columns.quarantined,
+        kind,
+        columns.retrying,
+        columns.attributes,
+      )
+    }
+    const numbers = new Map(this.#actors.run(values) as [Address, number][])
+    for (const { actor } of written) {
+      if (actor.snapshots.length === 0) continue
+      const no = numbers.get(actor.address)
+      for (const { seq, record } of actor.snapshots) this.#writeSnapshot.run(no, seq, crc32(record), record)
+      this.#dropSnapshots.run({ no })
+    }
+    this.summaries.writeActors(written, numbers)
     return numbers
-  }
-
-  /** Keyed by address, because the order of RETURNING is unspecified. */
-  #upsert(rows: readonly unknown[][]): ReadonlyMap<Address, number> {
-    const written =
-      rows.length === ACTORS_AT_ONCE
-        ? this.#upsertActors.all(...rows)
-        : rows.flatMap(row => this.#upsertActor.all(row))
-    return new Map(written as [Address, number][])
-  }
-
-  #rowOf(actor: MemTableActor): unknown[] {
-    const { index, address, status, version } = actor
-    const { record, checksum } = recordOf(actor, this.#mayCompress)
-    const { value, states } = this.#valueColumns(index.value)
-    const tags = index.tags.length === 0 ? NO_TAGS : JSON.stringify(index.tags)
-    const quarantined = index.quarantined === true ? 1 : 0
-    const retrying = index.retrying === true ? 1 : 0
-    return [
-      address,
-      status,
-      version,
-      actor.seq,
-      actor.position,
-      actor.at,
-      value,
-      states,
-      tags,
-      finite(index.timerDueAt),
-      finite(index.retryDueAt),
-      index.owes ? 1 : 0,
-      checksum,
-      record,
-      quarantined,
-      this.#kinds.idOf({ address, status, version, quarantined, retrying, value, tags }),
-      retrying,
-      index.attributes === undefined ? null : writeAttributes(index.attributes),
-    ]
-  }
-
-  /** Writes one history page, starting at the actor's entry index `from`. Returns the start of the next page. */
-  writePage(no: number, actor: MemTableActor, from: number): number {
-    const page = actor.entries(from, from + PAGE_ENTRIES_MAX)
-    const json = this.#json.page(page.map(({ segment, index }) => entryBytesAt(segment.entries, index)))
-    this.#writePage.run(no, page[0]!.seq, page.at(-1)!.seq, json)
-    return from + page.length
   }
 
   /** Call after all actors are written. Marks the memtable as materialized and deletes its segments' records. */
@@ -209,19 +204,6 @@ export class Materializer {
     this.#writeFact.run(materializedFact.pending, pending)
     this.#writeFact.run(materializedFact.pendingCrc, crc32(pending))
   }
-
-  /** Cached, because many actors share a few state values. */
-  #valueColumns(value: unknown): ValueColumns {
-    const json = value === undefined ? undefined : JSON.stringify(value)
-    if (json === undefined || json.length > CACHED_VALUE_CHARS_MAX) return valueColumnsOf(value)
-    let columns = this.#columnsByValue.get(json)
-    if (columns === undefined) {
-      columns = valueColumnsOf(value)
-      if (this.#columnsByValue.size >= CACHED_VALUES_MAX) this.#columnsByValue.clear()
-      this.#columnsByValue.set(json, columns)
-    }
-    return columns
-  }
 }
 
 const COLUMNS = [
@@ -244,48 +226,10 @@ const COLUMNS = [
   'attributes',
 ]
 
-/** A row begins with the address. */
-const KIND_AT = 1 + COLUMNS.indexOf('kind')
-
-const NO_TAGS = '[]'
-
-function upsertOf(rows: number): string {
-  const row = `(${['address', ...COLUMNS].fill('?').join(', ')})`
-  return `INSERT INTO actor (address, ${COLUMNS.join(', ')}) VALUES ${new Array(rows).fill(row).join(', ')}
+function upsertOf(rows: string): string {
+  return `INSERT INTO actor (address, ${COLUMNS.join(', ')}) VALUES ${rows}
     ON CONFLICT (address) DO UPDATE SET ${COLUMNS.map(name => `${name} = excluded.${name}`).join(', ')}
     RETURNING address, no`
-}
-
-/**
- * An unrecoverable record is stored as damaged, so that the next read rebuilds it from a snapshot. That of an ended actor
- * is compressed, since it is written once and rarely read.
- */
-function recordOf(
-  { record, status }: MemTableActor,
-  mayCompress: boolean,
-): { readonly record: Buffer; readonly checksum: number } {
-  if (record === undefined) return { record: NO_RECORD, checksum: NO_CHECKSUM }
-  const stored = mayCompress && status !== 'active' ? compressed(record) : record
-  return { record: stored, checksum: crc32(stored) }
-}
-
-const NO_RECORD = Buffer.alloc(0)
-/** Never matches a CRC-32. */
-const NO_CHECKSUM = -1
-
-const CACHED_VALUES_MAX = 1_000
-const CACHED_VALUE_CHARS_MAX = 1_000
-
-interface ValueColumns {
-  readonly value: string | null
-  readonly states: string
-}
-
-function valueColumnsOf(value: unknown): ValueColumns {
-  return {
-    value: value === undefined ? null : JSON.stringify(value),
-    states: `\n${statePaths(value).join('\n')}\n`,
-  }
 }
 
 function finite(dueAt: number | undefined): number | null {

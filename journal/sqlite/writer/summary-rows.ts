@@ -12,8 +12,9 @@ import { letterOccurrences } from '../../common/occurrences.js'
 import { type Connection, type Statement, statementCache } from '../../files/database.js'
 import type { MemTableActor } from '../memtable/memtable.js'
 import { LetterTable } from '../query/dead-letters.js'
-import { Derived, timesIn } from '../query/derived.js'
+import { Derived } from '../query/derived.js'
 import { SegmentTable } from '../tables/segment-table.js'
+import { GroupedInsert } from './grouped-insert.js'
 
 /** The work of one batch of the backfill, in entries read: 1–2 ms, which a concurrent commit has to wait. */
 const BACKFILL_ENTRIES = 1_024
@@ -26,11 +27,18 @@ interface ActorRow {
   readonly status: string
 }
 
+export interface WrittenActor {
+  readonly actor: MemTableActor
+  readonly kind: number
+  /** Those that its entries in the memtable set. Undefined for a child. */
+  readonly times: Partial<ActorTimes> | undefined
+}
+
 export class SummaryRows {
   readonly #prepare: (sql: string) => Statement
   readonly #derived: Derived
   readonly #letters: LetterTable
-  readonly #start: Statement
+  readonly #start: GroupedInsert
   readonly #move: Statement
   readonly #hasProblems: Statement
 
@@ -38,7 +46,11 @@ export class SummaryRows {
     this.#prepare = statementCache(db)
     this.#derived = new Derived(db, new SegmentTable(db, db.name))
     this.#letters = new LetterTable(db)
-    this.#start = db.prepare('INSERT OR REPLACE INTO actor_time VALUES (?, ?, ?, ?, ?, ?)')
+    this.#start = new GroupedInsert(
+      db,
+      '(?, ?, ?, ?, ?, ?)',
+      rows => `INSERT OR REPLACE INTO actor_time VALUES ${rows}`,
+    )
     // Without the condition SQLite would rewrite the pages of both indexes.
     this.#move = db.prepare(
       `UPDATE actor_time SET kind = ?, is_active = ?, entered_at = coalesce(?, entered_at)
@@ -47,23 +59,26 @@ export class SummaryRows {
     this.#hasProblems = db.prepare('SELECT 1 FROM problem LIMIT 1')
   }
 
-  /** Call it after the actors' rows are written, with their numbers and kinds in the same order. */
-  writeActors(actors: readonly MemTableActor[], numbers: readonly number[], kinds: readonly number[]): void {
+  /** Call it after the actors' rows are written. */
+  writeActors(written: readonly WrittenActor[], numbers: ReadonlyMap<Address, number>): void {
     const problems: CausedOccurrence[] = []
-    actors.forEach((actor, at) => {
+    const started: unknown[] = []
+    for (const { actor, kind, times } of written) {
       const { address, status } = actor
       problems.push(...this.#derived.recentProblems(actor, () => actor.entries()))
-      if (parentOf(address) !== undefined) return
-      const [no, kind, isActive] = [numbers[at]!, kinds[at]!, status === 'active' ? 1 : 0]
-      const { startedAt, enteredAt = null } = timesIn(actor, actor.entries())
+      if (times === undefined) continue
+      const no = numbers.get(address)
+      const isActive = status === 'active' ? 1 : 0
+      const { startedAt, enteredAt = null } = times
       // A row of an earlier release is left to the backfill.
       if (startedAt === undefined) this.#move.run(kind, isActive, enteredAt, no, kind, enteredAt)
-      else this.#start.run(no, kind, isActive, startedAt, enteredAt, address)
-    })
+      else started.push(no, kind, isActive, startedAt, enteredAt, address)
+    }
+    this.#start.run(started)
     if (this.#hasProblems.get() !== undefined)
       this.#prepare(
         "DELETE FROM problem_member WHERE address IN (SELECT value FROM json_each(?)) AND letter = ''",
-      ).run(JSON.stringify(actors.map(({ address }) => address)))
+      ).run(JSON.stringify([...numbers.keys()]))
     this.addProblems(problems)
   }
 
@@ -72,7 +87,7 @@ export class SummaryRows {
   }
 
   addTimes({ no, kind, address, status }: ActorRow, { startedAt, enteredAt }: ActorTimes): void {
-    this.#start.run(no, kind, status === 'active' ? 1 : 0, startedAt, enteredAt, address)
+    this.#start.run([no, kind, status === 'active' ? 1 : 0, startedAt, enteredAt, address])
   }
 
   /** Each is a member of its group and of its family. */

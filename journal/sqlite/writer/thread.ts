@@ -17,6 +17,7 @@ import {
   type ThreadSetup,
   type WriterRequest,
 } from './messages.js'
+import { Pauses, QUIET_MS } from './pauses.js'
 import type { CopierTask } from './wal-copier.js'
 import { Writer } from './writer.js'
 
@@ -40,6 +41,9 @@ class WrittenJournal {
   #waiting: PackedSegment[] = []
   #metadata: JournalMetadata | undefined
   #hasEnded = false
+  readonly #pauses = new Pauses()
+  /** Resumes the work that was left for after the next commit, if none comes. */
+  #quietTimer: NodeJS.Timeout | undefined
 
   constructor(setup: ThreadSetup) {
     this.#setup = setup
@@ -68,16 +72,20 @@ class WrittenJournal {
       journals: () => journals,
       isAwaited: () => journals > 1 || Atomics.load(requests, 0) > 0,
       // Nobody waits for the commits of a copy.
-      ...(durability === 'full' && { startCopier }),
+      ...(durability === 'full' && { startCopier, pauses: this.#pauses }),
     })
   }
 
   /** Materializes one slice. Returns whether there is more to do. */
   work(): boolean {
+    // Asked first: the pause may become long during the work.
+    const { expectsCommit } = this.#pauses
     let isMore = false
     this.#orFail(() => {
       isMore = this.#db.open && this.#materializeSlice()
     })
+    if (!isMore && expectsCommit && this.#writer.isMaterializing)
+      this.#quietTimer = this.#quietTimer?.refresh() ?? setTimeout(() => materializeLater(this), QUIET_MS)
     return isMore
   }
 
@@ -129,6 +137,7 @@ class WrittenJournal {
 
   /** Writes these commits atomically, together with any that wait for disk space. */
   #commit({ segments, bytes, metadata, mayWait, asRows }: CommitRequest): void {
+    this.#pauses.end()
     this.#waiting.push(...packedIn(segments, bytes))
     this.#metadata = metadata ?? this.#metadata
     try {
@@ -209,6 +218,8 @@ class WrittenJournal {
   }
 
   #notify(report: Report): void {
+    // With several journals the thread has no pauses that one of them could predict.
+    if (report.kind === 'committed' && journals === 1) this.#pauses.begin()
     const message: Message =
       'error' in report
         ? { kind: report.kind, failure: failureOf(report.error, this.#setup.files.journal) }

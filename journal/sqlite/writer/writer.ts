@@ -24,6 +24,7 @@ import { Backlog, type JournalLimits, type Progress } from './backlog.js'
 import type { MaintenanceTask, Report } from './journal-writer.js'
 import { KindBackfill, KindRows } from './kind-rows.js'
 import { AttributeRows, Materializer } from './materializer.js'
+import type { Pauses } from './pauses.js'
 import { LetterRows } from './row-removal.js'
 import { SegmentCleaner } from './segment-cleaner.js'
 import { type CopierTask, WalCopier } from './wal-copier.js'
@@ -46,6 +47,8 @@ export interface WriterDeps {
   readonly journals?: () => number
   /** Whether a request waits for this thread. Until then a slice goes on. Default: one always does. */
   readonly isAwaited?: () => boolean
+  /** Default: no commit is ever expected. */
+  readonly pauses?: Pick<Pauses, 'expectsCommit' | 'isEnding'>
   /** Starts a thread that copies the WAL. Default: checkpoints do all the work. */
   readonly startCopier?: (task: CopierTask) => void
 }
@@ -72,6 +75,7 @@ export class Writer {
   ) => void
   readonly #materializeSlice: () => Progress
   readonly #cleanSlice: () => boolean
+  readonly #isAwaited: () => boolean
   /** Number of the last materialized commit. */
   #materialized: number
   /** `#materialized` when the cleaner's running pass began. */
@@ -123,10 +127,12 @@ export class Writer {
         this.#materializer.writeAll(memTable)
       },
     ).immediate
+    this.#isAwaited = deps.isAwaited ?? (() => true)
+    const hasTime = () => !this.#isAwaited() && deps.pauses?.isEnding !== true
     this.#materializeSlice = db.transaction(() =>
       this.#isShortOfSpace
         ? this.#backlog.materialize(this.#materializer, SHORT_SLICE_ENTRIES)
-        : this.#backlog.materializeLong(this.#materializer, deps.isAwaited ?? (() => true)),
+        : this.#backlog.materializeLong(this.#materializer, hasTime),
     ).immediate
     this.#synchronous = durability
     this.#unread = unmaterializedSegments(db, this.#segments)
@@ -222,7 +228,8 @@ export class Writer {
   }
 
   /**
-   * Does a few milliseconds of background work. Returns whether there is more to do.
+   * Does a few milliseconds of background work. Returns whether there is more to do now; call it again once no commit
+   * is expected.
    * @throws SetupError `JournalFull`; work then stops until `materialize` is called again.
    */
   work(): boolean {
@@ -240,6 +247,7 @@ export class Writer {
       return true
     }
     if (this.#backlog.isMaterializing) {
+      if (this.#writesAfterCommits) return this.#backlog.prepare(this.#isAwaited)
       this.#isStalled = true
       this.#slice()
       this.#isStalled = false
@@ -262,6 +270,15 @@ export class Writer {
     this.#mark.sync()
     if (this.#wal.needsIdleCheckpoint) this.#checkpoint()
     return false
+  }
+
+  get isMaterializing(): boolean {
+    return this.#backlog.isMaterializing
+  }
+
+  /** Whether rows are written only by `#keepUp`: right after a commit, when the next one is furthest away. */
+  get #writesAfterCommits(): boolean {
+    return this.#deps.pauses?.expectsCommit === true && !this.#isIdle && !this.#backlog.hasRemovals
   }
 
   /** @throws SetupError */
@@ -465,7 +482,7 @@ export class Writer {
   /** Sets `PRAGMA synchronous` for the following transactions. It does not sync anything itself. */
   #setSynchronous(durability: Durability): void {
     if (this.#synchronous === durability) return
-    this.#deps.db.pragma(`synchronous = ${durability}`)
+    this.#deps.db.exec(`PRAGMA synchronous = ${durability}`)
     this.#synchronous = durability
   }
 

@@ -10,7 +10,7 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import type { LogPosition } from '../../../actors/ports/journal.js'
 import { openJournal, type SqliteJournal, type WriterOptions } from '../../../journal/index.js'
 import { CopyLag } from '../../../journal/sqlite/copy-lag.js'
-import { ACTORS_AT_ONCE } from '../../../journal/sqlite/writer/materializer.js'
+import { GROUP_ROWS_MAX } from '../../../journal/sqlite/writer/grouped-insert.js'
 import { type Applied, type CommitExtras, CommitMaker, noise } from '../../support/journal-commits.js'
 import { assertSameAsModel } from '../../support/journal-comparison.js'
 import { copyJournal, openForTest, temporaryDirectory } from '../../support/journal-files.js'
@@ -119,7 +119,7 @@ describe('commits that are durable in the log', () => {
 
   it('update the right rows for any number of new and existing actors', async () => {
     open({ limits: { copyHeldMs: 1 } })
-    const many = Array.from({ length: 2 * ACTORS_AT_ONCE + 3 }, (_, at) => `order/${at}`)
+    const many = Array.from({ length: 2 * GROUP_ROWS_MAX + 3 }, (_, at) => `order/${at}`)
     for (const addresses of [many.slice(7, 40), many.toReversed()]) {
       await commit(addresses.map(address => ({ address, index: { value: address } })))
       while (journal.backlog().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
