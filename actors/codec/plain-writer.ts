@@ -3,6 +3,7 @@
  * are plain. At the first value that is not, `write` returns false and removes what it has written. The bytes are the same as msgpackr's.
  */
 import { prototypeHere } from '../util/realm.js'
+import { wordsOfKey } from './known-keys.js'
 
 const INITIAL_BYTES = 16 * 1024
 /** If a large value has made the buffer larger than that, the buffer is released. */
@@ -142,9 +143,19 @@ export class PlainWriter {
     this.#head(keys.length, 0x80, 0xde)
     for (let index = 0; index < keys.length; index++) {
       const key = keys[index]!
-      if (mayBeReserved(key) && this.#isReserved(key)) return false
-      if (!this.#text(key) || !this.#value((value as Record<string, unknown>)[key], depth + 1)) return false
+      if (!this.#key(key) || !this.#value((value as Record<string, unknown>)[key], depth + 1)) return false
     }
+    return true
+  }
+
+  #key(key: string): boolean {
+    const words = wordsOfKey(key)
+    if (words === undefined) return !(mayBeReserved(key) && this.#isReserved(key)) && this.#text(key)
+    this.#ensureCapacity(4 * words.length)
+    const view = this.#view
+    const start = this.#end
+    for (let index = 0; index < words.length; index++) view.setInt32(start + 4 * index, words[index]!, true)
+    this.#end = start + 1 + key.length
     return true
   }
 
