@@ -25,7 +25,7 @@ import { dueRetries, dueTimers } from '../engine/inbox/due-actors.js'
 import { graceMsOf, type StopOptions } from '../engine/shared/grace.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import { overdue } from '../engine/step/external-attempts.js'
-import { linkedOf } from '../engine/step/linked-actors.js'
+import { linkedAddress } from '../engine/step/linked-actors.js'
 import { mapMaybePromise } from '../util/map-maybe-promise.js'
 import { Queue } from '../util/queue.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded-runtime.js'
@@ -172,8 +172,8 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     const roots = new Set(this.#pendingRoots)
     this.#pendingRoots = this.#rootsPending()
     for (const instance of instances) {
-      const { address, link } = instance.record
-      roots.add(rootOf(address))
+      const { address, link, child } = instance.record
+      roots.add(child === undefined ? address : rootOf(address))
       if (link !== undefined) roots.add(rootOf(link.actor))
       this.#waits.note(instance)
     }
@@ -199,7 +199,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     if (queue.busy || this.#pendingRoots.has(queue.root)) return
     const family = this.#family(queue.root)
     if (this.#owesWork(family)) return
-    for (const settled of queue.settled.splice(0)) settled.resolve()
+    if (queue.settled.length > 0) for (const settled of queue.settled.splice(0)) settled.resolve()
     queue.next ??= queue.items.shift()
     const until = queue.next?.command.at ?? (this.#finishing ? Number.MAX_VALUE : Number.NEGATIVE_INFINITY)
     const timer = firstTimer(family, until)
@@ -241,33 +241,31 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
 
   /** Also looks at actors that were started: their own events and timers do not count, as these may come much later. */
   #owesWork(family: readonly ActorInstance[]): boolean {
-    if (family.some(hasPendingWork)) return true
-    const started = family.flatMap(({ record }) => linkedOf(record.invocations))
-    return started.some(address => this.#owesWork(this.#family(address)))
+    for (const { record } of family)
+      for (const { tasks } of record.invocations)
+        for (const task of tasks) {
+          const started = linkedAddress(task)
+          const isPending =
+            started === undefined
+              ? task.state !== 'parked' && record.quarantine === undefined
+              : this.#owesWork(this.#family(started))
+          if (isPending) return true
+        }
+    return false
   }
 
   /** A root and all its descendants, as last committed. */
-  #family(root: Address): ActorInstance[] {
-    const found: ActorInstance[] = []
-    const visit = (address: Address) => {
-      const instance = this.shard.host.read(address)
-      if (instance === undefined) return
-      found.push(instance)
-      for (const child of instance.record.children) visit(childAddress(address, child.id))
-    }
-    visit(root)
+  #family(root: Address, found: ActorInstance[] = []): ActorInstance[] {
+    const instance = this.shard.host.read(root)
+    if (instance === undefined) return found
+    found.push(instance)
+    for (const child of instance.record.children) this.#family(childAddress(root, child.id), found)
     return found
   }
 }
 
-function hasPendingWork({ record }: ActorInstance): boolean {
-  return (
-    record.quarantine === undefined &&
-    record.invocations.some(one => one.tasks.some(task => task.state !== 'parked' && task.state !== 'linked'))
-  )
-}
-
 function firstTimer(family: readonly ActorInstance[], until: number): Command | undefined {
+  if (!family.some(({ record }) => record.timers.some(({ dueAt }) => dueAt <= until))) return undefined
   const awake = family.filter(({ record }) => record.status === 'active' && record.quarantine === undefined)
   const [first] = dueTimers(awake, until)
   return first && { ...first.command, at: first.timer.dueAt }
@@ -329,9 +327,13 @@ export class RealWaits {
   }
 }
 
+function waitsInRealTime({ state }: Task): boolean {
+  return state === 'waiting' || state === 'elsewhere'
+}
+
 function waitsOf(instance: ActorInstance): readonly Wait[] {
   const { at, invocations, quarantine } = instance.record
-  if (invocations.length === 0 || quarantine !== undefined) return []
+  if (quarantine !== undefined || !invocations.some(({ tasks }) => tasks.some(waitsInRealTime))) return []
   return dueRetries(instance, Number.MAX_VALUE).flatMap(command => {
     const id = command.commandId
     if (command.kind === 'operator' && command.order.type === 'attempt') {

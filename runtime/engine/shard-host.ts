@@ -107,7 +107,7 @@ export class ShardHost {
     this.#loopTimer = new LoopTimer(clock, () => this.#turn())
     this.followers = options.followers
     this.loadHistory = new LoadHistory(clock.now())
-    this.cache = new ActorCache(journal, bindings, limits, options.hosts)
+    this.cache = new ActorCache(journal, bindings, limits, options)
     this.#lostAttempts = new LostAttempts(options)
     const { pending, held } = partitionPending(options)
     this.#base = { position: journal.position, pending }

@@ -31,16 +31,24 @@ export class ActorCache {
   readonly #limits: Limits
   hits = 0
   misses = 0
+  /** The number of shards currently running in the process. */
   readonly #hosts: () => number
+  /** A runtime in event time reads each root again after its commits. */
+  readonly #keepsEndedRoots: boolean
   /** This cache's capacity, recomputed at each commit. */
   #capacity: number
 
-  /** @param hosts the number of shards currently running in the process. */
-  constructor(journal: Journal, bindings: Bindings, limits: Limits, hosts: () => number = () => 1) {
+  constructor(
+    journal: Journal,
+    bindings: Bindings,
+    limits: Limits,
+    { hosts = () => 1, time }: Pick<ShardHostOptions, 'hosts' | 'time'> = {},
+  ) {
     this.#journal = journal
     this.#bindings = bindings
     this.#limits = limits
     this.#hosts = hosts
+    this.#keepsEndedRoots = time === 'event'
     this.#capacity = this.#currentCapacity()
   }
 
@@ -68,8 +76,9 @@ export class ActorCache {
    * command: 35 µs with 20,000 cached, 29 µs with 1,000).
    */
   committed(instance: ActorInstance, now: number): void {
-    if (instance.record.status === 'active') this.put(instance, now)
-    else this.forgetState(instance.record.address)
+    const { address, status, child } = instance.record
+    if (status === 'active' || (this.#keepsEndedRoots && child === undefined)) this.put(instance, now)
+    else this.forgetState(address)
   }
 
   put(instance: ActorInstance, now: number): void {

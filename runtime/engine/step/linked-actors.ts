@@ -140,8 +140,3 @@ export function isCancelled({ state, input }: Task): boolean {
 export function linkedAddress({ state, input }: Task): Address | undefined {
   return state === 'linked' ? (input as LinkedActor).address : undefined
 }
-
-/** Addresses of the actors that the invocations wait for. */
-export function linkedOf(invocations: readonly Invocation[]): readonly Address[] {
-  return invocations.flatMap(({ tasks }) => tasks.flatMap(task => linkedAddress(task) ?? []))
-}

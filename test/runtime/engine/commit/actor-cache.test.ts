@@ -37,7 +37,7 @@ test('when all cached actors are in use, an eviction examines only a few of them
 test('shards of one process share the limit, and a cache above its capacity shrinks gradually', () => {
   const asked = { ...limits, activeActorsMax: 400 }
   let hosts = 1
-  const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), asked, () => hosts)
+  const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), asked, { hosts: () => hosts })
   let actors = 0
   const commit = () => {
     cache.committed(sessionOf(`counter/${actors++}`), actors)
