@@ -24,7 +24,7 @@ it('orders survive a gateway outage, and few requests are sent during it', async
   const gateway = await startGateway({ ledger, log: join(directory, 'log'), faults: { '5xx': 1 } })
   const states: CircuitName[] = []
   const thirdProbe = gate()
-  const world = await openOrderWorld({
+  const world = openOrderWorld({
     directory,
     gatewayPort: gateway.port,
     answerMsMax: gateway.answerMsMax,

@@ -8,7 +8,7 @@ import { openOrderWorld } from '../../examples/orders/harness/order-world.js'
 import { createRuntime } from '../../runtime/index.js'
 
 const [directory = '.', gatewayPort = '0', answerMsMax = '1000'] = process.argv.slice(2)
-const world = await openOrderWorld({
+const world = openOrderWorld({
   directory,
   gatewayPort: Number(gatewayPort),
   answerMsMax: Number(answerMsMax),

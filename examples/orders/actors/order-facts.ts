@@ -92,9 +92,9 @@ export function isEarly(facts: Facts, event: OrderEvent): boolean {
   const seller = shipmentOf(event)
   const known = (fact: string) =>
     seller === undefined
-      ? Object.keys(facts).some(one => one.split('/')[0] === fact)
+      ? facts[fact] !== undefined || Object.keys(facts).some(one => one.startsWith(`${fact}/`))
       : isKnown(facts, fact, seller)
-  return usualOrder.slice(0, Math.max(0, place)).some(fact => !known(fact))
+  return usualOrder.some((fact, index) => index < place && !known(fact))
 }
 
 /** Rounds a sum of decimals to cents, which removes the errors of binary fractions. */

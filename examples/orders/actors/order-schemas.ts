@@ -9,14 +9,18 @@ type Kind = 'number' | 'string' | 'array'
 
 /** An object with these fields; those marked `?` are optional. */
 function fields(kinds: Readonly<Record<string, Kind | `${Kind}?`>>): StandardSchemaV1 {
+  const rules = Object.entries(kinds).map(([name, kind]) => ({
+    name,
+    expected: kind.replace('?', '') as Kind,
+    isOptional: kind.endsWith('?'),
+  }))
   const validate = (value: unknown) => {
-    const found = value as Readonly<Record<string, unknown>>
-    const issues = Object.entries(kinds).flatMap(([name, kind]) => {
-      const isOptional = kind.endsWith('?')
-      const expected = kind.replace('?', '') as Kind
-      if ((isOptional && found[name] === undefined) || isKind(expected, found[name])) return []
-      return [{ message: `expected ${nameOf[expected]}, found ${shown(found[name])}`, path: [name] }]
-    })
+    const issues: StandardSchemaV1.Issue[] = []
+    for (const { name, expected, isOptional } of rules) {
+      const found = (value as Readonly<Record<string, unknown>>)[name]
+      if ((isOptional && found === undefined) || isKind(expected, found)) continue
+      issues.push({ message: `expected ${nameOf[expected]}, found ${shown(found)}`, path: [name] })
+    }
     return issues.length === 0 ? { value } : { issues }
   }
   return { '~standard': { version: 1, vendor: 'perdure', validate } }

@@ -3,45 +3,36 @@
  * once it is written. Items have a key. An item that is submitted twice because a crash lost its confirmation is in the
  * file twice, and its duplicate is ignored by the key.
  */
-import { createHash } from 'node:crypto'
-import { type FileHandle, open } from 'node:fs/promises'
+import { hash } from 'node:crypto'
+import { appendFileSync, closeSync, openSync } from 'node:fs'
 
 export class Desk {
-  readonly #file: FileHandle
-  #waiting: string[] = []
-  #writing: Promise<void> | undefined
+  readonly #file: number
+  #lines = ''
+  #written: Promise<void> | undefined
 
-  private constructor(file: FileHandle) {
-    this.#file = file
-  }
-
-  static async open(path: string): Promise<Desk> {
-    return new Desk(await open(path, 'a'))
+  constructor(path: string) {
+    this.#file = openSync(path, 'a')
   }
 
   /** Resolves with the number of the item, which is derived from its key. */
   async hand(piece: { readonly key: string; readonly [field: string]: unknown }): Promise<string> {
-    this.#waiting.push(`${JSON.stringify(piece)}\n`)
-    // Items that arrive during a write are written together in the next one.
-    while (this.#writing !== undefined) await this.#writing
-    if (this.#waiting.length > 0) {
-      this.#writing = this.#write()
-      await this.#writing
-    }
-    return createHash('sha256').update(piece.key).digest('hex').slice(0, 16)
+    this.#lines += `${JSON.stringify(piece)}\n`
+    // The activities of one commit start together, and share a write.
+    this.#written ??= Promise.resolve().then(() => this.#write())
+    await this.#written
+    return hash('sha256', piece.key).slice(0, 16)
   }
 
   async close(): Promise<void> {
-    await this.#writing
-    await this.#file.close()
+    await this.#written
+    closeSync(this.#file)
   }
 
-  async #write(): Promise<void> {
-    const pieces = this.#waiting.splice(0)
-    try {
-      await this.#file.appendFile(pieces.join(''))
-    } finally {
-      this.#writing = undefined
-    }
+  #write(): void {
+    const lines = this.#lines
+    this.#lines = ''
+    this.#written = undefined
+    appendFileSync(this.#file, lines)
   }
 }

@@ -25,12 +25,12 @@ export interface OrderWorldOptions {
   review(orderId: string): Promise<void>
 }
 
-export async function openOrderWorld(options: OrderWorldOptions): Promise<OrderWorld> {
+export function openOrderWorld(options: OrderWorldOptions): OrderWorld {
   const { directory, gatewayPort, answerMsMax, onCircuit, review } = options
   const gateway = new GatewayClient(gatewayPort, answerMsMax)
   const circuit = new CircuitBreaker(onCircuit)
-  const mail = await Desk.open(join(directory, 'mail.ndjson'))
-  const carrier = await Desk.open(join(directory, 'carrier.ndjson'))
+  const mail = new Desk(join(directory, 'mail.ndjson'))
+  const carrier = new Desk(join(directory, 'carrier.ndjson'))
   return {
     services: {
       charge: (charge, signal) => circuit.run(() => gateway.charge(charge, signal)),

@@ -15,7 +15,7 @@ import { type FromRuntime, inFlightMax, type ToRuntime } from './protocol.js'
 import { reviewAnswer, reviewAnswerId } from './reviewer.js'
 
 const [directory = '.', gatewayPort = '0', answerMsMax = '1000'] = process.argv.slice(2)
-const world = await openOrderWorld({
+const world = openOrderWorld({
   directory,
   gatewayPort: Number(gatewayPort),
   answerMsMax: Number(answerMsMax),

@@ -14,7 +14,7 @@ import { type MemberProgram, READY } from './member-fleet.js'
 const minuteMs = 60_000
 
 const { directory, gatewayPort, answerMsMax, cluster } = JSON.parse(process.argv[2] ?? '{}') as MemberProgram
-const world = await openOrderWorld({ directory, gatewayPort, answerMsMax, onCircuit: () => {}, review })
+const world = openOrderWorld({ directory, gatewayPort, answerMsMax, onCircuit: () => {}, review })
 const orders = orderV1(world.services)
 const runtime = await createRuntime({
   actors: [orders, riskProfileActor],

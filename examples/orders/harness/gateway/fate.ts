@@ -2,7 +2,7 @@
  * Chooses the simulated fault for a request. It depends on a hash of the seed, the key and the number of requests with this
  * key, so the same orders get the same faults in any order.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { GatewayFaults } from './faults.js'
 import type { AnswerKind } from './ledger.js'
 
@@ -40,5 +40,5 @@ export function fateOf(faults: GatewayFaults, request: 'charge' | 'refund', key:
 
 /** At least 0, below 1. */
 function fraction(text: string): number {
-  return createHash('sha256').update(text).digest().readUInt32BE(0) / 2 ** 32
+  return Number.parseInt(hash('sha256', text).slice(0, 8), 16) / 2 ** 32
 }

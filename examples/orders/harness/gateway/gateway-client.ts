@@ -1,9 +1,10 @@
 /**
  * The HTTP client of the gateway, with persistent connections and a time limit for answers.
  */
-import { Agent, request } from 'node:http'
-import { TimeoutStrategy, timeout } from 'cockatiel'
+import { Agent, type ClientRequest, request } from 'node:http'
 import type { Charge, Refund } from './gateway.js'
+
+const host = '127.0.0.1'
 
 /** More than the orders in flight: waiting for a connection would count as waiting for an answer. */
 const connectionsMax = 256
@@ -33,12 +34,10 @@ export class GatewayClient {
   readonly #port: number
   readonly #answerMsMax: number
   readonly #agent = new Agent({ keepAlive: true, maxSockets: connectionsMax })
-  readonly #patience
 
   constructor(port: number, answerMsMax: number) {
     this.#port = port
     this.#answerMsMax = answerMsMax
-    this.#patience = timeout(answerMsMax, { strategy: TimeoutStrategy.Cooperative, abortOnReturn: false })
   }
 
   /** @throws RefusedError, NoAnswerError, or the error of the connection. */
@@ -55,47 +54,43 @@ export class GatewayClient {
     this.#agent.destroy()
   }
 
-  #post(path: string, body: object, signal: AbortSignal): Promise<unknown> {
-    return this.#patience.execute(async limited => {
-      try {
-        return await this.#send(path, body, limited.signal)
-      } catch (error) {
-        const isLate = limited.signal.aborted && !signal.aborted
-        throw isLate ? new NoAnswerError(path, this.#answerMsMax) : error
-      }
-    }, signal)
+  /** Ends the request with `destroy`, which costs less than combining two signals for its option `signal`. */
+  async #post(path: string, body: object, signal: AbortSignal): Promise<unknown> {
+    signal.throwIfAborted()
+    const posting = this.#send(path, JSON.stringify(body))
+    const abort = () => posting.destroy(signal.reason)
+    const giveUp = () => posting.destroy(new NoAnswerError(path, this.#answerMsMax))
+    const deadline = setTimeout(giveUp, this.#answerMsMax)
+    signal.addEventListener('abort', abort)
+    try {
+      const { status, text } = await answerTo(posting)
+      if (status === 200) return JSON.parse(text)
+      if (status < 500) throw new RefusedError(path, status, text)
+      throw new Error(`gateway: POST ${path} was answered ${status}: ${text}`)
+    } finally {
+      clearTimeout(deadline)
+      signal.removeEventListener('abort', abort)
+    }
   }
 
-  #send(path: string, body: object, signal: AbortSignal): Promise<unknown> {
-    const bytes = JSON.stringify(body)
-    return new Promise((resolve, reject) => {
-      const posting = request(
-        {
-          host: '127.0.0.1',
-          port: this.#port,
-          method: 'POST',
-          path,
-          agent: this.#agent,
-          signal,
-          headers: { 'content-type': 'application/json', 'content-length': Buffer.byteLength(bytes) },
-        },
-        response => {
-          const { statusCode = 0 } = response
-          let text = ''
-          response.setEncoding('utf8')
-          response.on('data', (chunk: string) => {
-            text += chunk
-          })
-          response.on('error', reject)
-          response.on('end', () => {
-            if (statusCode === 200) resolve(JSON.parse(text))
-            else if (statusCode < 500) reject(new RefusedError(path, statusCode, text))
-            else reject(new Error(`gateway: POST ${path} was answered ${statusCode}: ${text}`))
-          })
-        },
-      )
-      posting.on('error', reject)
-      posting.end(bytes)
-    })
+  #send(path: string, json: string): ClientRequest {
+    const port = this.#port
+    const length = String(Buffer.byteLength(json))
+    const headers = ['host', `${host}:${port}`, 'content-type', 'application/json', 'content-length', length]
+    return request({ host, port, method: 'POST', path, agent: this.#agent, headers }).end(json)
   }
+}
+
+function answerTo(posting: ClientRequest): Promise<{ status: number; text: string }> {
+  return new Promise((resolve, reject) => {
+    posting.on('error', reject)
+    posting.on('response', response => {
+      const chunks: Buffer[] = []
+      response.on('data', (chunk: Buffer) => chunks.push(chunk))
+      response.on('error', reject)
+      response.on('end', () =>
+        resolve({ status: response.statusCode ?? 0, text: Buffer.concat(chunks).toString() }),
+      )
+    })
+  })
 }

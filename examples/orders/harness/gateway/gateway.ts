@@ -4,7 +4,7 @@
  * is in memory, and its actions are in the ledger. The caller tells it how each request is answered, for the ledger, since
  * the gateway cannot know whether an answer arrives.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { AnswerKind, LedgerLine } from './ledger.js'
 
 export interface Charge {
@@ -73,5 +73,5 @@ function refused(error: string): GatewayAnswer {
 
 /** Derived from the key, so that two runs over the same orders have the same receipts. */
 function receiptOf(key: string): string {
-  return `r-${createHash('sha256').update(key).digest('hex').slice(0, 16)}`
+  return `r-${hash('sha256', key).slice(0, 16)}`
 }
