@@ -31,6 +31,7 @@ import {
   notRemovedBy,
   prepareCommit,
 } from './commit/batch-builder.js'
+import { CommitOverlap } from './commit/commit-overlap.js'
 import { HeldForCode } from './commit/held-for-code.js'
 import { partitionPending } from './commit/pending-commands.js'
 import {
@@ -99,12 +100,14 @@ export class ShardHost {
   #state: 'running' | 'stopping' | 'stopped' | 'failed' = 'running'
   #turning = false
   readonly #loopTimer: LoopTimer
+  readonly #overlap: CommitOverlap
   readonly #idle = new Wakeup()
 
   constructor(options: ShardHostOptions) {
     const { journal, bindings, limits, clock } = options
     this.#options = options
     this.#loopTimer = new LoopTimer(clock, () => this.#turn())
+    this.#overlap = new CommitOverlap(clock)
     this.followers = options.followers
     this.loadHistory = new LoadHistory(clock.now())
     this.cache = new ActorCache(journal, bindings, limits, options)
@@ -331,9 +334,12 @@ export class ShardHost {
     observer?.resumed()
     const steppedBefore = batchBuilder.batch.stepped.length
     // Step one slice per turn, so that a completed commit is noticed promptly. If none is being written, this slice is
-    // committed alone and the rest is stepped meanwhile. With everything in one commit, stepping and writing would
-    // alternate instead of overlapping.
-    batchBuilder.fill(this.#sources, SLICE_COMMANDS_MAX)
+    // committed alone and the rest is stepped meanwhile. The shards of a member overlap with each other.
+    if (this.#inFlightCommit === undefined && this.#commitSlot === undefined)
+      this.#overlap.fill(this.#sources.size, SLICE_COMMANDS_MAX, count =>
+        batchBuilder.fill(this.#sources, count),
+      )
+    else batchBuilder.fill(this.#sources, SLICE_COMMANDS_MAX)
     observer?.paused()
     this.#open = batchBuilder.hasContent || this.#wantsCommit || this.#isFull ? batchBuilder : undefined
     return this.queues.noteSteps(batchBuilder.batch, steppedBefore)
@@ -401,11 +407,13 @@ export class ShardHost {
       () => this.#onDurable(inFlightCommit),
       (error: unknown) => this.#onCommitFailed(inFlightCommit, error),
     )
+    this.#overlap.sent()
   }
 
   #onDurable(inFlightCommit: InFlightCommit): void {
     this.#inFlightCommit = undefined
     this.#commitSlot?.completed()
+    this.#overlap.completed()
     this.#options.storage?.works('journal')
     // The host may have been killed while the commit was being written.
     if (this.isOver) return abandonSent(inFlightCommit, ENDED)

@@ -55,6 +55,11 @@ export class CommandSources {
     return this.#internal.size + this.#due.size
   }
 
+  /** Number of all commands that wait, as far as known. */
+  get size(): number {
+    return this.internalSize + this.#priority.size + this.#inbox.size
+  }
+
   take(): Taken | undefined {
     return this.takeInternal() ?? this.takeExternal()
   }
@@ -130,7 +135,7 @@ export class CommandSources {
 
   /** Whether any command waits. A host that is stopping accepts no new work, so due commands do not count. */
   hasWork(now: number, accepts: boolean): boolean {
-    if (this.internalSize > 0 || this.#priority.size > 0 || this.#inbox.size > 0) return true
+    if (this.size > 0) return true
     return accepts && !this.#isDueFetched && this.#isDue(now)
   }
 
