@@ -13,6 +13,7 @@ import type { Attributes } from './attributes.js'
 import type { AuditRecord } from './audit.js'
 import type { ActorEvent, Command } from './command.js'
 import type { Capacity } from './formats.js'
+import type { RecordLists } from './large-record.js'
 import type { Policies } from './logic.js'
 import type { ActorRecord } from './record.js'
 
@@ -97,6 +98,8 @@ export interface RecordChange {
   readonly index: RecordIndex
   /** Whether to keep this record as a persisted snapshot too. */
   readonly persistSnapshot: boolean
+  /** The actor before the commit, if its lists are long and may be stored as changes. It is not stored itself. */
+  readonly before?: ActorRecord
 }
 
 /** Values by which records are found without decoding them. */
@@ -161,10 +164,12 @@ export interface ResolvedLetter {
   readonly reason?: string
 }
 
-/** An actor's encoded state after entry `seq`. */
+/** What a patch is applied to: an actor's encoded state and its lists after entry `seq`. */
 export interface StateAt {
   readonly seq: number
   readonly state: StateBytes
+  /** Only the readers of patches need them. May have to decode them. */
+  lists?(): RecordLists
 }
 
 /** Returns an actor's state after the commit before; undefined when there is none or it cannot be read. */
@@ -172,7 +177,7 @@ export type StatesBefore = (address: Address) => StateAt | undefined
 
 /**
  * A commit as it is read from the log of a cluster. The record of a large state may hold only a patch against the state after the previous
- * commit, with the digest of that state. Everything but the records can be read without it.
+ * commit, with the digest of that state, and only the changes of long lists. Everything but the records can be read without it.
  *
  * A state is written in full after a claim of the shard, with a persisted snapshot, after `logPatchesMax` patches in a row, and when the patches
  * have grown larger than the state itself.

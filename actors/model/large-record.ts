@@ -1,7 +1,7 @@
 /**
  * Records with a large state or long lists. A step changes little of these, so it must not copy them. Such a record holds
  * them in a form that successive records share, and its fields are getters that build the plain values when they are first
- * read, usually once for a commit. Code that runs in every step uses the functions here instead of those fields.
+ * read. Code that runs for every step or commit uses the functions here instead of those fields.
  */
 import { joined, SplitBytes, type StateBytes } from '../codec/split-bytes.js'
 import { VersionedMap } from '../util/versioned-map.js'
@@ -14,7 +14,7 @@ const SHARED_ITEMS_MIN = 32
 /** An immutable list of items with distinct ids. */
 export type ById<Item> = readonly Item[] | VersionedMap<string, Item>
 
-interface Identified {
+export interface Identified {
   readonly id: string
 }
 
@@ -51,38 +51,24 @@ function shared<Item extends Identified>(list: readonly Item[]): VersionedMap<st
   return VersionedMap.of(list, ({ id }) => id)
 }
 
-export interface RecordParts {
-  readonly state: StateBytes
+export interface RecordLists {
   readonly invocations: ById<Invocation>
   readonly children: ById<Child>
 }
 
-/** Its constructor returns the argument, so that a subclass adds its private fields to that object. */
-class Existing {
-  constructor(object: object) {
-    // biome-ignore lint/correctness/noConstructorReturn: see above
-    return object
-  }
+export interface RecordParts extends RecordLists {
+  readonly state: StateBytes
 }
 
-/** A private field leaves the record a plain object for the codec, and a copy of it has only the plain values. */
-class WithParts extends Existing {
-  readonly #parts: RecordParts
-
-  constructor(record: object, parts: RecordParts) {
-    super(record)
-    this.#parts = parts
-  }
-
-  static of(record: object): RecordParts | undefined {
-    return #parts in record ? record.#parts : undefined
-  }
+/** The field is not enumerable, so the codec ignores it, and a copy of the record has only the plain values. */
+interface WithParts {
+  readonly sharedParts?: RecordParts
 }
 
 const RECORD_GETTERS: PropertyDescriptorMap = {
-  state: getter(record => joined(WithParts.of(record)!.state)),
-  invocations: getter(record => itemsOf(WithParts.of(record)!.invocations)),
-  children: getter(record => itemsOf(WithParts.of(record)!.children)),
+  state: getter(record => joined((record as WithParts).sharedParts!.state)),
+  invocations: getter(record => itemsOf((record as WithParts).sharedParts!.invocations)),
+  children: getter(record => itemsOf((record as WithParts).sharedParts!.children)),
 }
 
 function getter(read: (object: object) => unknown): PropertyDescriptor {
@@ -102,18 +88,36 @@ export function areShared({ state, invocations, children }: RecordParts): boolea
 
 /** @param fields becomes the record */
 export function largeRecord(fields: Omit<ActorRecord, keyof RecordParts>, parts: RecordParts): ActorRecord {
-  return Object.defineProperties(new WithParts(fields, parts), RECORD_GETTERS) as unknown as ActorRecord
+  Object.defineProperty(fields, 'sharedParts', { value: parts })
+  return Object.defineProperties(fields, RECORD_GETTERS) as ActorRecord
 }
 
 export function isLarge(record: object): boolean {
-  return WithParts.of(record) !== undefined
+  return (record as WithParts).sharedParts !== undefined
 }
 
 /** The fields of a record, without building their plain values. */
 export function partsOf<Field extends keyof RecordParts>(
   record: Pick<ActorRecord, Field>,
 ): Pick<RecordParts, Field> {
-  return WithParts.of(record) ?? (record as Pick<RecordParts, Field>)
+  return (record as WithParts).sharedParts ?? (record as Pick<RecordParts, Field>)
+}
+
+/** Whether commits handle the changes of these lists instead of all items (list-changes.ts). */
+export function areLong(lists: RecordLists): boolean {
+  return sizeOf(lists.invocations) >= SHARED_ITEMS_MIN || itemCount(lists) >= SHARED_ITEMS_MIN
+}
+
+/** The number of tasks and children. */
+export function itemCount({ invocations, children }: RecordLists): number {
+  if (!(invocations instanceof VersionedMap)) return countTasks(invocations) + sizeOf(children)
+  return invocations.mapGroups(countTasks).reduce((sum, count) => sum + count, sizeOf(children))
+}
+
+function countTasks(invocations: readonly Invocation[]): number {
+  let count = 0
+  for (let at = 0; at < invocations.length; at++) count += taskCount(invocations[at]!)
+  return count
 }
 
 /** The invocation with the epoch of a token. An upgrade may have changed its id. */
@@ -132,59 +136,89 @@ interface SharedTasks {
   readonly queuedFrom: number
 }
 
-class WithTasks extends Existing {
-  readonly #tasks: SharedTasks
-
-  constructor(invocation: object, tasks: SharedTasks) {
-    super(invocation)
-    this.#tasks = tasks
-  }
-
-  static of(invocation: object): SharedTasks | undefined {
-    return #tasks in invocation ? invocation.#tasks : undefined
-  }
+/** As `WithParts`. */
+interface WithTasks extends Invocation {
+  readonly sharedTasks?: SharedTasks
 }
 
-const TASKS_GETTER = getter(invocation => WithTasks.of(invocation)!.byIndex.values())
+const TASKS_GETTER = getter(invocation => (invocation as WithTasks).sharedTasks!.byIndex.values())
+
+/** Undefined for few tasks. A plain invocation keeps the result, so that its successors share their tasks with it too. */
+function sharedTasksOf(invocation: WithTasks): SharedTasks | undefined {
+  if (invocation.sharedTasks !== undefined) return invocation.sharedTasks
+  const { tasks } = invocation
+  if (tasks.length < SHARED_ITEMS_MIN) return undefined
+  const queuedFrom = tasks.findIndex(({ state }) => state === 'queued')
+  const value: SharedTasks = {
+    byIndex: VersionedMap.of(tasks, (_, at) => at),
+    unfinished: tasks.filter(isUnfinished).length,
+    queuedFrom: queuedFrom === -1 ? tasks.length : queuedFrom,
+  }
+  Object.defineProperty(invocation, 'sharedTasks', { value })
+  return value
+}
 
 export function taskAt(invocation: Invocation, index: number): Task | undefined {
-  const tasks = WithTasks.of(invocation)
+  const tasks = (invocation as WithTasks).sharedTasks
   return tasks === undefined ? invocation.tasks[index] : tasks.byIndex.get(index)
 }
 
 export function taskCount(invocation: Invocation): number {
-  return WithTasks.of(invocation)?.byIndex.size ?? invocation.tasks.length
+  return (invocation as WithTasks).sharedTasks?.byIndex.size ?? invocation.tasks.length
 }
 
 export function hasUnfinishedTask(invocation: Invocation): boolean {
-  const tasks = WithTasks.of(invocation)
+  const tasks = sharedTasksOf(invocation)
   return tasks === undefined ? invocation.tasks.some(isUnfinished) : tasks.unfinished > 0
 }
 
 /** The index of the first queued task; -1 if there is none. */
 export function firstQueued(invocation: Invocation): number {
-  const tasks = WithTasks.of(invocation)
+  const tasks = sharedTasksOf(invocation)
   if (tasks === undefined) return invocation.tasks.findIndex(({ state }) => state === 'queued')
   return tasks.queuedFrom < tasks.byIndex.size ? tasks.queuedFrom : -1
 }
 
-export function withTask(invocation: Invocation, index: number, task: Task): Invocation {
-  if (taskCount(invocation) < SHARED_ITEMS_MIN)
-    return { ...invocation, tasks: invocation.tasks.with(index, task) }
-  const before = WithTasks.of(invocation) ?? {
-    byIndex: VersionedMap.of(invocation.tasks, (_, at) => at),
-    unfinished: invocation.tasks.filter(isUnfinished).length,
-    queuedFrom: 0,
+/** Some of the tasks, in any order. For each state that occurs they include the task that is due first. */
+export function earliestTasks(invocation: Invocation): readonly Task[] {
+  return sharedTasksOf(invocation)?.byIndex.mapGroups(earliestByState).flat() ?? invocation.tasks
+}
+
+function earliestByState(tasks: readonly Task[]): readonly Task[] {
+  const earliest: Task[] = []
+  for (const task of tasks) {
+    const at = earliest.findIndex(({ state }) => state === task.state)
+    if (at === -1) earliest.push(task)
+    else if ((task.dueAt ?? 0) < (earliest[at]!.dueAt ?? 0)) earliest[at] = task
   }
+  return earliest
+}
+
+/** The indexes at which two invocations with equally many tasks differ. Undefined if they have few. */
+export function changedTasks(before: Invocation, after: Invocation): readonly number[] | undefined {
+  const was = sharedTasksOf(before)?.byIndex
+  const is = sharedTasksOf(after)?.byIndex
+  if (was === undefined || is === undefined) return undefined
+  return is.since(was)?.map(({ key }) => key) ?? is.keys().filter(index => is.get(index) !== was.get(index))
+}
+
+/** The fields of an invocation, without building its tasks. */
+export function withoutTasks(invocation: Invocation): Omit<Invocation, 'tasks'> {
+  const fields: Record<string, unknown> = {}
+  for (const field in invocation) if (field !== 'tasks') fields[field] = invocation[field as keyof Invocation]
+  return fields as Omit<Invocation, 'tasks'>
+}
+
+export function withTask(invocation: Invocation, index: number, task: Task): Invocation {
+  const before = sharedTasksOf(invocation)
+  if (before === undefined) return { ...invocation, tasks: invocation.tasks.with(index, task) }
   const byIndex = before.byIndex.with(index, task)
   const change = Number(isUnfinished(task)) - Number(isUnfinished(before.byIndex.get(index)!))
   let queuedFrom = task.state === 'queued' ? Math.min(index, before.queuedFrom) : before.queuedFrom
   while (queuedFrom < byIndex.size && byIndex.get(queuedFrom)!.state !== 'queued') queuedFrom++
-  const changed: Record<string, unknown> = {}
-  for (const field in invocation)
-    if (field !== 'tasks') changed[field] = invocation[field as keyof Invocation]
-  const tasks: SharedTasks = { byIndex, unfinished: before.unfinished + change, queuedFrom }
-  return Object.defineProperty(new WithTasks(changed, tasks), 'tasks', TASKS_GETTER) as unknown as Invocation
+  const value: SharedTasks = { byIndex, unfinished: before.unfinished + change, queuedFrom }
+  const changed = Object.defineProperty(withoutTasks(invocation), 'sharedTasks', { value })
+  return Object.defineProperty(changed, 'tasks', TASKS_GETTER) as Invocation
 }
 
 function isUnfinished({ state }: Task): boolean {

@@ -15,16 +15,34 @@ interface Change<Value> {
 }
 
 interface Store<Key, Value> {
-  /** The newest change of each key. */
-  readonly changes: Map<Key, Change<Value>>
   /** In order of insertion. A key that was removed and added again occurs twice. */
   readonly keys: Key[]
+  /** The last index of each key. */
+  readonly indexes: Map<Key, number>
+  /** The newest change at each index. */
+  readonly changes: Change<Value>[]
+  /** The index that each version has changed. Its length is the newest version. */
+  readonly log: number[]
+  /** By the function that was given to `mapGroups`. */
+  mapped: Map<unknown, MappedGroups> | undefined
+}
+
+interface MappedGroups {
   version: number
+  readonly results: unknown[]
+}
+
+/** An entry that was added, replaced or removed. */
+export interface Difference<Key, Value> {
+  readonly key: Key
+  readonly before: Value | undefined
+  readonly after: Value | undefined
 }
 
 const REMOVED = -1
 /** Changes that a store may have besides two for each entry. */
 const SPARE_CHANGES = 32
+const GROUP_ENTRIES = 64
 
 export class VersionedMap<Key, Value> {
   readonly size: number
@@ -35,7 +53,7 @@ export class VersionedMap<Key, Value> {
   private constructor(store: Store<Key, Value>, size: number) {
     this.size = size
     this.#store = store
-    this.#version = store.version
+    this.#version = store.log.length
   }
 
   /** Has no store of its own, so one can be shared by all users. */
@@ -63,10 +81,11 @@ export class VersionedMap<Key, Value> {
   /** A key that exists keeps its place. */
   with(key: Key, value: Value): VersionedMap<Key, Value> {
     const store = this.#writable()
-    const before = store.changes.get(key)
+    const before = newestChange(store, key)
     const isNew = before === undefined || before.index === REMOVED
     const index = isNew ? store.keys.push(key) - 1 : before.index
-    store.changes.set(key, { version: ++store.version, index, value, before })
+    if (isNew) store.indexes.set(key, index)
+    store.changes[index] = { version: store.log.push(index), index, value, before }
     return new VersionedMap(store, isNew ? this.size + 1 : this.size)
   }
 
@@ -74,46 +93,108 @@ export class VersionedMap<Key, Value> {
     if (!this.has(key)) return this
     if (this.size === 1) return VersionedMap.empty()
     const store = this.#writable()
-    const before = store.changes.get(key)
-    store.changes.set(key, { version: ++store.version, index: REMOVED, value: undefined, before })
+    const before = newestChange(store, key)!
+    const version = store.log.push(before.index)
+    store.changes[before.index] = { version, index: REMOVED, value: undefined, before }
     return new VersionedMap(store, this.size - 1)
   }
 
   keys(): readonly Key[] {
-    return this.#store.keys.filter((key, index) => this.#find(key)?.index === index)
+    return this.#store.keys.filter((_, index) => this.#at(index) !== undefined)
   }
 
   values(): readonly Value[] {
     if (this.#values !== undefined) return this.#values
-    const { keys } = this.#store
     const values = new Array<Value>(this.size)
     for (let index = 0, count = 0; count < this.size; index++) {
-      const change = this.#find(keys[index]!)
-      if (change?.index === index) values[count++] = change.value as Value
+      const change = this.#at(index)
+      if (change !== undefined) values[count++] = change.value as Value
     }
     this.#values = values
     return values
   }
 
+  /**
+   * The differences that turn `older` into this map when they are applied in order. Takes time in proportion to the changes
+   * between them. Undefined unless `older` is an earlier version in the same store.
+   */
+  since(older: VersionedMap<Key, Value>): readonly Difference<Key, Value>[] | undefined {
+    const { log, keys } = this.#store
+    if (older.#store !== this.#store || older.#version > this.#version) return undefined
+    return [...new Set(log.slice(older.#version, this.#version))]
+      .sort((one, other) => one - other)
+      .map(index => ({ key: keys[index]!, before: older.#at(index)?.value, after: this.#at(index)?.value }))
+      .filter(({ before, after }) => before !== after)
+  }
+
+  /**
+   * Maps groups of successive entries, some of which may be empty. Only those that differ from the last call are mapped again.
+   * @param map a pure function, and the same object in each call
+   * @returns a list that the next call changes
+   */
+  mapGroups<Result>(map: (values: readonly Value[], keys: readonly Key[]) => Result): readonly Result[] {
+    const store = this.#store
+    store.mapped ??= new Map()
+    const mapped = store.mapped.get(map) ?? { version: this.#version, results: [] }
+    store.mapped.set(map, mapped)
+    const { version, results } = mapped
+    const changed = store.log.slice(Math.min(version, this.#version), Math.max(version, this.#version))
+    for (const group of new Set(changed.map(index => Math.floor(index / GROUP_ENTRIES))))
+      if (group < results.length) results[group] = map(...this.#group(group))
+    while (results.length * GROUP_ENTRIES < store.keys.length)
+      results.push(map(...this.#group(results.length)))
+    mapped.version = this.#version
+    return results as Result[]
+  }
+
+  #group(group: number): [Value[], Key[]] {
+    const values: Value[] = []
+    const keys: Key[] = []
+    for (let index = group * GROUP_ENTRIES; index < (group + 1) * GROUP_ENTRIES; index++) {
+      const change = this.#at(index)
+      if (change === undefined) continue
+      values.push(change.value as Value)
+      keys.push(this.#store.keys[index]!)
+    }
+    return [values, keys]
+  }
+
   #find(key: Key): Change<Value> | undefined {
-    let change = this.#store.changes.get(key)
-    while (change !== undefined && change.version > this.#version) change = change.before
+    const change = this.#visible(newestChange(this.#store, key))
     return change?.index === REMOVED ? undefined : change
+  }
+
+  #at(index: number): Change<Value> | undefined {
+    const change = this.#visible(this.#store.changes[index])
+    return change?.index === index ? change : undefined
+  }
+
+  #visible(newest: Change<Value> | undefined): Change<Value> | undefined {
+    let change = newest
+    while (change !== undefined && change.version > this.#version) change = change.before
+    return change
   }
 
   #writable(): Store<Key, Value> {
     const store = this.#store
-    const isNewest = this.size > 0 && store.version === this.#version
-    if (isNewest && store.version <= 2 * this.size + SPARE_CHANGES) return store
+    const isNewest = this.size > 0 && store.log.length === this.#version
+    if (isNewest && this.#version <= 2 * this.size + SPARE_CHANGES) return store
     return storeOf(this.keys() as Key[], this.values())
   }
 }
 
+function newestChange<Key, Value>(store: Store<Key, Value>, key: Key): Change<Value> | undefined {
+  const index = store.indexes.get(key)
+  return index === undefined ? undefined : store.changes[index]
+}
+
 function storeOf<Key, Value>(keys: Key[], values: readonly Value[]): Store<Key, Value> {
-  const changes = new Map<Key, Change<Value>>()
-  for (let index = 0; index < keys.length; index++)
-    changes.set(keys[index]!, { version: 0, index, value: values[index], before: undefined })
-  return { changes, keys, version: 0 }
+  const indexes = new Map<Key, number>()
+  for (let index = 0; index < keys.length; index++) indexes.set(keys[index]!, index)
+  const changes = values.map(
+    (value, index): Change<Value> => ({ version: 0, index, value, before: undefined }),
+  )
+  return { keys, indexes, changes, log: [], mapped: undefined }
 }
 
 const EMPTY: VersionedMap<unknown, unknown> = VersionedMap.of([], key => key)

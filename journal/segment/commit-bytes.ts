@@ -13,16 +13,16 @@ import { LogMismatchError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Commit, InboxPosition, LoggedCommit, StateAt, StatesBefore } from '../../actors/model/commit.js'
-import { partsOf } from '../../actors/model/large-record.js'
+import { areLong, partsOf } from '../../actors/model/large-record.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import {
+  applyPatch,
   isPatched,
   patchedSeq,
   recordHead,
   stateBytes,
-  statePatched,
+  unpackPatched,
   unpackRecord,
-  unpackWith,
 } from './rows.js'
 import {
   entryAt,
@@ -104,12 +104,13 @@ class CommitWriter {
     const digests: Digests = []
     commit.records.forEach(({ record }, index) => {
       const { address, status } = record
-      const { state } = partsOf(record)
+      const parts = partsOf(record)
       const base = bases.get(address)
       if (base !== undefined && isPatched(recordAt(packed, index))) {
         this.#chains.wrotePatch(address, stateBytes(recordAt(packed, index)))
         digests.push([index, digestOf(base)])
-      } else if (state.length >= limits.patchedStateBytesMin) this.#chains.wroteFull(address, state.length)
+      } else if (parts.state.length >= limits.patchedStateBytesMin || areLong(parts))
+        this.#chains.wroteFull(address, recordAt(packed, index).length)
       // Replicas forget an ended actor at different times, so its state cannot be the base of a patch.
       if (status !== 'active') this.#chains.forget(address)
     })
@@ -156,13 +157,11 @@ function recordOn(
   before: StatesBefore,
   log: { readonly stream: string; readonly shard: number },
 ): ActorRecord {
-  const { address, position } = recordHead(bytes)
+  const { address, seq, position } = recordHead(bytes)
   const base = before(address)
   const found = base && digestOf(base)
-  const state = base && found === digest ? statePatched(bytes, base) : undefined
-  if (state instanceof SplitBytes) return unpackWith(bytes, state)
-  if (state !== undefined)
-    return unpackWith(bytes, new Uint8Array(state.buffer, state.byteOffset, state.length))
+  const applied = base && found === digest ? applyPatch(bytes, seq, base) : undefined
+  if (applied !== undefined) return unpackPatched(bytes, applied)
   throw new LogMismatchError(
     'another state',
     { ...log, address, position },
@@ -190,7 +189,7 @@ function inboxPositionOf([inbox, sequence, hash, index]: unknown[]): InboxPositi
 }
 
 interface Chain {
-  /** Size of the full state at the start of the chain. */
+  /** Size of the full record at the start of the chain. */
   readonly fullBytes: number
   patches: number
   patchBytes: number

@@ -31,6 +31,10 @@ const WINDOW_BYTES = 16 * 1024
 /** Block sizes for native comparison, largest first. The remainder is compared byte by byte. */
 const BLOCKS_BYTES = [8 * 1024, 256]
 
+/** The last bytes of a state often change with its length, so the search for a common end skips them. */
+const TRAILER_BYTES = 8
+const COMMON_END_BYTES_MIN = 1024
+
 /** A shorter head is copied faster than it is shared. */
 const SHARED_HEAD_BYTES_MIN = 4 * 1024
 
@@ -43,6 +47,11 @@ interface Run {
 
 /** Undefined if the patch would be more than half the size of `after`. */
 export function patchOf(before: StateBytes, after: StateBytes): Buffer | undefined {
+  const patch = anyPatchOf(before, after)
+  return patch !== undefined && patch.length * 2 <= after.length ? patch : undefined
+}
+
+function anyPatchOf(before: StateBytes, after: StateBytes): Buffer | undefined {
   if (before instanceof SplitBytes && after instanceof SplitBytes)
     if (before.head.length >= SHARED_HEAD_BYTES_MIN && after.head.continues(before.head))
       return splitPatchOf(before, after)
@@ -51,7 +60,13 @@ export function patchOf(before: StateBytes, after: StateBytes): Buffer | undefin
   return runs && patchWith(runs, target, 0)
 }
 
-function splitPatchOf(before: SplitBytes, after: SplitBytes): Buffer | undefined {
+/** A patch that copies nothing from its base. */
+export function literalPatch(state: StateBytes): Buffer {
+  const target = viewOf(joined(state))
+  return patchWith([{ from: 0, length: 0, end: target.length }], target, 0)
+}
+
+function splitPatchOf(before: SplitBytes, after: SplitBytes): Buffer {
   const shared = before.head.length
   const rest = Buffer.concat([after.head.bytes.subarray(shared), after.tail])
   const appended = after.head.length - shared
@@ -71,11 +86,10 @@ function viewOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
 }
 
 /** @param rest the target without its first `skipped` bytes, which are in runs */
-function patchWith(runs: readonly Run[], rest: Buffer, skipped: number): Buffer | undefined {
+function patchWith(runs: readonly Run[], rest: Buffer, skipped: number): Buffer {
   const targetLength = skipped + rest.length
   const newBytes = runs.reduce((sum, run) => sum - run.length, targetLength)
   const length = HEAD_BYTES + runs.length * RUN_BYTES + newBytes
-  if (length * 2 > targetLength) return undefined
   const patch = Buffer.allocUnsafe(length)
   patch.writeUInt32LE(targetLength, 0)
   patch.writeUInt32LE(runs.length, 4)
@@ -137,6 +151,32 @@ function applyRuns(before: Buffer, patch: Buffer, skipped: number): Buffer {
 
 /** Undefined when they have too little in common. */
 function runsOf(before: Buffer, after: Buffer): Run[] | undefined {
+  // When one of many similar items is added or removed, anchors match at wrong places. The common end does not.
+  const end = before.length === after.length ? 0 : commonEndLength(before, after)
+  if (end < COMMON_END_BYTES_MIN) return anchoredRuns(before, after)
+  const from = before.length - TRAILER_BYTES - end
+  const rest = after.subarray(0, after.length - TRAILER_BYTES - end)
+  const runs = anchoredRuns(before.subarray(0, from), rest) ?? [{ from: 0, length: 0, end: rest.length }]
+  return [...runs, { from, length: end, end: after.length }]
+}
+
+/** Length of the common run that ends before the trailers. */
+function commonEndLength(before: Buffer, after: Buffer): number {
+  const from = before.length - TRAILER_BYTES
+  const at = after.length - TRAILER_BYTES
+  const most = Math.min(from, at)
+  let length = 0
+  for (const block of BLOCKS_BYTES)
+    while (length + block <= most) {
+      const end = length + block
+      if (after.compare(before, from - end, from - length, at - end, at - length) !== 0) break
+      length = end
+    }
+  while (length < most && before[from - length - 1] === after[at - length - 1]) length++
+  return length
+}
+
+function anchoredRuns(before: Buffer, after: Buffer): Run[] | undefined {
   const runs: Run[] = []
   let from = 0
   for (let at = 0; at < after.length; ) {

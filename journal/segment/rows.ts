@@ -5,21 +5,24 @@
  * the short one). Invariant: an absent optional field is still absent after decoding.
  */
 
-import { decode, writeKnown } from '../../actors/codec/codec.js'
+import { decode, plainWriter, writeKnown } from '../../actors/codec/codec.js'
 import type { PlainWriter } from '../../actors/codec/plain-writer.js'
 import { SplitBytes, type StateBytes } from '../../actors/codec/split-bytes.js'
+import { limits } from '../../actors/limits/limits.js'
 import type { Attributes } from '../../actors/model/attributes.js'
 import type { Command } from '../../actors/model/command.js'
 import type {
   DeadLetter,
   JournalEntry,
   PublishedEvent,
+  RecordChange,
   RecordIndex,
   ResolvedLetter,
   StateAt,
 } from '../../actors/model/commit.js'
-import { largeRecord, partsOf } from '../../actors/model/large-record.js'
+import { areShared, largeRecord, partsOf, type RecordLists } from '../../actors/model/large-record.js'
 import type { ActorRecord } from '../../actors/model/record.js'
+import { type ChangedLists, changedLists, withChanges } from './changed-lists.js'
 import {
   childFields,
   commandFields,
@@ -37,7 +40,7 @@ import {
   timerFields,
   tokenFields,
 } from './fields.js'
-import { patchedState, patchOf } from './patch.js'
+import { literalPatch, patchedState, patchOf } from './patch.js'
 import { ITSELF, isTargetImplied, writePlainEntry, writePlainRecord } from './plain-rows.js'
 
 type Row = readonly unknown[]
@@ -141,13 +144,43 @@ const RECORD_HEAD_BYTES = 4
 
 /** Flag in a record's length prefix: its state is a patch. */
 const PATCHED = 0x8000_0000
+/** A further flag of a patched record: its lists are empty, and their changes precede the patch. */
+const WITH_CHANGES = 0x4000_0000
 const SEQ_BYTES = 8
+const CHANGES_HEAD_BYTES = 4
+
+/** Writes a length prefix, all fields except the state, then the encoded state. */
+export function writeRecord(to: PlainWriter, record: ActorRecord): void {
+  writeFields(to, record, 0)
+  const { state } = partsOf(record)
+  if (state instanceof SplitBytes) to.writeBytes(state.head.bytes)
+  to.writeBytes(state instanceof SplitBytes ? state.tail : state)
+}
 
 /**
- * Writes a length prefix, all fields except the state, then the encoded state. If `before` is given and similar enough,
- * the state is written as `before.seq` and a patch.
+ * As `writeRecord`, but if the record is similar enough to its base, its fields are followed by `base.seq`, any changes of its
+ * lists, and a patch of its state.
  */
-export function writeRecord(to: PlainWriter, record: ActorRecord, before?: StateAt): void {
+export function writePatchedRecord(to: PlainWriter, { record, before }: RecordChange, base: StateAt): void {
+  const parts = partsOf(record)
+  const changes = before?.seq === base.seq ? changedLists(partsOf(before), parts) : undefined
+  const patch =
+    parts.state.length < limits.patchedStateBytesMin ? undefined : patchOf(base.state, parts.state)
+  if (changes === undefined && patch === undefined) return writeRecord(to, record)
+  if (changes === undefined) writeFields(to, record, PATCHED)
+  else writeFields(to, withoutLists(record), PATCHED + WITH_CHANGES)
+  const seq = Buffer.allocUnsafe(SEQ_BYTES)
+  seq.writeDoubleLE(base.seq)
+  to.writeBytes(seq)
+  if (changes !== undefined) {
+    const lengthAt = to.reserve(CHANGES_HEAD_BYTES)
+    writeKnown(to, changes)
+    to.setUint32(lengthAt, to.length - lengthAt - CHANGES_HEAD_BYTES)
+  }
+  to.writeBytes(patch ?? literalPatch(parts.state))
+}
+
+function writeFields(to: PlainWriter, record: ActorRecord, flags: number): void {
   const lengthAt = to.reserve(RECORD_HEAD_BYTES)
   const start = to.length
   if (!writePlainRecord(to, record)) {
@@ -156,39 +189,53 @@ export function writeRecord(to: PlainWriter, record: ActorRecord, before?: State
     row[RECENT_AT] = record.recent.map(command => pack(recentFields, command))
     writeKnown(to, row)
   }
-  const { state } = partsOf(record)
-  const patch = before && patchOf(before.state, state)
-  if (patch === undefined) {
-    to.setUint32(lengthAt, to.length - start)
-    if (state instanceof SplitBytes) to.writeBytes(state.head.bytes)
-    to.writeBytes(state instanceof SplitBytes ? state.tail : state)
-    return
-  }
-  to.setUint32(lengthAt, to.length - start + PATCHED)
-  const seq = Buffer.allocUnsafe(SEQ_BYTES)
-  seq.writeDoubleLE(before!.seq)
-  to.writeBytes(seq)
-  to.writeBytes(patch)
+  to.setUint32(lengthAt, to.length - start + flags)
+}
+
+/** Reads neither the lists nor the state, which a large record would build. */
+function withoutLists(record: ActorRecord): ActorRecord {
+  const fields: Record<string, unknown> = { state: undefined, invocations: [], children: [] }
+  for (const name in record) if (!(name in fields)) fields[name] = record[name as keyof ActorRecord]
+  return fields as unknown as ActorRecord
 }
 
 export function isPatched(bytes: Buffer): boolean {
   return bytes.readUInt32LE(0) >= PATCHED
 }
 
-/** Stored size of the state, whether full or a patch. */
+/** Whether a record holds only the changes of its invocations and children. */
+export function hasChangedLists(bytes: Buffer): boolean {
+  return bytes.readUInt32LE(0) >= PATCHED + WITH_CHANGES
+}
+
+/** Stored size of the state, whether full or a patch, and of the changes of the lists. */
 export function stateBytes(bytes: Buffer): number {
   return bytes.length - stateAt(bytes)
 }
 
-/** The state of an unpatched record; a view, not a copy. */
-export function stateIn(bytes: Buffer): Buffer {
-  return bytes.subarray(stateAt(bytes))
+/** An unpatched record as the base of a patch. Its state is a view, not a copy. */
+export function baseIn(bytes: Buffer, seq: number): StateAt {
+  return { seq, state: bytes.subarray(stateAt(bytes)), lists: () => listsIn(bytes) }
 }
 
-/** The state of a patched record; undefined if `before` is not its base. */
-export function statePatched(bytes: Buffer, before: StateAt): StateBytes | undefined {
-  if (patchedSeq(bytes) !== before.seq) return undefined
-  return patchedState(before.state, bytes.subarray(stateAt(bytes) + SEQ_BYTES))
+function listsIn(bytes: Buffer): RecordLists {
+  return unpackAround(bytes) as unknown as RecordLists
+}
+
+/** The state and lists of the patched record with that `seq`; undefined if `base` is not its base. */
+export function applyPatch(bytes: Buffer, seq: number, base: StateAt): StateAt | undefined {
+  if (patchedSeq(bytes) !== base.seq) return undefined
+  const start = stateAt(bytes) + SEQ_BYTES
+  if (!hasChangedLists(bytes))
+    return { seq, state: patchedState(base.state, bytes.subarray(start)), lists: () => listsIn(bytes) }
+  const end = start + CHANGES_HEAD_BYTES + bytes.readUInt32LE(start)
+  const changes = decode(bytes.subarray(start + CHANGES_HEAD_BYTES, end)) as ChangedLists
+  const lists = base.lists && withChanges(base.lists(), changes)
+  return lists && baseWith(seq, patchedState(base.state, bytes.subarray(end)), lists)
+}
+
+export function baseWith(seq: number, state: StateBytes, lists: RecordLists): StateAt {
+  return { seq, state, lists: () => lists }
 }
 
 /** The seq of a patched record's base state. */
@@ -196,8 +243,18 @@ export function patchedSeq(bytes: Buffer): number {
   return bytes.readDoubleLE(stateAt(bytes))
 }
 
-/** Replaces the patch in a record with the full state. */
-export function withFullState(bytes: Buffer, state: StateBytes): Buffer {
+const wholeRecords = plainWriter()
+
+/** A patched record as `writeRecord` would have written it. @param applied the result of its patch */
+export function withoutPatch(bytes: Buffer, applied: StateAt): Buffer {
+  if (hasChangedLists(bytes))
+    try {
+      writeRecord(wholeRecords, unpackPatched(bytes, applied))
+      return wholeRecords.since(0)
+    } finally {
+      wholeRecords.truncate(0)
+    }
+  const { state } = applied
   const pieces = state instanceof SplitBytes ? [state.head.bytes, state.tail] : [state]
   const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), ...pieces])
   whole.writeUInt32LE(stateAt(bytes) - RECORD_HEAD_BYTES, 0)
@@ -205,23 +262,26 @@ export function withFullState(bytes: Buffer, state: StateBytes): Buffer {
 }
 
 function stateAt(bytes: Buffer): number {
-  return RECORD_HEAD_BYTES + (bytes.readUInt32LE(0) % PATCHED)
+  return RECORD_HEAD_BYTES + (bytes.readUInt32LE(0) & (WITH_CHANGES - 1))
 }
 
 /** Decodes an unpatched record. */
 export function unpackRecord(bytes: Buffer): ActorRecord {
+  const fields = unpackAround(bytes)
   // Copied: a view would retain the row's buffer, and would be a Buffer instead of a plain Uint8Array.
-  return unpackWith(bytes, new Uint8Array(stateIn(bytes)))
+  fields.state = new Uint8Array(bytes.subarray(stateAt(bytes)))
+  return fields as unknown as ActorRecord
 }
 
-/** Decodes a record, using `state` instead of the stored state. */
-export function unpackWith(bytes: Buffer, state: StateBytes): ActorRecord {
-  const fields = unpackAround(bytes)
-  const record = fields as unknown as ActorRecord
-  if (state instanceof SplitBytes)
-    return largeRecord(record, { state, invocations: record.invocations, children: record.children })
-  fields.state = state
-  return record
+/** Decodes a patched record. @param applied the result of its patch */
+export function unpackPatched(bytes: Buffer, applied: StateAt): ActorRecord {
+  const fields = unpackAround(bytes) as unknown as ActorRecord
+  const { invocations, children } = hasChangedLists(bytes) ? applied.lists!() : fields
+  const { state } = applied
+  const plainState =
+    state instanceof SplitBytes ? state : new Uint8Array(state.buffer, state.byteOffset, state.length)
+  const parts = { state: plainState, invocations, children }
+  return areShared(parts) ? largeRecord(fields, parts) : Object.assign(fields, parts)
 }
 
 /** Decodes all fields except the state. */

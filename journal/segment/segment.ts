@@ -35,6 +35,7 @@ import {
   unpackEntry,
   unpackRecord,
   writeEntry,
+  writePatchedRecord,
   writeRecord,
 } from './rows.js'
 
@@ -243,10 +244,13 @@ function writeRecords(
     records.map(change => [indexRow.pack(change.index), change.persistSnapshot]),
   )
   frames.endPart()
-  for (const { record, persistSnapshot } of records) {
+  for (const change of records) {
+    const { record, persistSnapshot, before } = change
+    const isLarge = before !== undefined || partsOf(record).state.length >= limits.patchedStateBytesMin
     // A persisted snapshot must be readable without a base, so it is never a patch.
-    const isLarge = partsOf(record).state.length >= limits.patchedStateBytesMin && !persistSnapshot
-    writeRecord(to, record, isLarge ? statesBefore(record.address) : undefined)
+    const base = isLarge && !persistSnapshot ? statesBefore(record.address) : undefined
+    if (base === undefined) writeRecord(to, record)
+    else writePatchedRecord(to, change, base)
     frames.endPart()
   }
   if (!hasMore) return

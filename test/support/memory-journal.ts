@@ -166,7 +166,7 @@ export class MemoryJournal implements Journal {
 
   stateOf(address: Address): StateAt | undefined {
     const record = this.read(address)?.record
-    return record && { seq: record.seq, state: record.state }
+    return record && { seq: record.seq, state: record.state, lists: () => record }
   }
 
   due(kind: 'timer' | 'retry', until: number, limit: number): readonly DueActor[] {

@@ -8,16 +8,24 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import { SplitBytes, type StateBytes } from '../../../actors/codec/split-bytes.js'
+import { SplitBytes } from '../../../actors/codec/split-bytes.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import { type StoredAuditRecord, withAuditIds } from '../../../actors/model/audit.js'
 import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commit.js'
-import { partsOf } from '../../../actors/model/large-record.js'
+import { itemCount, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { DueActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { letterId } from '../../common/query.js'
 import { keptSnapshots } from '../../common/snapshots.js'
-import { isPatched, type RecordHead, stateIn, statePatched, withFullState } from '../../segment/rows.js'
+import {
+  applyPatch,
+  baseIn,
+  baseWith,
+  hasChangedLists,
+  isPatched,
+  type RecordHead,
+  withoutPatch,
+} from '../../segment/rows.js'
 import {
   baseAt,
   type PackedSegment,
@@ -67,7 +75,7 @@ export class MemTable {
   /** Removed actors whose address is in use again. */
   readonly #replaced: MemTableActor[] = []
   bytes = 0
-  /** Size of the full states that are kept for patched records, in addition to `bytes`. */
+  /** Size of the full states and lists that are kept for patched records, in addition to `bytes`. */
   statesBytes = 0
   readonly #before: StatesBefore
 
@@ -154,14 +162,13 @@ export class MemTable {
     const bytes = recordAt(segment.records, at)
     // A split state is held also if it was written in full, since the next patch is made against that form.
     const state = isPatched(bytes) || isSplit(record) ? this.#stateOf(record, bytes, actor) : undefined
-    if (state !== undefined) this.statesBytes += state.length
     if (actor === undefined) {
       actor = new MemTableActor(this.segments, record, index, segment, at)
       this.actors.set(record.address, actor)
     } else {
       this.statesBytes -= actor.update(record, index, segment, at)
     }
-    if (state !== undefined) actor.holdState(state)
+    if (state !== undefined) this.statesBytes += actor.holdState(state)
     if (persistSnapshot) actor.keepSnapshot()
   }
 
@@ -170,16 +177,17 @@ export class MemTable {
     record: RecordContents['record'],
     bytes: Buffer,
     before: MemTableActor | undefined,
-  ): StateBytes | undefined {
-    const { state } = partsOf(record as Pick<ActorRecord, 'state'>)
-    if (state !== undefined) return state
+  ): StateAt | undefined {
+    const { seq } = record
+    const { state, invocations, children } = partsOf(record as ActorRecord)
+    if (state !== undefined) return baseWith(seq, state, { invocations, children })
     const base = (before ?? this.#before.older(record.address))?.stateAt
-    const made = base && statePatched(bytes, base)
+    const made = base && applyPatch(bytes, seq, base)
     if (made !== undefined) return made
     // The row may be ahead, and already hold this record or a later one.
     const row = this.#before.materialized(record.address)
     if (row === undefined) return undefined
-    return row.seq === record.seq ? row.state : statePatched(bytes, row)
+    return row.seq === seq ? row : applyPatch(bytes, seq, row)
   }
 }
 
@@ -202,8 +210,9 @@ export class MemTableActor implements RecordHead {
   readonly #locations: number[] = []
   #segment: PackedSegment
   #recordAt: number
-  /** The full state, if the record holds a patch or the state is split. */
-  #state: StateBytes | undefined
+  /** The full state and lists, if the record holds a patch or the state is split. */
+  #state: StateAt | undefined
+  #heldBytes = 0
 
   constructor(
     segments: readonly PackedSegment[],
@@ -234,13 +243,18 @@ export class MemTableActor implements RecordHead {
     this.index = index
     this.#segment = segment
     this.#recordAt = at
-    const held = this.#state?.length ?? 0
+    const held = this.#heldBytes
     this.#state = undefined
+    this.#heldBytes = 0
     return held
   }
 
-  holdState(state: StateBytes): void {
-    this.#state = state
+  /** Returns the size of what it holds now. */
+  holdState(held: StateAt): number {
+    const items = hasChangedLists(this.storedBytes) ? itemCount(held.lists!()) : 0
+    this.#state = held
+    this.#heldBytes = held.state.length + items * ITEM_BYTES
+    return this.#heldBytes
   }
 
   addEntry(seq: number, segment: number, index: number): void {
@@ -256,18 +270,23 @@ export class MemTableActor implements RecordHead {
   get record(): Buffer | undefined {
     const bytes = this.storedBytes
     if (!isPatched(bytes)) return bytes
-    return this.#state && withFullState(bytes, this.#state)
+    return this.#state && withoutPatch(bytes, this.#state)
+  }
+
+  /** As `record`, but its state may be a patch. */
+  get bytesWithLists(): Buffer | undefined {
+    const bytes = this.storedBytes
+    return hasChangedLists(bytes) ? this.record : bytes
   }
 
   /** Undefined if the record is a patch on a damaged base. */
   get stateAt(): StateAt | undefined {
-    const { seq } = this
+    if (this.#state !== undefined) return this.#state
     const bytes = this.storedBytes
-    if (this.#state !== undefined) return { seq, state: this.#state }
-    return isPatched(bytes) ? undefined : { seq, state: stateIn(bytes) }
+    return isPatched(bytes) ? undefined : baseIn(bytes, this.seq)
   }
 
-  /** The encoded record as it was committed, so its state may be a patch. */
+  /** The encoded record as it was committed, so it may be a patch. */
   get storedBytes(): Buffer {
     return recordAt(this.#segment.records, this.#recordAt)
   }
@@ -289,6 +308,8 @@ export class MemTableActor implements RecordHead {
 }
 
 const NUMBERS_PER_ENTRY = 3
+/** An estimate of the memory of a task or child. */
+const ITEM_BYTES = 256
 
 function isSplit(record: RecordContents['record']): boolean {
   const { state } = partsOf(record as Pick<ActorRecord, 'state'>)

@@ -99,7 +99,7 @@ export class Derived {
       known: () => (isNew ? [] : this.known(address)),
       older: () => (isNew ? [] : this.#storedEntries(address)),
     }
-    return problemsOf({ address, status, at }, actor.storedBytes, past)
+    return problemsOf({ address, status, at }, actor.bytesWithLists, past)
   }
 
   storedProblems(address: Address): CausedOccurrence[] {

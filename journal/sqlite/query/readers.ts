@@ -8,14 +8,7 @@ import type { StateAt } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { StoredCommit } from '../../../actors/ports/journal.js'
 import type { Connection } from '../../files/database.js'
-import {
-  isPatched,
-  recordHead,
-  stateIn,
-  statePatched,
-  unpackRecord,
-  withFullState,
-} from '../../segment/rows.js'
+import { applyPatch, baseIn, isPatched, recordHead, unpackRecord, withoutPatch } from '../../segment/rows.js'
 import { contentsOf, entryAt, keptIndexes, recordsIn, tailOf } from '../../segment/segment.js'
 import { unmaterializedSegments } from '../memtable/load.js'
 import { MemTables } from '../memtable/memtables.js'
@@ -108,10 +101,10 @@ class WalkedRecords {
     return recordsIn(records).flatMap(({ bytes }) => {
       const { address, seq } = recordHead(bytes)
       const before = this.#states.get(address)
-      const state = isPatched(bytes) ? before && statePatched(bytes, before) : stateIn(bytes)
-      if (state === undefined) return []
-      this.#states.set(address, { seq, state })
-      return unpackRecord(isPatched(bytes) ? withFullState(bytes, state) : bytes)
+      const base = isPatched(bytes) ? before && applyPatch(bytes, seq, before) : baseIn(bytes, seq)
+      if (base === undefined) return []
+      this.#states.set(address, base)
+      return unpackRecord(isPatched(bytes) ? withoutPatch(bytes, base) : bytes)
     })
   }
 }

@@ -15,7 +15,7 @@ import { type DeadLetterLocation, letterId, listedActor } from '../../common/que
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import { type Connection, type Statement, statementCache } from '../../files/database.js'
 import { decompressed } from '../../segment/compression.js'
-import { stateIn, unpackRecord } from '../../segment/rows.js'
+import { baseIn, unpackRecord } from '../../segment/rows.js'
 import { readAttributes } from './attribute-text.js'
 
 /** Damage that was detected and worked around. */
@@ -281,6 +281,6 @@ export class MaterializedStates {
   find(address: Address): StateAt | undefined {
     const row = this.#record.get(address) as StoredRow | undefined
     const bytes = row && recordIn(row)
-    return row && bytes && { seq: row.seq, state: stateIn(bytes) }
+    return row && bytes && baseIn(bytes, row.seq)
   }
 }

@@ -42,13 +42,17 @@ export function encodeManyChildren(children: Children): EncodedChildren | undefi
   return made
 }
 
-function itemsOf(ids: readonly string[], childOf: (id: string) => unknown): Buffer | undefined {
+function itemsOf(ids: readonly string[], childOf: (id: string, at: number) => unknown): Buffer | undefined {
   try {
-    for (const id of ids) if (!writeChild(id, childOf(id))) return undefined
+    for (let at = 0; at < ids.length; at++) if (!writeChild(ids[at]!, childOf(ids[at]!, at))) return undefined
     return writer.since(0)
   } finally {
     writer.truncate(0)
   }
+}
+
+function encodeGroup(children: readonly unknown[], ids: readonly string[]): Buffer {
+  return itemsOf(ids, (_, at) => children[at])!
 }
 
 function writeChild(id: string, child: unknown): boolean {
@@ -129,8 +133,12 @@ export class ManyChildren {
 
   get encoded(): EncodedChildren {
     if (this.#encoded === undefined) {
-      const ids = this.#totals.numbered > 0 ? Object.keys(this.object) : this.byId.keys()
-      this.#encoded = { count: ids.length, items: itemsOf(ids, id => this.byId.get(id))! }
+      const { byId } = this
+      const items =
+        this.#totals.numbered > 0
+          ? itemsOf(Object.keys(this.object), id => byId.get(id))!
+          : Buffer.concat(byId.mapGroups(encodeGroup))
+      this.#encoded = { count: byId.size, items }
     }
     return this.#encoded
   }

@@ -15,7 +15,14 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import type { AuditRecord } from '../../../actors/model/audit.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { Commit, InboxPosition, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import type {
+  Commit,
+  InboxPosition,
+  JournalEntry,
+  PublishedEvent,
+  RecordChange,
+} from '../../../actors/model/commit.js'
+import { areLong, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { isRevision } from '../../../actors/model/revision.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
@@ -91,6 +98,8 @@ export class Batch {
   /** The instance after each entry, for subscribers. */
   readonly stepped: ActorInstance[] = []
   readonly instances = new Map<Address, ActorInstance>()
+  /** For actors with long lists: the instance before the batch, so that only their changes are written and dispatched. */
+  readonly predecessors = new Map<Address, ActorInstance>()
   readonly #letters: DeadLetterChanges
   readonly #audit: AuditRecord[] = []
   readonly #snapshots = new Set<Address>()
@@ -485,6 +494,7 @@ export class Batch {
     if (isRevision(entry.command) || replaced?.version !== version || replaced.generation !== generation)
       this.#snapshots.add(entry.address)
     const before = this.instances.get(entry.address)
+    if (before === undefined && areLong(partsOf(instance.record))) this.#keepPredecessor(instance.record)
     this.instances.set(entry.address, instance)
     this.#bytes +=
       (before === undefined ? instance.weight : addedBytes(before, instance, entry)) + outgoingBytes
@@ -496,6 +506,11 @@ export class Batch {
     for (const act of acts) this.acts.push(act)
     if (deadLetter !== undefined) this.#letters.dead.push(deadLetter)
     if (isSnapshotDue(instance)) this.#snapshots.add(entry.address)
+  }
+
+  #keepPredecessor({ address, incarnation }: ActorRecord): void {
+    const before = this.#before(address)
+    if (before?.record.incarnation === incarnation) this.predecessors.set(address, before)
   }
 
   #inFormat(command: Command): Command {
@@ -550,11 +565,7 @@ export class Batch {
       first: this.#deps.position + 1,
       at: this.#deps.now,
       entries: this.entries,
-      records: [...this.instances.values()].map(instance => ({
-        record: instance.record,
-        index: indexOf(instance),
-        persistSnapshot: this.#snapshots.has(instance.record.address),
-      })),
+      records: [...this.instances.values()].map(instance => this.#changeOf(instance)),
       pending: this.pending.toArray(),
       published: this.published,
       deadLetters: this.#letters.dead,
@@ -563,6 +574,13 @@ export class Batch {
       ...(this.#sent.length === 0 ? {} : { sent: this.#sent }),
       ...(this.#taken.size === 0 ? {} : { taken: [...this.#taken.values()].map(plainPosition) }),
     }
+  }
+
+  #changeOf(instance: ActorInstance): RecordChange {
+    const { record } = instance
+    const change = { record, index: indexOf(instance), persistSnapshot: this.#snapshots.has(record.address) }
+    const before = this.predecessors.get(record.address)?.record
+    return before === undefined || this.#deps.format < 5 ? change : { before, ...change }
   }
 }
 

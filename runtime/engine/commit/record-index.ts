@@ -1,33 +1,65 @@
 /** Derives the index fields of a record. */
 import type { RecordIndex } from '../../../actors/model/commit.js'
-import { type ActorRecord, type Invocation, isRetrying } from '../../../actors/model/record.js'
+import { type ById, earliestTasks, partsOf } from '../../../actors/model/large-record.js'
+import type { ActorRecord, Invocation } from '../../../actors/model/record.js'
+import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Writable } from '../step/draft.js'
 
 export function indexOf(instance: ActorInstance): RecordIndex {
   const { record, state, binding } = instance
   const snapshot = binding.logic.snapshot(state)
+  const { owes, isRetrying, retryDueAt } = workIn(partsOf(record).invocations)
   const index: Writable<RecordIndex> = {
     value: snapshot.value,
     tags: listOf(snapshot.tags),
-    owes: record.invocations.some(isPendingWork),
+    owes,
   }
   if (record.attributes !== undefined) index.attributes = record.attributes
   if (record.quarantine !== undefined) {
     index.quarantined = true
     return index
   }
-  if (isRetrying(record)) index.retrying = true
+  if (isRetrying) index.retrying = true
   const timerDueAt = earliestTimer(record)
-  const retryDueAt = earliestRetry(record)
   if (Number.isFinite(timerDueAt)) index.timerDueAt = timerDueAt
   if (Number.isFinite(retryDueAt)) index.retryDueAt = retryDueAt
   return index
 }
 
-/** A linked actor reports its own end, so waiting for it is not pending work. */
-function isPendingWork({ tasks }: Invocation): boolean {
-  return tasks.length === 0 || tasks.some(task => task.state !== 'linked')
+interface Work {
+  readonly owes: boolean
+  readonly isRetrying: boolean
+  readonly retryDueAt: number
+}
+
+function workIn(invocations: ById<Invocation>): Work {
+  if (!(invocations instanceof VersionedMap)) return workOf(invocations)
+  const groups = invocations.mapGroups(workOf)
+  return {
+    owes: groups.some(({ owes }) => owes),
+    isRetrying: groups.some(({ isRetrying }) => isRetrying),
+    retryDueAt: Math.min(...groups.map(({ retryDueAt }) => retryDueAt)),
+  }
+}
+
+function workOf(invocations: readonly Invocation[]): Work {
+  let owes = false
+  let isRetrying = false
+  let retryDueAt = Number.POSITIVE_INFINITY
+  for (const invocation of invocations) {
+    const tasks = earliestTasks(invocation)
+    owes ||= tasks.length === 0
+    for (const { state, dueAt } of tasks) {
+      // A linked actor reports its own end, so waiting for it is not pending work.
+      owes ||= state !== 'linked'
+      isRetrying ||= state === 'waiting'
+      if (state === 'waiting' || state === 'elsewhere') retryDueAt = Math.min(retryDueAt, dueAt!)
+      else if (state === 'asked' || state === 'offered')
+        retryDueAt = Math.min(retryDueAt, invocation.deadlineAt)
+    }
+  }
+  return { owes, isRetrying, retryDueAt }
 }
 
 const NO_TAGS: readonly string[] = []
@@ -39,15 +71,5 @@ function listOf(tags: ReadonlySet<string>): readonly string[] {
 function earliestTimer({ timers }: ActorRecord): number {
   let earliest = Number.POSITIVE_INFINITY
   for (const { dueAt } of timers) if (dueAt < earliest) earliest = dueAt
-  return earliest
-}
-
-function earliestRetry({ invocations }: ActorRecord): number {
-  let earliest = Number.POSITIVE_INFINITY
-  for (const { tasks, deadlineAt } of invocations)
-    for (const task of tasks) {
-      if (task.state === 'waiting' || task.state === 'elsewhere') earliest = Math.min(earliest, task.dueAt!)
-      else if (task.state === 'asked' || task.state === 'offered') earliest = Math.min(earliest, deadlineAt)
-    }
   return earliest
 }

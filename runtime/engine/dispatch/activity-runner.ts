@@ -1,7 +1,8 @@
 /**
  * Runs the attempts that committed records ask for. After each commit of an actor, starts the attempts that its record
  * contains and cancels those that it no longer contains. When all slots are taken, attempts wait in a bounded queue; when
- * that is full, they are found again by a scan of the records.
+ * that is full, they are found again by a scan of the records. Of a long list of tasks, only those that the commit has
+ * changed are looked at.
  *
  * Holds no state of its own that matters: a new runner continues from the records. Invariant: an attempt that has ended is
  * not started again while its outcome is being committed, though the record still contains it.
@@ -16,10 +17,12 @@ import type {
   MemberSession,
   Outcome,
 } from '../../../actors/model/command.js'
-import { invocationIn, partsOf } from '../../../actors/model/large-record.js'
+import { invocationIn, partsOf, taskAt, taskCount } from '../../../actors/model/large-record.js'
+import { type InvocationChange, indexesIn, invocationChanges } from '../../../actors/model/list-changes.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
-import type { Invocation, Task } from '../../../actors/model/record.js'
+import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { ByTask } from '../shared/by-task.js'
 import { NO_GRACE } from '../shared/grace.js'
 import type { Observer } from '../shared/observer.js'
 import type { PoisonLock } from '../shared/poison-lock.js'
@@ -75,15 +78,35 @@ export interface RunnerDeps extends Pick<AttemptDeps, 'logger' | 'hooks'> {
   readonly observer?: Observer
 }
 
-/** Attempts of one actor. There is usually only one, so a linear search is fast enough. */
-type Attempts = Attempt[]
-const SEARCHED_ATTEMPTS_MAX = 8
+/** A task has one attempt at a time: that of an earlier record is removed before another is queued. */
+type Attempts = ByTask<Attempt>
+
+/** A class, since V8 would allocate a literal in the old generation once many attempts have run at the same time. */
+class Request implements AttemptRequest {
+  readonly token: InvocationToken
+  readonly task: Task
+  readonly source: ActivitySource
+  readonly src: string
+  readonly deadlineAt: number
+  readonly trace: string | undefined
+
+  constructor(invocation: Invocation, token: InvocationToken, source: ActivitySource, hasDeadline: boolean) {
+    this.token = token
+    this.task = taskAt(invocation, token.task)!
+    this.source = source
+    this.src = invocation.src
+    this.deadlineAt = hasDeadline ? invocation.deadlineAt : Number.POSITIVE_INFINITY
+    this.trace = invocation.trace
+  }
+}
 
 export class ActivityRunner {
   readonly #deps: RunnerDeps
   readonly #attemptDeps: AttemptDeps
   /** Attempts that run, and those that have ended but are still in the committed record. */
   readonly #attempts = new Map<Address, Attempts>()
+  /** Records with long lists of which every task was dispatched. */
+  readonly #reconciled = new WeakSet<ActorRecord>()
   readonly #pools: SlotPools
   readonly #suspects: Suspects
   /** Ids of the operations already submitted for lost attempts; at most one for each attempt of another member. */
@@ -153,10 +176,25 @@ export class ActivityRunner {
     return pool !== undefined
   }
 
-  /** Starts and cancels attempts so that they match the actor's committed record. */
-  reconcile(committed: ActorWork, now: number): void {
-    this.run(this.#deps.counted(committed), now)
-    this.#deps.queues.note(committed)
+  /**
+   * Starts and cancels attempts so that they match the actor's committed record.
+   * @param before the actor before the commit, if its lists are long
+   */
+  reconcile(committed: ActorWork, now: number, before?: ActorWork): void {
+    const counted = this.#deps.counted(committed)
+    const isOrdinary =
+      before !== undefined && counted === committed && committed.record.quarantine === undefined
+    const changes = isOrdinary ? this.#changesSince(before, committed) : undefined
+    if (changes === undefined) this.run(counted, now)
+    else this.#runChanged(committed, changes, now)
+    if (isOrdinary) this.#reconciled.add(committed.record)
+    this.#deps.queues.note(committed, changes)
+  }
+
+  /** Undefined if the unchanged tasks may need attention too. */
+  #changesSince(before: ActorWork, after: ActorWork): readonly InvocationChange[] | undefined {
+    if (!this.#reconciled.has(before.record) || before.binding !== after.binding) return undefined
+    return invocationChanges(partsOf(before.record).invocations, partsOf(after.record).invocations)
   }
 
   /** As `reconcile`, for an actor whose lost attempts are already counted. */
@@ -164,78 +202,92 @@ export class ActivityRunner {
     const { address, invocations, quarantine } = instance.record
     const attempts = this.#attempts.get(address)
     if (attempts === undefined && invocations.length === 0) return
-    if (attempts !== undefined) this.#cancelObsolete(instance, attempts)
-    // In quarantine, running attempts may end and their results are held, but none begins.
-    if (quarantine === undefined) {
-      const areMany = attempts !== undefined && attempts.length > SEARCHED_ATTEMPTS_MAX
-      const begun = areMany ? new Set(attempts.map(({ request }) => request.task)) : undefined
-      for (const invocation of invocations) this.#dispatch(instance, invocation, attempts, begun, now)
+    if (attempts !== undefined) {
+      const all = attempts.all()
+      for (let at = all.length - 1; at >= 0; at--) this.#cancelIfObsolete(instance, attempts, all[at])
     }
-    // The list is removed only now, since the next attempt of the actor would need it again.
-    if (attempts?.length === 0) this.#attempts.delete(address)
+    // In quarantine, running attempts may end and their results are held, but none begins.
+    if (quarantine === undefined)
+      for (const invocation of invocations) this.#dispatch(instance, invocation, undefined, attempts, now)
+    this.#finishRun(address, attempts)
+  }
+
+  #runChanged(instance: ActorWork, changes: readonly InvocationChange[], now: number): void {
+    const { record } = instance
+    const attempts = this.#attempts.get(record.address)
+    for (const change of changes) {
+      const { before } = change
+      if (attempts === undefined || before === undefined) continue
+      for (const index of indexesIn(before, change))
+        this.#cancelIfObsolete(instance, attempts, attempts.get(before.epoch, index))
+    }
+    for (const { after, indexes } of changes)
+      if (after !== undefined) this.#dispatch(instance, after, indexes, attempts, now)
+    this.#finishRun(record.address, attempts)
+  }
+
+  #finishRun(address: Address, attempts: Attempts | undefined): void {
+    // The map is removed only now, since the next attempt of the actor would need it again.
+    if (attempts?.isEmpty === true) this.#attempts.delete(address)
     this.#fill(this.#pools.of(address))
   }
 
-  #cancelObsolete(instance: ActorWork, attempts: Attempts): void {
-    for (let at = attempts.length - 1; at >= 0; at--) {
-      const attempt = attempts[at]!
-      if (this.#taskOf(instance, attempt.request.token) !== undefined) continue
-      // Usually it is the last one, and `pop` moves no items.
-      if (at === attempts.length - 1) attempts.pop()
-      else attempts.splice(at, 1)
-      attempt.unpinBlobs()
-      if (isElsewhere(instance, attempt.request.token)) this.#leave(attempt)
-      else this.#cancel(attempt)
-    }
+  #cancelIfObsolete(instance: ActorWork, attempts: Attempts, attempt: Attempt | undefined): void {
+    if (attempt === undefined || this.#taskOf(instance, attempt.request.token) !== undefined) return
+    attempts.delete(attempt.request.token)
+    attempt.unpinBlobs()
+    if (attempt.isOver) return
+    // An attempt that continues on an external worker does not have its signal aborted.
+    if (isElsewhere(instance, attempt.request.token)) attempt.leave()
+    else attempt.cancel('the actor no longer waits for this activity')
+    this.#release(attempt)
   }
 
-  /** Aborts the signals of a stopped invocation's attempts, whose outcomes it waits for, and ends those that run nowhere. */
-  #windDown(
-    { record }: ActorWork,
-    { id, epoch, trace, tasks }: Invocation,
-    attempts: Attempts | undefined,
-  ): void {
-    const { address: actor, incarnation } = record
-    for (const [index, { state, attempt, away }] of tasks.entries()) {
-      if (state !== 'ready' && state !== 'started' && state !== 'offered') continue
-      const token: InvocationToken = { actor, incarnation, id, epoch, task: index, attempt }
-      const begun = attempts?.find(({ request }) => isSame(request.token, token))
-      if (begun !== undefined) begun.requestStop()
-      else if (this.#stopping) continue
-      else if (away !== undefined) {
-        if (this.#deps.isGone(away)) this.#lose(actor, away)
-      } else if (this.#deps.mayBegin()) this.#submit(token, idempotencyKeyOf(token), STOPPED, trace)
-    }
-  }
-
-  /** @param begun tasks that are known to be among the attempts */
+  /** @param indexes of the tasks to look at; default: all */
   #dispatch(
     instance: ActorWork,
     invocation: Invocation,
+    indexes: readonly number[] | undefined,
     attempts: Attempts | undefined,
-    begun: ReadonlySet<Task> | undefined,
     now: number,
   ): void {
-    const { address: actor, incarnation } = instance.record
     const source = this.#activityOf(instance, invocation)
     if (source === undefined) return
-    if (invocation.isStopping === true) return this.#windDown(instance, invocation, attempts)
-    const { id, epoch, trace, tasks } = invocation
-    for (let index = 0; index < tasks.length; index++) {
-      const task = tasks[index]!
-      if (task.state === 'offered') this.#deps.queues.activate()
-      if ((task.state !== 'ready' && task.state !== 'started') || begun?.has(task) === true) continue
-      if (task.away !== undefined) {
-        if (!this.#stopping && this.#deps.isGone(task.away)) this.#lose(actor, task.away)
-        continue
-      }
-      const token: InvocationToken = { actor, incarnation, id, epoch, task: index, attempt: task.attempt }
-      if (attempts?.some(({ request }) => isSame(request.token, token)) === true) continue
-      const type = task.state === 'ready' ? this.#operationBefore(source, task) : undefined
-      if (type !== undefined) this.#submitOperation({ type, token }, trace)
-      else if (!isSuspect(task) || !this.#suspects.holdsBack({ token, src: invocation.src, task, trace }))
-        this.#enqueue(invocation, task, source, token, now)
+    const { record } = instance
+    const isStopping = invocation.isStopping === true
+    const count = indexes?.length ?? taskCount(invocation)
+    for (let at = 0; at < count; at++) {
+      const index = indexes?.[at] ?? at
+      const task = taskAt(invocation, index)!
+      const { state, away } = task
+      if (state === 'offered' && !isStopping) this.#deps.queues.activate()
+      if (state !== 'ready' && state !== 'started' && !(state === 'offered' && isStopping)) continue
+      const begun = attempts?.get(invocation.epoch, index)
+      if (begun !== undefined) {
+        if (isStopping) begun.requestStop()
+      } else if (away !== undefined) this.#loseIfGone(record.address, away)
+      else if (isStopping) this.#endUnbegun(tokenOf(record, invocation, index, task), invocation.trace)
+      else this.#begin(invocation, task, source, tokenOf(record, invocation, index, task), now)
     }
+  }
+
+  /** A stopped invocation waits for the outcomes of its attempts, also of those that run nowhere. */
+  #endUnbegun(token: InvocationToken, trace: string | undefined): void {
+    if (!this.#stopping && this.#deps.mayBegin()) this.#submit(token, idempotencyKeyOf(token), STOPPED, trace)
+  }
+
+  #begin(
+    invocation: Invocation,
+    task: Task,
+    source: ActivitySource,
+    token: InvocationToken,
+    now: number,
+  ): void {
+    const { src, trace } = invocation
+    const type = task.state === 'ready' ? this.#operationBefore(source, task) : undefined
+    if (type !== undefined) this.#submitOperation({ type, token }, trace)
+    else if (!isSuspect(task) || !this.#suspects.holdsBack({ token, src, task, trace }))
+      this.#enqueue(invocation, task, source, token, now)
   }
 
   /** The operation that a ready attempt needs instead of being run. An earlier process may have claimed what is now for workers only. */
@@ -254,14 +306,15 @@ export class ActivityRunner {
   #taskOf(instance: ActorWork, token: InvocationToken): Task | undefined {
     if (instance.record.incarnation !== token.incarnation) return undefined
     const invocation = invocationIn(partsOf(instance.record).invocations, token)
-    const task = invocation?.tasks[token.task]
+    const task = invocation && taskAt(invocation, token.task)
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
     const source = this.#activityOf(instance, invocation)
     return source === undefined || (task.state === 'ready' && source.policy.once) ? undefined : task
   }
 
-  /** Submits the operation that counts the attempts of that member as lost. */
-  #lose(target: Address, at: MemberSession): void {
+  /** Submits the operation that counts the attempts of that member as lost, if its session has ended. */
+  #loseIfGone(target: Address, at: MemberSession): void {
+    if (this.#stopping || !this.#deps.isGone(at)) return
     const operation = memberGoneCommand(target, at)
     if (this.#lossOperations.has(operation.commandId)) return
     this.#lossOperations.add(operation.commandId)
@@ -287,7 +340,7 @@ export class ActivityRunner {
     if (this.#stopping && (this.#isStopped || task.state !== 'started')) return
     const pool = this.#pools.of(token.actor)
     if (pool.waiting > 0 || !pool.hasFreeSlot) pool.push(token)
-    else this.#startUnlessLate(this.#request(invocation, task, source, token), now)
+    else this.#startUnlessLate(new Request(invocation, token, source, this.#deps.hasDeadlines), now)
   }
 
   #fill(pool: SlotPool): void {
@@ -306,22 +359,13 @@ export class ActivityRunner {
     if (instance === undefined || instance.record.incarnation !== token.incarnation) return undefined
     if (instance.record.quarantine !== undefined) return undefined
     const invocation = invocationIn(partsOf(instance.record).invocations, token)
-    const task = invocation?.tasks[token.task]
+    const task = invocation && taskAt(invocation, token.task)
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
     if (invocation.isStopping === true) return undefined
     const source = taskSource(instance.binding.logic.source(invocation.src))
-    return source?.kind === 'activity' ? this.#request(invocation, task, source, token) : undefined
-  }
-
-  #request(
-    invocation: Invocation,
-    task: Task,
-    source: ActivitySource,
-    token: InvocationToken,
-  ): AttemptRequest {
-    const { src, trace } = invocation
-    const deadlineAt = this.#deps.hasDeadlines ? invocation.deadlineAt : Number.POSITIVE_INFINITY
-    return { token, task, source, src, deadlineAt, trace }
+    return source?.kind === 'activity'
+      ? new Request(invocation, token, source, this.#deps.hasDeadlines)
+      : undefined
   }
 
   #startUnlessLate(request: AttemptRequest, now: number): void {
@@ -336,9 +380,9 @@ export class ActivityRunner {
   #start(request: AttemptRequest, now: number): void {
     const { actor } = request.token
     const attempt = new Attempt(request, this.#attemptDeps, this.#deps.observer?.attempt(request))
-    const attempts = this.#attempts.get(actor)
-    if (attempts === undefined) this.#attempts.set(actor, [attempt])
-    else attempts.push(attempt)
+    const attempts = this.#attempts.get(actor) ?? new ByTask<Attempt>()
+    attempts.set(request.token, attempt)
+    this.#attempts.set(actor, attempts)
     this.#runningCount++
     this.#pools.of(actor).running++
     this.#deps.began?.(request)
@@ -364,19 +408,6 @@ export class ActivityRunner {
     this.#deps.submit(resultOf(token, key, outcome, trace))
   }
 
-  #cancel(attempt: Attempt): void {
-    if (attempt.isOver) return
-    attempt.cancel('the actor no longer waits for this activity')
-    this.#release(attempt)
-  }
-
-  /** The attempt continues on an external worker, so its signal is not aborted. */
-  #leave(attempt: Attempt): void {
-    if (attempt.isOver) return
-    attempt.leave()
-    this.#release(attempt)
-  }
-
   #release({ request }: Attempt): void {
     this.#runningCount--
     this.#pools.of(request.token.actor).running--
@@ -400,7 +431,7 @@ export class ActivityRunner {
     for (const [actor, attempts] of this.#attempts)
       running.set(
         actor,
-        attempts.flatMap(({ isOver, request }) => (isOver ? [] : [request.token])),
+        attempts.all().flatMap(({ isOver, request }) => (isOver ? [] : [request.token])),
       )
     return [...running].map(([target, tokens]) => detachCommand(target, at, tokens))
   }
@@ -438,7 +469,7 @@ export class ActivityRunner {
   }
 
   #unended(): Attempt[] {
-    return [...this.#attempts.values()].flatMap(attempts => attempts.filter(one => !one.isOver))
+    return [...this.#attempts.values()].flatMap(attempts => attempts.all().filter(one => !one.isOver))
   }
 
   /** Starts no further attempts; resolves when the running ones have ended. */
@@ -453,7 +484,8 @@ export class ActivityRunner {
   /** Cancels all running attempts. */
   abort(reason: string): void {
     this.close()
-    for (const attempts of this.#attempts.values()) for (const attempt of attempts) attempt.cancel(reason)
+    for (const attempts of this.#attempts.values())
+      for (const attempt of attempts.all()) attempt.cancel(reason)
     this.#attempts.clear()
     this.#runningCount = 0
     for (const pool of this.#pools.all()) pool.running = 0
@@ -461,21 +493,21 @@ export class ActivityRunner {
   }
 }
 
+function tokenOf(
+  record: ActorRecord,
+  { id, epoch }: Invocation,
+  index: number,
+  { attempt }: Task,
+): InvocationToken {
+  return { actor: record.address, incarnation: record.incarnation, id, epoch, task: index, attempt }
+}
+
 function isDispatchable(task: Task, token: InvocationToken): boolean {
   return task.attempt === token.attempt && (task.state === 'ready' || task.state === 'started')
 }
 
 function isElsewhere({ record }: ActorWork, token: InvocationToken): boolean {
-  const found = invocationIn(partsOf(record).invocations, token)?.tasks[token.task]
+  const invocation = invocationIn(partsOf(record).invocations, token)
+  const found = invocation && taskAt(invocation, token.task)
   return found?.state === 'elsewhere' && found.attempt === token.attempt
-}
-
-/** Whether two tokens of one actor name the same attempt. */
-function isSame(one: InvocationToken, other: InvocationToken): boolean {
-  return (
-    one.epoch === other.epoch &&
-    one.task === other.task &&
-    one.attempt === other.attempt &&
-    one.incarnation === other.incarnation
-  )
 }

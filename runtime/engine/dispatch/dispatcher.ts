@@ -63,7 +63,8 @@ export class Dispatcher {
     followers.notifyPublished(batch.published)
     for (const failure of batch.failures) this.#report(failure)
     for (const act of batch.acts) this.#act(act)
-    for (const instance of batch.instances.values()) runner.reconcile(instance, now)
+    for (const instance of batch.instances.values())
+      runner.reconcile(instance, now, batch.predecessors.get(instance.record.address))
   }
 
   #reply({ delivery, outcome, repeatOf }: DueReply): void {

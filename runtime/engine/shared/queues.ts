@@ -5,6 +5,7 @@ import type { QueueView } from '../../../actors/contract/system.js'
 import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
+import type { InvocationChange } from '../../../actors/model/list-changes.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Delivery } from '../../../actors/ports/inbox.js'
 import type { ActorWork } from '../step/lost-attempts.js'
@@ -119,6 +120,8 @@ export interface Steps {
   readonly stepped: readonly ActorWork[]
   /** After their last entries. */
   readonly instances: ReadonlyMap<Address, ActorWork>
+  /** Before the batch, for those with long lists. Their offers are taken from the changes of their commit. */
+  readonly predecessors: ReadonlyMap<Address, ActorWork>
 }
 
 /** One shard's part in queues and limits. */
@@ -141,8 +144,8 @@ export interface Queues {
   noteSteps(steps: Steps, from: number): boolean
   /** Called when the entries after that position were discarded. */
   discardAfter(position: number): void
-  /** Called after an actor was committed. */
-  note(actor: ActorWork): void
+  /** Called after an actor was committed. @param changes since the last call, if its lists are long */
+  note(actor: ActorWork, changes?: readonly InvocationChange[]): void
   poll(request: PollRequest): Promise<readonly LeasedTask[]>
   receive(message: QueueMessage): Promise<SyncReply | undefined>
   close(): void

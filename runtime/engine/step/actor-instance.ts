@@ -11,7 +11,7 @@ import { SplitBytes } from '../../../actors/codec/split-bytes.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Behavior } from '../../../actors/model/definition.js'
-import { isLarge, partsOf, type RecordParts } from '../../../actors/model/large-record.js'
+import { isLarge, itemCount, partsOf, type RecordParts } from '../../../actors/model/large-record.js'
 import type { ActorLogic, ActorSnapshot, Parser } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { withoutRecordedSteps } from '../../../machines/index.js'
@@ -90,17 +90,24 @@ export function withState<Reply extends { state: Uint8Array }>(reply: Reply, rec
 /** For the field that `withState` sets. */
 export const NO_STATE: Uint8Array = new Uint8Array()
 
-/** The recorded steps of a workflow may add that many bytes to its snapshots for each entry. */
+/** Recorded steps and long lists may add that many bytes to the snapshots for each entry. */
 const SNAPSHOT_BYTES_PER_ENTRY = 1024
 const THINNED_BYTES_MIN = 64 * 1024
+/** An estimate for a task or child. */
+const ITEM_BYTES = 64
 
-/** Whether the record is persisted as a snapshot. The interval doubles as the recorded steps grow, so that the cost of an entry does not. */
+/**
+ * Whether the record is persisted as a snapshot. The interval doubles as its recorded steps and lists grow, so that the cost of
+ * an entry does not.
+ */
 export function isSnapshotDue({ record, binding }: ActorInstance): boolean {
   let every = binding.behavior.snapshotEvery
   if (record.seq % every !== 0) return false
-  const { state } = partsOf(record)
-  if (state instanceof SplitBytes && state.head.length >= THINNED_BYTES_MIN)
-    while (every * SNAPSHOT_BYTES_PER_ENTRY < state.head.length && every * 2 <= record.seq) every *= 2
+  const parts = partsOf(record)
+  const bytes =
+    (parts.state instanceof SplitBytes ? parts.state.head.length : 0) + itemCount(parts) * ITEM_BYTES
+  if (bytes >= THINNED_BYTES_MIN)
+    while (every * SNAPSHOT_BYTES_PER_ENTRY < bytes && every * 2 <= record.seq) every *= 2
   return record.seq % every === 0
 }
 

@@ -12,9 +12,12 @@ import { encodedLength } from '../../../actors/codec/codec.js'
 import { isQueued, queueOptions } from '../../../actors/contract/queues.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Failure, InvocationToken } from '../../../actors/model/command.js'
+import { earliestTasks, taskAt, taskCount } from '../../../actors/model/large-record.js'
+import { type InvocationChange, indexesIn } from '../../../actors/model/list-changes.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
+import { ByTask } from '../../engine/shared/by-task.js'
 import type { Backlog, Grant, QueuedActivity, QueueHost } from '../../engine/shared/queues.js'
 import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
 import { idempotencyKeyOf, resultOf } from '../../engine/step/attempt-commands.js'
@@ -27,10 +30,6 @@ import { type Route, routeOf } from './route.js'
 const SCAN_PAGE = 250
 /** Changed keys in one reply to the coordinator. */
 const REPORTED_KEYS_MAX = 400
-/** Up to this many attempts of an actor are searched without a map. */
-const SEARCHED_ATTEMPTS_MAX = 8
-
-const NONE: readonly IndexedAttempt[] = []
 
 type State = 'waiting' | 'claiming' | 'local' | 'leased' | 'handedOff'
 
@@ -73,8 +72,10 @@ export class QueueIndex {
   readonly #lastGroups = new Map<ActivityPolicy, Group>()
   /** Groups with attempts that are only in the journal, or with a scan in progress. */
   readonly #partial = new Set<Group>()
+  /** Groups with keys that have exceeded the limit in the current call. */
+  readonly #overfull = new Set<Group>()
   readonly #counts = noAttempts()
-  readonly #actors = new Map<Address, readonly IndexedAttempt[]>()
+  readonly #actors = new Map<Address, ByTask<IndexedAttempt>>()
   #firstScan: WorkCursor | undefined
   /** Calls of `note`. */
   #passes = 0
@@ -157,44 +158,61 @@ export class QueueIndex {
   /** Updates the index to a committed record. @param scanned the group for which a scan has found it. */
   note(actor: ActorWork, scanned?: Group): void {
     const { address, invocations, position } = actor.record
-    const before = this.#actors.get(address)
-    if (before === undefined && invocations.length === 0) return
-    const known = before && new ByTask(before)
-    const attempts: IndexedAttempt[] = []
-    const pass = ++this.#passes
-    for (const invocation of invocations) {
-      const policy = policyOf(actor, invocation)
-      if (policy === undefined || !(isQueued(policy) || invocation.tasks.some(isOffered))) continue
-      for (let index = 0; index < invocation.tasks.length; index++) {
-        const task = invocation.tasks[index]!
-        const state = stateOf(task, actor)
-        if (state === undefined) continue
-        const found = known?.get(invocation.epoch, index)
-        if (found !== undefined) found.foundAt = pass
-        const old = found !== undefined && isOf(found, actor, invocation) ? found : undefined
-        if (old !== undefined && this.#continues(old, state, task)) {
-          old.position = position
-          attempts.push(old)
-          continue
-        }
-        const route = old ?? routeOf(invocation.src, policy, task.input)
-        if ('status' in route) this.#fail(actor, invocation, index, route)
-        else {
-          const added = this.#create(actor, invocation, index, policy, route)
-          if (state !== 'waiting' || this.#admits(added, scanned)) attempts.push(this.#set(added, state))
-        }
-        if (found !== undefined) this.#set(found, undefined)
+    const known = this.#actors.get(address)
+    if (known === undefined && invocations.length === 0) return
+    this.#passes++
+    for (const invocation of invocations) this.#noteTasks(actor, invocation, undefined, scanned)
+    if (known !== undefined) for (const old of known.all()) this.#removeUnlessFound(old, position)
+    this.#cutOverfull()
+  }
+
+  /** As `note`, in a time that depends only on the changes. `addOffers` must not have seen the steps that made them. */
+  noteChanges(actor: ActorWork, changes: readonly InvocationChange[]): void {
+    if (!this.isComplete) return this.note(actor)
+    const { address, position } = actor.record
+    const known = this.#actors.get(address)
+    this.#passes++
+    for (const { after, indexes } of changes) if (after !== undefined) this.#noteTasks(actor, after, indexes)
+    for (const change of changes) {
+      const { before } = change
+      if (known === undefined || before === undefined) continue
+      for (const index of indexesIn(before, change))
+        this.#removeUnlessFound(known.get(before.epoch, index), position)
+    }
+    this.#cutOverfull()
+  }
+
+  /** @param indexes of the tasks to look at; default: all */
+  #noteTasks(actor: ActorWork, invocation: Invocation, indexes?: readonly number[], scanned?: Group): void {
+    const policy = policyOf(actor, invocation)
+    if (policy === undefined || !(isQueued(policy) || earliestTasks(invocation).some(isOffered))) return
+    const { address, position } = actor.record
+    const count = indexes?.length ?? taskCount(invocation)
+    for (let at = 0; at < count; at++) {
+      const index = indexes?.[at] ?? at
+      const task = taskAt(invocation, index)!
+      const state = stateOf(task, actor)
+      if (state === undefined) continue
+      const found = this.#actors.get(address)?.get(invocation.epoch, index)
+      const old = found !== undefined && isOf(found, actor, invocation) ? found : undefined
+      if (old !== undefined && this.#continues(old, state, task)) {
+        old.position = position
+        old.foundAt = this.#passes
+        continue
       }
+      const route = old ?? routeOf(invocation.src, policy, task.input)
+      if ('status' in route) this.#fail(actor, invocation, index, route)
+      else {
+        const added = this.#create(actor, invocation, index, policy, route)
+        if (state !== 'waiting' || this.#admits(added, scanned)) this.#add(added, state)
+      }
+      if (found !== undefined) this.#remove(found)
     }
-    for (const old of before ?? NONE) {
-      if (old.foundAt === pass) continue
-      // It was offered in the next commit.
-      if (old.position > position) attempts.push(old)
-      else this.#set(old, undefined)
-    }
-    if (attempts.length === 0) this.#actors.delete(address)
-    else if (!isSameList(attempts, before)) this.#actors.set(address, attempts)
-    for (const { group } of attempts) this.#cutIfFull(group)
+  }
+
+  /** An attempt beyond the position was offered in the next commit. */
+  #removeUnlessFound(old: IndexedAttempt | undefined, position: number): void {
+    if (old !== undefined && old.foundAt !== this.#passes && old.position <= position) this.#remove(old)
   }
 
   /**
@@ -204,45 +222,47 @@ export class QueueIndex {
   addOffers(actor: ActorWork): boolean {
     const { address, invocations, at, quarantine } = actor.record
     if (quarantine !== undefined) return false
-    let known: ByTask | undefined
-    let added: IndexedAttempt[] | undefined
     let isFirst = false
     for (const invocation of invocations)
       for (let index = 0; index < invocation.tasks.length; index++) {
         const task = invocation.tasks[index]!
         if (!isOffered(task) || (task.dueAt ?? invocation.startedAt) < at) continue
-        known ??= new ByTask(this.#actors.get(address) ?? NONE)
-        const policy =
-          known.get(invocation.epoch, index) === undefined ? policyOf(actor, invocation) : undefined
+        const isKnown = this.#actors.get(address)?.get(invocation.epoch, index) !== undefined
+        const policy = isKnown ? undefined : policyOf(actor, invocation)
         if (policy === undefined) continue
         const route = routeOf(invocation.src, policy, task.input)
         const attempt = 'status' in route ? undefined : this.#create(actor, invocation, index, policy, route)
         if (attempt === undefined || !this.#admits(attempt, undefined)) continue
         isFirst ||= attempt.group.counts.waiting === 0
-        if (added === undefined) added = [attempt]
-        else added.push(attempt)
-        this.#set(attempt, 'waiting')
+        this.#add(attempt, 'waiting')
       }
-    if (added === undefined) return false
-    this.#actors.set(address, this.#actors.get(address)?.concat(added) ?? added)
-    for (const { group } of added) this.#cutIfFull(group)
+    this.#cutOverfull()
     return isFirst
   }
 
   /** Removes the offers of steps that were discarded. @param position of the last durable entry */
   removeAfter(position: number): void {
-    for (const [address, attempts] of this.#actors) {
-      const discarded = attempts.filter(attempt => attempt.position > position)
-      if (discarded.length === 0) continue
-      for (const attempt of discarded) this.#set(attempt, undefined)
-      this.#dropRemoved(address)
-    }
+    for (const attempts of this.#actors.values())
+      for (const attempt of attempts.all()) if (attempt.position > position) this.#remove(attempt)
   }
 
-  #dropRemoved(address: Address): void {
-    const left = this.#actors.get(address)!.filter(({ state }) => state !== undefined)
-    if (left.length > 0) this.#actors.set(address, left)
-    else this.#actors.delete(address)
+  /** Takes the place of an earlier attempt of its task, which must still be removed. */
+  #add(attempt: IndexedAttempt, state: State): void {
+    const { token, group } = attempt
+    const attempts = this.#actors.get(token.actor) ?? new ByTask<IndexedAttempt>()
+    attempts.set(token, attempt)
+    this.#actors.set(token.actor, attempts)
+    this.#set(attempt, state)
+    if (group.keyed !== undefined && group.counts.waiting > this.#options.limits.queueOffersMax)
+      this.#overfull.add(group)
+  }
+
+  #remove(attempt: IndexedAttempt): void {
+    const { token } = attempt
+    const attempts = this.#actors.get(token.actor)
+    this.#set(attempt, undefined)
+    if (attempts?.get(token.epoch, token.task) === attempt) attempts.delete(token)
+    if (attempts?.isEmpty === true) this.#actors.delete(token.actor)
   }
 
   /** Whether the indexed attempt still stands for the task; if so, it gets the state. One that waits again needs a new place. */
@@ -255,7 +275,7 @@ export class QueueIndex {
 
   /** Ends an offered attempt whose route cannot be computed. */
   #fail(actor: ActorWork, invocation: Invocation, task: number, failure: Failure): void {
-    if (!isOffered(invocation.tasks[task]!)) return
+    if (!isOffered(taskAt(invocation, task)!)) return
     const token = tokenOf(actor, invocation, task)
     this.#host.submit(resultOf(token, idempotencyKeyOf(token), failure, invocation.trace))
   }
@@ -272,14 +292,16 @@ export class QueueIndex {
   }
 
   /** Frees a quarter of the space at once, since choosing what to remove sorts all attempts. */
-  #cutIfFull(group: Group): void {
+  #cutOverfull(): void {
+    if (this.#overfull.size === 0) return
     const { queueOffersMax } = this.#options.limits
-    if (group.keyed === undefined || group.counts.waiting <= queueOffersMax) return
-    const removed = group.keyed.cutTo(Math.ceil(0.75 * queueOffersMax))
-    for (const attempt of removed) this.#set(attempt, undefined)
-    for (const address of new Set(removed.map(({ token }) => token.actor))) this.#dropRemoved(address)
-    group.hasOverflowed = true
-    this.#partial.add(group)
+    for (const group of this.#overfull) {
+      if (group.counts.waiting <= queueOffersMax) continue
+      for (const attempt of group.keyed!.cutTo(Math.ceil(0.75 * queueOffersMax))) this.#remove(attempt)
+      group.hasOverflowed = true
+      this.#partial.add(group)
+    }
+    this.#overfull.clear()
   }
 
   #create(
@@ -289,8 +311,8 @@ export class QueueIndex {
     policy: ActivityPolicy,
     { queue, key, priority }: Route,
   ): IndexedAttempt {
-    const { src, startedAt, trace, tasks } = invocation
-    const task = tasks[index]!
+    const { src, startedAt, trace } = invocation
+    const task = taskAt(invocation, index)!
     return {
       token: tokenOf(actor, invocation, index),
       group: this.#groupOf(src, policy, queue),
@@ -304,11 +326,11 @@ export class QueueIndex {
       trace,
       bytes: isOffered(task) && queue !== undefined ? encodedLength(task) : 0,
       state: undefined,
-      foundAt: 0,
+      foundAt: this.#passes,
     }
   }
 
-  #set(attempt: IndexedAttempt, state: State | undefined): IndexedAttempt {
+  #set(attempt: IndexedAttempt, state: State | undefined): void {
     const { counts, offers, keyed } = attempt.group
     const before = attempt.state
     recount(counts, before, state)
@@ -319,7 +341,6 @@ export class QueueIndex {
     if (state === 'waiting') offers.push(attempt)
     if (offers.size > 2 * counts.waiting + SCAN_PAGE)
       offers.replace(offers.toArray().filter(one => one.state === 'waiting'))
-    return attempt
   }
 
   #groupOf(src: string, policy: ActivityPolicy, queue: string | undefined): Group {
@@ -425,23 +446,6 @@ export class QueueIndex {
   }
 }
 
-/** Finds the attempts of one actor. */
-class ByTask {
-  readonly #attempts: readonly IndexedAttempt[]
-  readonly #byName: Map<string, IndexedAttempt> | undefined
-
-  constructor(attempts: readonly IndexedAttempt[]) {
-    this.#attempts = attempts
-    if (attempts.length > SEARCHED_ATTEMPTS_MAX)
-      this.#byName = new Map(attempts.map(one => [`${one.token.epoch}.${one.token.task}`, one]))
-  }
-
-  get(epoch: number, task: number): IndexedAttempt | undefined {
-    if (this.#byName !== undefined) return this.#byName.get(`${epoch}.${task}`)
-    return this.#attempts.find(({ token }) => token.epoch === epoch && token.task === task)
-  }
-}
-
 function recount(counts: Record<State, number>, from: State | undefined, to: State | undefined): void {
   if (from !== undefined) counts[from]--
   if (to !== undefined) counts[to]++
@@ -482,9 +486,10 @@ function stateOf({ state, lease }: Task, { record }: ActorWork): State | undefin
   return state === 'ready' || state === 'started' ? 'local' : undefined
 }
 
-function tokenOf({ record }: ActorWork, { id, epoch, tasks }: Invocation, task: number): InvocationToken {
+function tokenOf({ record }: ActorWork, invocation: Invocation, task: number): InvocationToken {
+  const { id, epoch } = invocation
   const { address: actor, incarnation } = record
-  return { actor, incarnation, id, epoch, task, attempt: tasks[task]!.attempt }
+  return { actor, incarnation, id, epoch, task, attempt: taskAt(invocation, task)!.attempt }
 }
 
 /** Whether the attempt was indexed for this incarnation, definition and activity. */
@@ -494,8 +499,4 @@ function isOf(
   { src }: Invocation,
 ): boolean {
   return token.incarnation === record.incarnation && version === record.version && group.activity.src === src
-}
-
-function isSameList(one: readonly IndexedAttempt[], other: readonly IndexedAttempt[] | undefined): boolean {
-  return one.length === other?.length && one.every((attempt, at) => attempt === other[at])
 }

@@ -13,6 +13,7 @@ import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import { invocationIn, partsOf } from '../../../actors/model/large-record.js'
+import type { InvocationChange } from '../../../actors/model/list-changes.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
@@ -120,13 +121,15 @@ export class ShardQueues implements Queues {
     this.#update()
   }
 
-  noteSteps({ stepped, instances }: Steps, from: number): boolean {
+  noteSteps({ stepped, instances, predecessors }: Steps, from: number): boolean {
     const index = this.#index
     if (index === undefined || this.#host.refusal !== undefined) return false
     let hasFirst = false
     for (let at = from; at < stepped.length; at++) {
       const actor = stepped[at]!
-      if (instances.get(actor.record.address) === actor && index.addOffers(actor)) hasFirst = true
+      const { address } = actor.record
+      if (instances.get(address) === actor && !predecessors.has(address) && index.addOffers(actor))
+        hasFirst = true
     }
     const maySync = !this.#isSyncExpected && this.#isCoordinator
     this.#update()
@@ -140,9 +143,10 @@ export class ShardQueues implements Queues {
   }
 
   /** Called after an actor was committed. */
-  note(actor: ActorWork): void {
+  note(actor: ActorWork, changes?: readonly InvocationChange[]): void {
     if (this.#index === undefined) return
-    this.#index.note(actor)
+    if (changes === undefined) this.#index.note(actor)
+    else this.#index.noteChanges(actor, changes)
     this.#update()
   }
 

@@ -27,3 +27,25 @@ test('every version keeps its entries and their order, whichever version is chan
   })
   fc.assert(property, { seed: 1, numRuns: runs(20) })
 })
+
+test('the differences to an earlier version, and the mapped groups, take time only for what has changed', () => {
+  const first = VersionedMap.of([...Array(1_000).keys()], key => key)
+  const changed = first.with(3, -3).without(500).with(500, 500).with(1_000, 7).without(1_000).without(4)
+  assert.deepEqual(changed.since(first), [
+    { key: 3, before: 3, after: -3 },
+    { key: 4, before: 4, after: undefined },
+    { key: 500, before: 500, after: undefined },
+    { key: 500, before: undefined, after: 500 },
+  ])
+  assert.equal(first.since(changed), undefined)
+  assert.equal(first.with(5, 0).since(first), undefined)
+
+  let mapped = 0
+  const copy = (values: readonly number[]) => {
+    mapped += values.length
+    return values
+  }
+  for (const map of [first, changed, first, changed])
+    assert.deepEqual(map.mapGroups(copy).flat(), map.values())
+  assert.ok(mapped < 1_600, `${mapped} values were mapped`)
+})
