@@ -7,6 +7,7 @@ import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import { KeyedListeners } from '../../../actors/util/keyed-listeners.js'
 import { ListenerList } from '../../../actors/util/listener-list.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 
@@ -17,13 +18,10 @@ export interface FollowedStep {
 
 type Listener<Item> = (item: Item) => void
 
-/** Replaced, never changed, so that listeners added or removed during a notification do not affect it. */
-type Listeners<Item> = readonly Listener<Item>[]
-
 export class Followers {
-  readonly #steps = new Map<Address, Listeners<FollowedStep>>()
-  readonly #published = new Map<Address, Listeners<PublishedEvent>>()
-  readonly #live = new Map<Address, Listeners<ActorEvent>>()
+  readonly #steps = new KeyedListeners<Listener<FollowedStep>>()
+  readonly #published = new KeyedListeners<Listener<PublishedEvent>>()
+  readonly #live = new KeyedListeners<Listener<ActorEvent>>()
   readonly #all = new Set<Listener<FollowedStep>>()
   /** Every waiting call is registered here. */
   #ends = new ListenerList<Listener<PerdureError>>()
@@ -40,7 +38,7 @@ export class Followers {
   }
 
   onStep(address: Address, listener: Listener<FollowedStep>): () => void {
-    return add(this.#steps, address, listener)
+    return this.#steps.add(address, listener)
   }
 
   /** Calls the listener for each step of every actor, before the listeners of that actor. */
@@ -52,12 +50,12 @@ export class Followers {
   }
 
   onPublished(address: Address, listener: Listener<PublishedEvent>): () => void {
-    return add(this.#published, address, listener)
+    return this.#published.add(address, listener)
   }
 
   /** Events that a running activity emits; they are not stored. */
   onLive(address: Address, listener: Listener<ActorEvent>): () => void {
-    return add(this.#live, address, listener)
+    return this.#live.add(address, listener)
   }
 
   /** Calls the listener once, when the runtime ends. */
@@ -77,21 +75,21 @@ export class Followers {
     if (this.#all.size > 0)
       for (let at = 0; at < entries.length; at++)
         this.#notify([...this.#all], { entry: entries[at]!, instance: instances[at]! })
-    if (this.#steps.size === 0) return
+    if (this.#steps.isEmpty) return
     for (let at = 0; at < entries.length; at++) {
       const entry = entries[at]!
-      const listeners = this.#steps.get(entry.address)
+      const listeners = this.#steps.of(entry.address)
       if (listeners !== undefined) this.#notify(listeners, { entry, instance: instances[at]! })
     }
   }
 
   notifyPublished(events: readonly PublishedEvent[]): void {
-    if (this.#published.size === 0) return
-    for (const event of events) this.#notify(this.#published.get(event.address), event)
+    if (this.#published.isEmpty) return
+    for (const event of events) this.#notify(this.#published.of(event.address), event)
   }
 
   notifyLive(address: Address, event: ActorEvent): void {
-    this.#notify(this.#live.get(address), event)
+    this.#notify(this.#live.of(address), event)
     try {
       this.#forward?.(address, event)
     } catch (error) {
@@ -99,7 +97,7 @@ export class Followers {
     }
   }
 
-  #notify<Item>(listeners: Listeners<Item> | undefined, item: Item): void {
+  #notify<Item>(listeners: readonly Listener<Item>[] | undefined, item: Item): void {
     if (listeners === undefined) return
     for (const listener of listeners) {
       try {
@@ -109,28 +107,5 @@ export class Followers {
         this.#onError(error)
       }
     }
-  }
-}
-
-const nothing = () => {}
-
-function add<Item>(
-  map: Map<Address, Listeners<Item>>,
-  address: Address,
-  listener: Listener<Item>,
-): () => void {
-  const before = map.get(address)
-  map.set(address, before === undefined ? [listener] : [...before, listener])
-  let isOver = false
-  return () => {
-    const now = map.get(address)
-    if (isOver || now === undefined) return
-    isOver = true
-    if (now.length === 1) {
-      map.delete(address)
-      // The map may keep the old array in memory after it grows, so the array must not hold the listener.
-      const emptied = now as Listener<Item>[]
-      emptied[0] = nothing
-    } else map.set(address, now.toSpliced(now.indexOf(listener), 1))
   }
 }
