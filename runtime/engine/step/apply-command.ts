@@ -460,7 +460,18 @@ function changedValue(before: ActorInstance | undefined, after: ActorInstance): 
 }
 
 function isSameValue(one: unknown, other: unknown): boolean {
-  return one === other || (typeof other === 'object' && JSON.stringify(one) === JSON.stringify(other))
+  if (one === other) return true
+  if (!isNested(one) || !isNested(other)) return false
+  const keys = Object.keys(one)
+  const others = Object.keys(other)
+  return (
+    keys.length === others.length &&
+    keys.every((key, index) => key === others[index] && isSameValue(one[key], other[key]))
+  )
+}
+
+function isNested(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null
 }
 
 /**
