@@ -84,6 +84,8 @@ function refuseLine(place: string, line: string, { message }: Error): never {
 function rowOf(item: unknown, place: string): Row {
   if (typeof item !== 'object' || item === null || Array.isArray(item))
     throw new InputError(place, 'a JSON object', JSON.stringify(item).slice(0, 40))
+  if (Object.keys(item).every(name => plainName(name) === name))
+    return { place, fields: item as Row['fields'] }
   return {
     place,
     fields: Object.fromEntries(Object.entries(item).map(([name, value]) => [plainName(name), value])),
@@ -158,6 +160,7 @@ const ALIASES: Readonly<Record<string, string>> = {
 
 /** Normalises a name: `Order ID`, `orderId` and `ORDER-ID` become `order_id`. */
 function plainName(name: string): string {
+  if (/^[a-z_]+$/.test(name)) return ALIASES[name] ?? name
   const plain = name
     .trim()
     .replace(/^["'\uFEFF]+|["']+$/g, '')
