@@ -1,10 +1,12 @@
 /** Finds the programs that test/install-programs.mjs installs. */
 import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { homedir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { chromium } from 'playwright-core'
 
 export function findChromium(): string | undefined {
+  // Loaded only here: it would add its time and memory to every bench.
+  const { chromium }: typeof import('playwright-core') = createRequire(import.meta.url)('playwright-core')
   return process.env.CHROMIUM ?? [...onPath('chromium'), chromium.executablePath()].find(existsSync)
 }
 
