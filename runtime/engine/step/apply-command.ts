@@ -242,13 +242,16 @@ export function versionBegunBy({ command }: JournalEntry): string | undefined {
   return 'version' in command.order ? command.order.version : undefined
 }
 
+/** Not Infinity: V8 would change the layout of all limits for it, and discard all optimized code that reads one. */
+const UNLIMITED = 2 ** 31 - 1
+
 const unlimitedBy = new WeakMap<Limits, Limits>()
 
 /** The limits without those that can fail a step. */
 function withoutStepBounds(limits: Limits): Limits {
   let found = unlimitedBy.get(limits)
   if (found === undefined) {
-    const max = Number.POSITIVE_INFINITY
+    const max = UNLIMITED
     found = {
       ...limits,
       stateBytesMax: max,
