@@ -10,10 +10,10 @@ import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
 import type { StoredCall } from './calls.js'
+import { encodedLists, type RowLists, writeLongRow } from './encoded-list.js'
 import type { IndexedId } from './mailbox.js'
 import { nameOf } from './pending-waits.js'
 import { MARK, RecordedSteps } from './recorded-steps.js'
-import type { RowWriter } from './row-writer.js'
 import { LongData, type WorkflowData } from './workflow-data.js'
 
 type Row = [
@@ -33,13 +33,11 @@ type Row = [
 const LENGTH_BYTES = 4
 const tailWriter = plainWriter()
 
-/** The fields `waits`, `events` and `calls` of a row. */
-const LONG_LISTS = [1, 4, 9]
 /** From this size on, the recorded steps are neither copied for a state nor sent to clients. */
 export const LONG_RECORDED_BYTES_MIN = 4 * 1024
 
-function rowOf(data: WorkflowData): readonly unknown[] {
-  const { status, waits, receives, context, events, held, ending, calls, callIds, output, error } = data
+function rowOf(data: WorkflowData, { waits, events, calls }: RowLists): readonly unknown[] {
+  const { status, receives, context, held, ending, callIds, output, error } = data
   const row: unknown[] = [status, waits, receives, context, events]
   if (output === undefined && (error ?? held ?? ending ?? calls ?? callIds) === undefined) return row
   // An output of null differs from none.
@@ -51,27 +49,16 @@ function rowOf(data: WorkflowData): readonly unknown[] {
 const FIELDS_TO_OUTPUT = 6
 
 /** @param head the mark and the recorded steps, or nothing for the rest of a state alone */
-export function writeWorkflowState(head: GrowingBytes, data: WorkflowData, writer?: RowWriter): Uint8Array {
-  const row = rowOf(data)
-  const written = writer && writtenBy(writer, head, row)
-  if (written !== undefined) {
-    if (data.calls !== undefined) writtenCalls.set(written, data.calls)
-    return written
-  }
+export function writeWorkflowState(head: GrowingBytes, data: WorkflowData): Uint8Array {
   tailWriter.truncate(0)
-  writeEncoded(tailWriter, row)
+  const isWritten = data instanceof LongData && writeLongRow(tailWriter, rowOf(data, encodedLists(data)))
+  if (!isWritten) {
+    tailWriter.truncate(0)
+    writeEncoded(tailWriter, rowOf(data, data))
+  }
   const bytes = stateWith(head, tailWriter.length)
   tailWriter.copySince(0, bytes, head.length)
-  return bytes
-}
-
-/** Undefined if the row is not plain. */
-function writtenBy(writer: RowWriter, head: GrowingBytes, row: readonly unknown[]): Buffer | undefined {
-  let bytes: Buffer | undefined
-  writer.write(row, LONG_LISTS, length => {
-    bytes = stateWith(head, length)
-    return bytes.subarray(head.length)
-  })
+  if (isWritten && data.calls !== undefined) writtenCalls.set(bytes, data.calls)
   return bytes
 }
 
@@ -87,7 +74,6 @@ function stateWith(head: GrowingBytes, rowLength: number): Buffer {
 export function splitWorkflowState(
   { head, length }: RecordedSteps,
   data: WorkflowData,
-  writer: RowWriter | undefined,
 ): SplitBytes | undefined {
   if (!(data instanceof LongData))
     return length < LONG_RECORDED_BYTES_MIN
@@ -98,7 +84,7 @@ export function splitWorkflowState(
   return new SplitBytes(head, {
     lengthMax,
     ownLength,
-    encode: () => writeWorkflowState(NO_HEAD, data, writer),
+    encode: () => writeWorkflowState(NO_HEAD, data),
   })
 }
 

@@ -41,7 +41,6 @@ import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { idBytes } from './pending-waits.js'
 import { type Outcome, RecordedSteps, type Rules } from './recorded-steps.js'
-import { RowWriter } from './row-writer.js'
 import { locatingForgotten, WorkflowMistake } from './steps.js'
 import {
   LONG_RECORDED_BYTES_MIN,
@@ -58,8 +57,6 @@ import { callIn, isWaitingFor, LongData, listLengths } from './workflow-data.js'
 export interface WorkflowState {
   readonly recorded: RecordedSteps
   readonly data: WorkflowData
-  /** Shared by successive states with long lists. */
-  readonly writer?: RowWriter | undefined
 }
 
 export interface WorkflowDefinition extends Pick<BodyDefinition, 'run' | 'replies'> {
@@ -133,14 +130,12 @@ class Running {
 class State implements WorkflowState {
   readonly recorded: RecordedSteps
   readonly data: WorkflowData
-  readonly writer: RowWriter | undefined
   /** The body, or else the mailbox, in memory. It changes in place, so a step passes it on to the next state. */
   #cached: Running | Mailbox | undefined
 
-  constructor(recorded: RecordedSteps, data: WorkflowData, writer?: RowWriter) {
+  constructor(recorded: RecordedSteps, data: WorkflowData) {
     this.recorded = recorded
     this.data = data
-    this.writer = data instanceof LongData ? (writer ?? new RowWriter()) : undefined
   }
 
   static keep(state: WorkflowState, cached: Running | Mailbox | undefined): void {
@@ -284,7 +279,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       )
     }
     mailbox.add(event, call)
-    const next = new State(recorded, withMailbox(data, mailbox), state.writer)
+    const next = new State(recorded, withMailbox(data, mailbox))
     State.keep(next, cached)
     return quietStep(next)
   }
@@ -339,7 +334,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const outcomes = first.length === 0 ? body.takeOutcomes() : [...first, ...body.takeOutcomes()]
     const patches = running.takePatches()
     const recorded = before.recorded.with({ at, seed, outcomes, patches, rules, capacity })
-    const state = new State(recorded, dataOf(body), before.writer)
+    const state = new State(recorded, dataOf(body))
     running.adopter = undefined
     if (body.result === undefined) State.keep(state, running)
     return {
@@ -348,7 +343,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       logs,
       handled: true,
       thrown: body.result?.ok === false ? body.result.error : undefined,
-      encoded: splitWorkflowState(recorded, state.data, state.writer),
+      encoded: splitWorkflowState(recorded, state.data),
     }
   }
 
@@ -395,8 +390,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     return data.status
   }
 
-  encode({ recorded, data, writer }: WorkflowState): Uint8Array {
-    return writeWorkflowState(recorded.head, data, writer)
+  encode({ recorded, data }: WorkflowState): Uint8Array {
+    return writeWorkflowState(recorded.head, data)
   }
 
   decode(bytes: Uint8Array): WorkflowState {
@@ -434,7 +429,7 @@ function quietStep(state: WorkflowState): Step<WorkflowState> {
     state,
     effects: [],
     handled: true,
-    encoded: splitWorkflowState(state.recorded, state.data, state.writer),
+    encoded: splitWorkflowState(state.recorded, state.data),
   }
 }
 

@@ -1,13 +1,37 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import { patchOf } from '../../../journal/segment/patch.js'
+import type { StoredCall } from '../../../machines/workflow/calls.js'
+import { Mailbox } from '../../../machines/workflow/mailbox.js'
+import { PendingWaits, type Wait } from '../../../machines/workflow/pending-waits.js'
 import { RecordedSteps } from '../../../machines/workflow/recorded-steps.js'
-import { RowWriter } from '../../../machines/workflow/row-writer.js'
 import { callsIn, WorkflowSnapshot, writeWorkflowState } from '../../../machines/workflow/stored-workflow.js'
-import type { WorkflowData } from '../../../machines/workflow/workflow-data.js'
+import { LongData, type WorkflowData } from '../../../machines/workflow/workflow-data.js'
 
 const EMPTY: WorkflowData = { status: 'active', waits: [], receives: [], context: {}, events: [] }
 const RECORDED = RecordedSteps.none().head
+
+/** Changes the lists of a workflow in place, as its body does. */
+class Lists {
+  readonly waits = new PendingWaits<Wait>()
+  readonly mailbox = new Mailbox({ events: [] })
+
+  add(id: string, event: ActorEvent, call?: StoredCall): void {
+    this.waits.add({ id, number: 0 })
+    this.mailbox.add(event, call)
+  }
+
+  remove(id: string): void {
+    this.waits.delete(this.waits.get(id)!)
+    this.mailbox.consume([this.mailbox.claim(type => (type === id ? 'receive' : undefined))!])
+  }
+
+  get data(): LongData {
+    return new LongData(EMPTY, this.waits.share(), this.mailbox.share())
+  }
+}
 
 test('a state has the same bytes and calls, whichever states were encoded before it', () => {
   const change = fc.record({
@@ -17,42 +41,40 @@ test('a state has the same bytes and calls, whichever states were encoded before
     value: fc.oneof({ arbitrary: fc.string({ unit: 'binary' }), weight: 9 }, fc.constant(new Date(0))),
   })
   const property = fc.property(fc.array(change, { minLength: 10 }), changes => {
-    const writer = new RowWriter()
-    let data = EMPTY
+    const lists = new Lists()
     let count = 0
-    for (const { at, removed, added, value } of changes) {
-      const ids = Array.from({ length: added }, () => `step.${count++}`)
-      const calls = ids.map(id => ({ id, hash: 'h', status: 'replied' as const, value }))
-      data = {
-        ...EMPTY,
-        waits: data.waits.toSpliced(at, removed, ...ids),
-        events: data.events.toSpliced(at, removed, ...ids.map(type => ({ type, value }))),
-        calls: (data.calls ?? []).toSpliced(at, removed, ...calls),
-      }
-      const [bytes, expected] = [
-        writeWorkflowState(RECORDED, data, writer),
-        writeWorkflowState(RECORDED, data),
-      ]
+    const states = changes.map(({ at, removed, added, value }) => {
+      for (const id of lists.waits.ids.slice(at, at + removed)) lists.remove(id)
+      for (const id of Array.from({ length: added }, () => `step.${count++}`))
+        lists.add(id, { type: id, value }, { id, hash: 'h', status: 'replied', value })
+      return lists.data
+    })
+    for (const data of [...states, ...states.toReversed()]) {
+      const [bytes, expected] = [writeWorkflowState(RECORDED, data), writeWorkflowState(RECORDED, data.plain)]
       assert.equal(Buffer.compare(bytes, expected), 0)
       assert.deepEqual([...callsIn(bytes)], [...callsIn(expected)])
     }
   })
-  fc.assert(property, { seed: 1, numRuns: 10 })
+  fc.assert(property, { seed: 1, numRuns: 6 })
 })
 
-test('an event is encoded once, however long it stays in the mailbox', () => {
+test('when an event leaves a long mailbox, few of the others are encoded again, and the patch is short', () => {
   let reads = 0
-  const event = () => ({
-    get type() {
-      reads++
-      return 'e'
-    },
-  })
-  const events = Array.from({ length: 100 }, event)
-  const writer = new RowWriter()
-  for (let first = 0; first < 50; first++)
-    writeWorkflowState(RECORDED, { ...EMPTY, events: events.slice(first, first + 51) }, writer)
-  assert.equal(reads, 100)
+  const lists = new Lists()
+  for (let index = 0; index < 900; index++)
+    lists.add(`e${index}`, {
+      type: `e${index}`,
+      get text() {
+        reads++
+        return 'the same in each event'.repeat(5)
+      },
+    })
+  const before = writeWorkflowState(RECORDED, lists.data)
+  reads = 0
+  lists.remove('e0')
+  const after = writeWorkflowState(RECORDED, lists.data)
+  assert.ok(reads < 100, `${reads} events were read`)
+  assert.ok(patchOf(before, after)!.length < 200)
 })
 
 test('the value of a workflow with many pending steps has each of their names once, in order', () => {
