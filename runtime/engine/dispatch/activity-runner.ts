@@ -17,7 +17,7 @@ import type {
   MemberSession,
   Outcome,
 } from '../../../actors/model/command.js'
-import { invocationIn, partsOf, taskAt, taskCount } from '../../../actors/model/large-record.js'
+import { invocationIn, itemIn, partsOf, taskAt, taskCount } from '../../../actors/model/large-record.js'
 import { type InvocationChange, indexesIn, invocationChanges } from '../../../actors/model/list-changes.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
@@ -204,7 +204,13 @@ export class ActivityRunner {
     if (attempts === undefined && invocations.length === 0) return
     if (attempts !== undefined) {
       const all = attempts.all()
-      for (let at = all.length - 1; at >= 0; at--) this.#cancelIfObsolete(instance, attempts, all[at])
+      for (let at = all.length - 1; at >= 0; at--)
+        this.#cancelIfObsolete(
+          instance,
+          attempts,
+          all[at]!,
+          invocationIn(invocations, all[at]!.request.token),
+        )
     }
     // In quarantine, running attempts may end and their results are held, but none begins.
     if (quarantine === undefined)
@@ -215,11 +221,16 @@ export class ActivityRunner {
   #runChanged(instance: ActorWork, changes: readonly InvocationChange[], now: number): void {
     const { record } = instance
     const attempts = this.#attempts.get(record.address)
+    const { invocations } = partsOf(record)
     for (const change of changes) {
       const { before } = change
       if (attempts === undefined || before === undefined) continue
-      for (const index of indexesIn(before, change))
-        this.#cancelIfObsolete(instance, attempts, attempts.get(before.epoch, index))
+      const named = itemIn(invocations, before.id)
+      const invocation = named?.epoch === before.epoch ? named : undefined
+      for (const index of indexesIn(before, change)) {
+        const attempt = attempts.get(before.epoch, index)
+        if (attempt !== undefined) this.#cancelIfObsolete(instance, attempts, attempt, invocation)
+      }
     }
     for (const { after, indexes } of changes)
       if (after !== undefined) this.#dispatch(instance, after, indexes, attempts, now)
@@ -232,13 +243,27 @@ export class ActivityRunner {
     this.#fill(this.#pools.of(address))
   }
 
-  #cancelIfObsolete(instance: ActorWork, attempts: Attempts, attempt: Attempt | undefined): void {
-    if (attempt === undefined || this.#taskOf(instance, attempt.request.token) !== undefined) return
-    attempts.delete(attempt.request.token)
+  /** @param invocation that of the attempt, if the record still has it */
+  #cancelIfObsolete(
+    instance: ActorWork,
+    attempts: Attempts,
+    attempt: Attempt,
+    invocation: Invocation | undefined,
+  ): void {
+    const { token } = attempt.request
+    const task =
+      invocation && instance.record.incarnation === token.incarnation
+        ? taskAt(invocation, token.task)
+        : undefined
+    if (task !== undefined && isDispatchable(task, token)) {
+      const source = this.#activityOf(instance, invocation!)
+      if (source !== undefined && !(task.state === 'ready' && source.policy.once)) return
+    }
+    attempts.delete(token)
     attempt.unpinBlobs()
     if (attempt.isOver) return
     // An attempt that continues on an external worker does not have its signal aborted.
-    if (isElsewhere(instance, attempt.request.token)) attempt.leave()
+    if (task?.state === 'elsewhere' && task.attempt === token.attempt) attempt.leave()
     else attempt.cancel('the actor no longer waits for this activity')
     this.#release(attempt)
   }
@@ -300,16 +325,6 @@ export class ActivityRunner {
   #activityOf(instance: ActorWork, invocation: Invocation): ActivitySource | undefined {
     const of = taskSource(instance.binding.logic.source(invocation.src))
     return of?.kind === 'activity' ? of : undefined
-  }
-
-  /** The task of an attempt; undefined when the record does not contain exactly this attempt. */
-  #taskOf(instance: ActorWork, token: InvocationToken): Task | undefined {
-    if (instance.record.incarnation !== token.incarnation) return undefined
-    const invocation = invocationIn(partsOf(instance.record).invocations, token)
-    const task = invocation && taskAt(invocation, token.task)
-    if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
-    const source = this.#activityOf(instance, invocation)
-    return source === undefined || (task.state === 'ready' && source.policy.once) ? undefined : task
   }
 
   /** Submits the operation that counts the attempts of that member as lost, if its session has ended. */
@@ -504,10 +519,4 @@ function tokenOf(
 
 function isDispatchable(task: Task, token: InvocationToken): boolean {
   return task.attempt === token.attempt && (task.state === 'ready' || task.state === 'started')
-}
-
-function isElsewhere({ record }: ActorWork, token: InvocationToken): boolean {
-  const invocation = invocationIn(partsOf(record).invocations, token)
-  const found = invocation && taskAt(invocation, token.task)
-  return found?.state === 'elsewhere' && found.attempt === token.attempt
 }
