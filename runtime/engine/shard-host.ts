@@ -51,6 +51,7 @@ import { LoopTimer } from './loop-timer.js'
 import { AttributeBackfill } from './maintenance/attribute-backfill.js'
 import { DeadLetterLimiter } from './maintenance/dead-letter-limits.js'
 import { Retention } from './maintenance/retention.js'
+import { MaterializationPace } from './materialization-pace.js'
 import { LostAttempts } from './recovery/lost-attempts.js'
 import { abandon, abandonSent, assertOwned, rollBack } from './recovery/lost-batches.js'
 import type { PendingWorkScan } from './recovery/pending-work-scan.js'
@@ -100,6 +101,7 @@ export class ShardHost {
   #state: 'running' | 'stopping' | 'stopped' | 'failed' = 'running'
   #turning = false
   readonly #loopTimer: LoopTimer
+  readonly #pace = new MaterializationPace()
   readonly #overlap: CommitOverlap
   readonly #idle = new Wakeup()
 
@@ -438,6 +440,7 @@ export class ShardHost {
     this.loadHistory.committed(commit.entries, this.#options.clock.elapsed() - this.#sentOpenedAt, now)
     this.#base = base
     for (const change of commit.records) this.#sources.note(change.index)
+    this.#pace.committed(commit)
     if (holdsDue) this.#sources.committed()
     for (const instance of batch.instances.values()) {
       this.cache.committed(instance, now)
@@ -503,12 +506,15 @@ export class ShardHost {
     this.#idle.notify()
     const sweepAt = this.#state === 'running' ? this.retention.nextAt : Number.POSITIVE_INFINITY
     const waitMs = Math.min(this.#sources.nextAt, sweepAt) - clock.now()
-    this.#loopTimer.in(limits.settleAfterMs, () => this.#materialize())
+    this.#loopTimer.in(Math.max(limits.settleAfterMs, this.#pace.leftMs(clock.elapsed())), () =>
+      this.#materialize(),
+    )
     this.#loopTimer.in(waitMs)
   }
 
   #materialize(): void {
     if (this.isOver || this.#turning || this.#inFlightCommit !== undefined) return
+    this.#pace.materialized(this.#options.clock.elapsed())
     try {
       materializeRows(this.#options)
     } catch (error) {

@@ -103,12 +103,16 @@ const ITEM_BYTES = 64
 export function isSnapshotDue({ record, binding }: ActorInstance): boolean {
   let every = binding.behavior.snapshotEvery
   if (record.seq % every !== 0) return false
-  const parts = partsOf(record)
-  const bytes =
-    (parts.state instanceof SplitBytes ? parts.state.head.length : 0) + itemCount(parts) * ITEM_BYTES
+  const bytes = patchedBytesOf(record)
   if (bytes >= THINNED_BYTES_MIN)
     while (every * SNAPSHOT_BYTES_PER_ENTRY < bytes && every * 2 <= record.seq) every *= 2
   return record.seq % every === 0
+}
+
+/** An estimate of the parts of a record that a commit does not write again: its recorded steps and its lists. */
+export function patchedBytesOf(record: ActorRecord): number {
+  const parts = partsOf(record)
+  return (parts.state instanceof SplitBytes ? parts.state.head.length : 0) + itemCount(parts) * ITEM_BYTES
 }
 
 /** What a step adds to the memory and the commit of a batch that holds `before` already. */
