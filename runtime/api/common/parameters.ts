@@ -137,9 +137,11 @@ function assertFields(verb: VerbName, path: string, value: unknown, schema: Sche
   if (items !== undefined && Array.isArray(value))
     for (const [index, item] of value.entries()) assertFields(verb, `${path}[${index}]`, item, items)
   if (properties === undefined || additionalProperties !== undefined) return
-  for (const [name, field] of Object.entries(value)) {
-    if (Object.hasOwn(properties, name)) assertFields(verb, `${path}.${name}`, field, properties[name]!)
-    else if (field !== undefined && name.length <= NAME_CHARS_MAX) {
+  for (const name of Object.keys(value)) {
+    const field: unknown = Reflect.get(value, name)
+    if (Object.hasOwn(properties, name)) {
+      if (typeof field === 'object') assertFields(verb, `${path}.${name}`, field, properties[name]!)
+    } else if (field !== undefined && name.length <= NAME_CHARS_MAX) {
       const meant = nearMiss(name, Object.keys(properties))
       if (meant === undefined) continue
       throw refusal(

@@ -289,19 +289,24 @@ const DOCUMENTS: ReadonlyMap<string, Document> = new Map([
   [READY_PATH, 'readyz'],
 ])
 
-const routes: readonly (Pick<Verb['http'], 'path' | 'alias' | 'open'> & {
-  name: VerbName | 'blob'
-  method: string
-})[] = [
+const routes = [
   ...verbNames.map(name => ({ name, ...verbOf(name).http })),
   ...['GET', 'PUT'].map(method => ({ name: 'blob' as const, method, path: BLOB_PATH })),
-]
+].map(
+  (route: Pick<Verb['http'], 'path' | 'alias' | 'open'> & { name: VerbName | 'blob'; method: string }) => ({
+    ...route,
+    parts: partsOf(route.path),
+    aliasParts: partsOf(route.alias ?? route.path),
+  }),
+)
+
+const publicRoutes = routes.filter(route => route.open === undefined)
 
 /** Whether these segments are the path of a route other than `/`. */
 export function isRoute(given: readonly string[]): boolean {
   const segments = given.at(-1) === '' ? given.slice(0, -1) : given
   const paths = [...routes.map(route => route.path), ...DOCUMENTS.keys()]
-  return segments.length > 0 && paths.some(path => matches(path, segments))
+  return segments.length > 0 && paths.some(path => matches(partsOf(path), segments))
 }
 
 /** The methods of a path. */
@@ -315,8 +320,10 @@ export interface Route {
 /** @throws HttpRefusal 404 with all routes; 400 for a segment that is not well-formed. */
 function routeOf(path: string, isLocal: boolean): Route {
   const segments = path.split('/').filter((segment, index, all) => segment !== '' || inside(index, all))
-  const here = routes.filter(route => isLocal || route.open === undefined)
-  const found = here.filter(({ path, alias = path }) => matches(path, segments) || matches(alias, segments))
+  const here = isLocal ? routes : publicRoutes
+  const found = here.filter(
+    ({ parts, aliasParts }) => matches(parts, segments) || matches(aliasParts, segments),
+  )
   const document = DOCUMENTS.get(path)
   if (found.length === 0 && document === undefined) {
     const documents = [...DOCUMENTS.keys()].map(one => `GET ${one}`)
@@ -342,7 +349,7 @@ function routeOf(path: string, isLocal: boolean): Route {
           { path, allow, method },
           { allow },
         )
-      return { what: route.name, params: paramsOf(route.path, segments) }
+      return { what: route.name, params: paramsOf(route.parts, segments) }
     },
   }
 }
@@ -352,16 +359,18 @@ function inside(index: number, all: readonly string[]): boolean {
   return index > 0 && index < all.length - 1
 }
 
-function matches(template: string, segments: readonly string[]): boolean {
-  const parts = template.split('/').filter(part => part !== '')
+function partsOf(template: string): readonly string[] {
+  return template.split('/').filter(part => part !== '')
+}
+
+function matches(parts: readonly string[], segments: readonly string[]): boolean {
   return (
     parts.length === segments.length &&
     parts.every((part, index) => (part.startsWith(':') ? segments[index] !== '' : part === segments[index]))
   )
 }
 
-function paramsOf(template: string, segments: readonly string[]): Record<string, string> {
-  const parts = template.split('/').filter(part => part !== '')
+function paramsOf(parts: readonly string[], segments: readonly string[]): Record<string, string> {
   return Object.fromEntries(
     parts.flatMap((part, index) =>
       part.startsWith(':') ? [[part.slice(1), decoded(part.slice(1), segments[index]!)]] : [],
