@@ -334,7 +334,8 @@ function openControl(
   onHandover: ControlOptions['onHandover'],
 ): Promise<ControlSocket> {
   const handler = httpHandler(runtime.api, { ...runtime.handlerDeps, isLocal: true })
-  return openControlSocket({ directory: path ?? DEFAULT_PATH, handler, onHandover, clock, limits, logger })
+  const directory = path ?? DEFAULT_PATH
+  return openControlSocket({ directory, handler, api: runtime.api, onHandover, clock, limits, logger })
 }
 
 /** Imports the inspector lazily. If it cannot start, the runtime is stopped. */

@@ -33,8 +33,9 @@ async function world(t: TestContext, options: ActivityOptions = {}, own?: Work) 
   const server = createServer((request, response) => {
     if (request.url!.startsWith('/private/') && request.headers.authorization !== 'secret')
       return response.writeHead(401).end()
+    const wait = request.url === '/activities/report' ? made.reportsPass : Promise.resolve()
     request.url = request.url!.replace(/^\/private/, '')
-    return made.runtime.handler(request, response)
+    return void wait.then(() => made.runtime.handler(request, response))
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
@@ -48,7 +49,7 @@ async function world(t: TestContext, options: ActivityOptions = {}, own?: Work) 
     }
     return createWorker({ ...('url' in more ? {} : { path }), ...common, ...more } as WorkerOptions)
   }
-  const made = { job, url, logger, worker, start, runtime: await start() }
+  const made = { job, url, logger, worker, start, runtime: await start(), reportsPass: Promise.resolve() }
   t.after(async () => {
     await made.runtime.stop()
     server.close().closeAllConnections()
@@ -90,6 +91,20 @@ test('workers share a queue, each within its concurrency, and metrics show waiti
     await outputs(),
     Array.from({ length: 12 }, (_, n) => new Date(n)),
   )
+})
+
+test('a slot is free before its result is confirmed, but a worker holds at most two leases for each', async t => {
+  const w = await world(t)
+  const outputs = await startJobs(w.runtime, w.job, 6)
+  const { open, opened } = gate()
+  w.reportsPass = opened
+  let begun = 0
+  await using _first = await w.worker(async () => ++begun && 'first', { url: w.url, concurrency: 2 })
+  await until(() => begun >= 4 || undefined)
+  await using _second = await w.worker(async () => 'second')
+  await w.runtime.actor(w.job, '5').output()
+  open()
+  assert.deepEqual(await outputs(), ['first', 'first', 'first', 'first', 'second', 'second'])
 })
 
 test('a stopping worker hands over attempt and heartbeat; the next survives a runtime restart', async t => {

@@ -4,7 +4,8 @@
  * Invariants: the socket is looked up again for each connection, so a restarted runtime is found; a failure of the connection is an
  * `Unavailable` that tells whether the request may have arrived.
  */
-import type { Agent, ClientRequest, IncomingMessage } from 'node:http'
+import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import type { Socket } from 'node:net'
 import { OverloadedError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -37,6 +38,11 @@ export interface WireStream {
   readonly type: string
   readonly chunks: AsyncIterable<Uint8Array>
   readonly close: () => void
+}
+
+export interface Tunnel {
+  readonly socket: Socket
+  readonly headers: IncomingHttpHeaders
 }
 
 export class ControlConnection {
@@ -116,6 +122,33 @@ export class ControlConnection {
         resolve({ status, type: typeOf(incoming), chunks: this.#chunks(incoming), close })
       })
       outgoing.end(wire.body)
+    })
+  }
+
+  /** A connection for another protocol. Undefined if the runtime does not know it. @throws NotRunningError, SilentError */
+  tunnel(target: string): Promise<Tunnel | undefined> {
+    return new Promise((resolve, reject) => {
+      const outgoing = this.#open({ method: 'CONNECT', path: target, headers: {} }, false, error =>
+        error instanceof ConnectionLostError ? resolve(undefined) : reject(error),
+      )
+      if (outgoing === undefined) return
+      const { remoteReplyMsMax } = this.#limits
+      const cancel = this.#clock.after(remoteReplyMsMax, () =>
+        outgoing.destroy(new SilentError(this.#directory, remoteReplyMsMax)),
+      )
+      this.#requests.add(outgoing)
+      outgoing.once('close', () => {
+        this.#requests.delete(outgoing)
+        cancel()
+      })
+      outgoing.once('connect', ({ statusCode, headers }, socket) => {
+        const close = () => void socket.destroy()
+        this.#streams.add(close)
+        socket.once('close', () => this.#streams.delete(close))
+        if (statusCode !== 200) close()
+        resolve(statusCode === 200 ? { socket, headers } : undefined)
+      })
+      outgoing.end()
     })
   }
 

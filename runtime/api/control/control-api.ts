@@ -27,6 +27,7 @@ import {
   PROCESS_HEADER,
 } from '../http/paths.js'
 import { writeRequest } from '../http/write-request.js'
+import { overChannel } from './channel-client.js'
 import { ControlConnection, mayHaveArrived, type WireStream } from './connection.js'
 import { decodeReply, errorIn } from './wire-reply.js'
 
@@ -35,6 +36,8 @@ export interface ControlApiOptions {
   readonly path: string
   readonly clock: Clock
   readonly limits: Limits
+  /** Whether `poll` and `report` share one lasting connection. They then take no signal. */
+  readonly isWorker?: true
 }
 
 export interface ControlApi extends RemoteApi {
@@ -49,7 +52,7 @@ export interface ControlApi extends RemoteApi {
 
 type Input = Readonly<Record<string, unknown>> & { readonly signal?: AbortSignal }
 
-export function controlApi({ path, clock, limits }: ControlApiOptions): ControlApi {
+export function controlApi({ path, clock, limits, isWorker }: ControlApiOptions): ControlApi {
   const connection = new ControlConnection(path, clock, limits)
   const forward = (name: VerbName, input: Input) =>
     verbOf(name).stream === undefined
@@ -68,6 +71,7 @@ export function controlApi({ path, clock, limits }: ControlApiOptions): ControlA
   }
   return {
     ...api,
+    ...(isWorker && overChannel(connection, api, { path, clock, limits })),
     list: async request => {
       await assertFiltersKnown(request)
       return api.list(request ?? {})

@@ -8,6 +8,7 @@
 
 import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import type { RequestListener, Server } from 'node:http'
+import type { Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Limits } from '../../../actors/limits/limits.js'
@@ -15,12 +16,15 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { http } from '../../util/node-http.js'
 import { HANDOVER_PATH, PROCESS_HEADER } from '../http/paths.js'
+import { type ChannelDeps, ChannelServer } from './channel-server.js'
 import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
 
 export interface ControlOptions {
   /** The data directory, held by this runtime. */
   readonly directory: string
   readonly handler: RequestListener
+  /** Serves the channels of workers. Absent: they use HTTP. */
+  readonly api?: ChannelDeps['api']
   /** Called when the given process asks for the directory. Absent: that route does not exist. */
   readonly onHandover?: ((process: string) => void) | undefined
   readonly clock: Clock
@@ -37,15 +41,18 @@ export interface ControlSocket {
 
 /** Never fails: without a socket it logs a warning. */
 export async function openControlSocket(options: ControlOptions): Promise<ControlSocket> {
-  const { directory, logger } = options
+  const { directory, api, limits, logger } = options
+  const channels = api && new ChannelServer({ api, limits, logger })
   const files = controlFiles(directory)
   const problems: string[] = []
   for (const listen of [besideJournal, inTempDirectory]) {
     const server = serverOf(options)
+    if (channels !== undefined)
+      server.on('connect', (request, socket, head) => channels.accept(request, socket as Socket, head))
     try {
       const remove = await listen(server, files, directory)
       server.on('error', error => logger.warn({ error: toErrorValue(error) }, 'the control socket failed'))
-      return socketOn(server, remove, options)
+      return socketOn(server, channels, remove, options)
     } catch (error) {
       server.close()
       problems.push(toErrorValue(error).message)
@@ -128,6 +135,7 @@ function listening(server: Server, path: string): Promise<void> {
 
 function socketOn(
   server: Server,
+  channels: ChannelServer | undefined,
   remove: () => void,
   { clock, limits, logger }: ControlOptions,
 ): ControlSocket {
@@ -135,6 +143,7 @@ function socketOn(
   const retire = () => {
     closed ??= new Promise(resolve => {
       server.close(() => resolve())
+      channels?.retire()
       try {
         remove()
       } catch (error) {
@@ -148,7 +157,10 @@ function socketOn(
     async close() {
       const gone = retire()
       server.closeIdleConnections()
-      const cancel = clock.after(limits.controlCloseMsMax, () => server.closeAllConnections())
+      const cancel = clock.after(limits.controlCloseMsMax, () => {
+        server.closeAllConnections()
+        channels?.destroy()
+      })
       await gone
       cancel()
     },

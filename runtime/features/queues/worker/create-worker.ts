@@ -175,6 +175,7 @@ async function connectionTo(options: WorkerOptions, clock: Clock, limits: Limits
       path: resolve(path),
       clock,
       limits,
+      isWorker: true,
     })
     return { api, close: api.close }
   }

@@ -1,0 +1,117 @@
+/**
+ * The worker's end of its channel (frames.ts). A request goes by HTTP if it is too long for the channel, or if the runtime is of an
+ * earlier release and has none. Errors are those of HTTP on the control socket.
+ */
+
+import type { Socket } from 'node:net'
+import { decode, encode } from '../../../actors/codec/codec.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { ConnectionLostError, type ControlConnection, SilentError } from './connection.js'
+import { BYTES_MAX_HEADER, CHANNEL_TARGET, type ChannelVerb, readFrames, writeFrame } from './frames.js'
+import { errorIn } from './wire-reply.js'
+
+type Verbs = Pick<Api, ChannelVerb>
+
+interface ChannelOptions {
+  /** The runtime's data directory. */
+  readonly path: string
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+interface Waiting {
+  readonly number: number
+  resolve(body: Uint8Array): void
+  reject(error: unknown): void
+  cancelTimer(): void
+}
+
+/** For a caller that passes no signals. The channel closes with the connection. */
+export function overChannel(connection: ControlConnection, byHttp: Verbs, options: ChannelOptions): Verbs {
+  const { limits } = options
+  let opening: Promise<Channel | undefined> | undefined
+  const open = async () => {
+    const tunnel = await connection.tunnel(CHANNEL_TARGET)
+    if (tunnel === undefined) return undefined
+    tunnel.socket.once('close', () => {
+      opening = undefined
+    })
+    return new Channel(tunnel.socket, Number(tunnel.headers[BYTES_MAX_HEADER]), options)
+  }
+  const request = async <Result>(
+    verb: ChannelVerb,
+    input: object,
+    waitMs: number,
+    instead: () => Promise<Result>,
+  ): Promise<Result> => {
+    opening ??= open()
+    const used = opening
+    let channel: Channel | undefined
+    try {
+      channel = await used
+      if (channel === undefined) return await instead()
+    } catch (error) {
+      // The next runtime on the directory may have a channel.
+      if (opening === used) opening = undefined
+      throw error
+    }
+    const body = encode({ verb, input })
+    if (body.length > channel.bytesMax) return instead()
+    const response = Object(decode(await channel.request(body, waitMs + limits.remoteReplyMsMax)))
+    if (response.ok !== true) throw errorIn(response)
+    return response.result
+  }
+  return {
+    poll: input => request('poll', input, input.timeoutMs ?? limits.askTimeoutMs, () => byHttp.poll(input)),
+    report: input => request('report', input, 0, () => byHttp.report(input)),
+  }
+}
+
+class Channel {
+  readonly bytesMax: number
+  readonly #socket: Socket
+  readonly #options: ChannelOptions
+  /** Oldest first. There are few: a poll, and the reports of the last turns. */
+  readonly #waiting: Waiting[] = []
+  #last = 0
+
+  constructor(socket: Socket, bytesMax: number, options: ChannelOptions) {
+    this.bytesMax = bytesMax
+    this.#socket = socket
+    this.#options = options
+    readFrames(socket, options.limits.remoteReplyBytesMax, (number, body) =>
+      this.#take(number)?.resolve(body),
+    )
+    socket.on('error', error => {
+      if (error instanceof RangeError || error instanceof SilentError) this.#rejectAll(error)
+    })
+    socket.once('close', () => this.#rejectAll(new ConnectionLostError(options.path)))
+  }
+
+  /** @throws ConnectionLostError, SilentError */
+  request(body: Uint8Array, replyMsMax: number): Promise<Uint8Array> {
+    const { clock, path } = this.#options
+    return new Promise((resolve, reject) => {
+      if (this.#socket.destroyed) throw new ConnectionLostError(path)
+      this.#last = (this.#last + 1) >>> 0
+      const cancelTimer = clock.after(replyMsMax, () =>
+        this.#socket.destroy(new SilentError(path, replyMsMax)),
+      )
+      this.#waiting.push({ number: this.#last, resolve, reject, cancelTimer })
+      writeFrame(this.#socket, this.#last, body)
+    })
+  }
+
+  #take(number: number): Waiting | undefined {
+    const at = this.#waiting.findIndex(one => one.number === number)
+    const waiting = at === -1 ? undefined : this.#waiting.splice(at, 1)[0]
+    waiting?.cancelTimer()
+    return waiting
+  }
+
+  #rejectAll(error: unknown): void {
+    for (const { number } of [...this.#waiting]) this.#take(number)!.reject(error)
+  }
+}
