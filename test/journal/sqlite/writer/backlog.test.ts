@@ -1,4 +1,4 @@
-/** Slices of materialization: long while no commit waits, short when one does. */
+/** Slices of materialization: long while no commit waits, short when one does, and under load only right after one. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
@@ -6,35 +6,47 @@ import { connect } from '../../../../journal/files/database.js'
 import { journalFiles } from '../../../../journal/files/directory.js'
 import { packSegment } from '../../../../journal/segment/segment.js'
 import { migrate } from '../../../../journal/sqlite/tables/schema.js'
-import { Writer } from '../../../../journal/sqlite/writer/writer.js'
+import { Writer, type WriterDeps } from '../../../../journal/sqlite/writer/writer.js'
 import { CommitMaker, noise } from '../../../support/journal-commits.js'
-import { temporaryDirectory, walSize } from '../../../support/journal-files.js'
+import { openForTest, temporaryDirectory, walSize } from '../../../support/journal-files.js'
+import { until } from '../../../support/until.js'
 
 const ACTORS = 2_000
 
-/** Materializes actors with random keys. Returns the most actors that one slice wrote, and the bytes of all slices. */
-function materialized(t: TestContext, isAwaited: boolean) {
+function opened(t: TestContext, options: Partial<WriterDeps>) {
   const { path, remove } = temporaryDirectory()
   const files = journalFiles(path)
   const db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
   migrate(db, files.journal, false)
-  const deps = { ...files, db, limits, notify: () => {}, isAwaited: () => isAwaited }
-  const writer = new Writer({ ...deps, durability: 'normal' })
+  const writer = new Writer({ ...files, db, limits, durability: 'normal', notify: () => {}, ...options })
   t.after(() => {
     writer.close()
     db.close()
     remove()
   })
-  const keyOf = (n: number) => Buffer.from(noise(16, `${n}`)).toString('hex')
-  const applied = Array.from({ length: ACTORS }, (_, n) => ({ address: `order/${keyOf(n)}` }))
-  writer.commit([packSegment(1, new CommitMaker().make(applied))], undefined)
-  writer.materialize()
+  const maker = new CommitMaker()
+  let number = 0
+  const commit = (actors: number) =>
+    writer.commit([packSegment(++number, maker.make(withRandomKeys(actors, `${number}`)))], undefined)
   const count = db.prepare('SELECT count(*) FROM actor').pluck()
+  return { path, writer, commit, rows: () => count.get() as number }
+}
+
+function withRandomKeys(length: number, seed = '') {
+  const keyOf = (n: number) => Buffer.from(noise(16, `${seed}-${n}`)).toString('hex')
+  return Array.from({ length }, (_, n) => ({ address: `order/${keyOf(n)}` }))
+}
+
+/** Returns the most actors that one slice wrote, and the bytes of all slices. */
+function materialized(t: TestContext, isAwaited: boolean) {
+  const { path, writer, commit, rows } = opened(t, { isAwaited: () => isAwaited })
+  commit(ACTORS)
+  writer.materialize()
   const before = walSize(path)
   let most = 0
-  for (let written = 0; written < ACTORS; written = count.get() as number) {
+  for (let written = 0; written < ACTORS; written = rows()) {
     assert.ok(writer.work())
-    most = Math.max(most, (count.get() as number) - written)
+    most = Math.max(most, rows() - written)
   }
   return { most, bytes: walSize(path) - before }
 }
@@ -43,4 +55,32 @@ test('a waiting commit ends a slice early, and longer slices write less than hal
   const [short, long] = [materialized(t, true), materialized(t, false)]
   assert.ok(short.most <= limits.settleSliceEntriesMax, `${short.most} actors`)
   assert.ok(long.bytes < short.bytes / 2, `${long.bytes} and ${short.bytes} bytes`)
+})
+
+test('while commits are expected, rows are written right after one and not in the pauses', t => {
+  const pauses = { expectsCommit: true, isEnding: true }
+  const { writer, commit, rows } = opened(t, { pauses, limits: { ...limits, unsettledSegmentsMax: 16 } })
+  for (let commits = 0; commits < 19; commits++) {
+    commit(40)
+    const before = rows()
+    while (writer.work());
+    assert.equal(rows(), before)
+  }
+  assert.ok(rows() > 0 && rows() < 16 * 40, `${rows()} actors`)
+  pauses.expectsCommit = false
+  while (writer.work());
+  assert.equal(rows(), 16 * 40)
+})
+
+test('a materialization that commits have begun ends without further commits', async t => {
+  const { path, remove } = temporaryDirectory()
+  const journal = openForTest(path, { ownThread: true, limits: { unsettledSegmentsMax: 16 } })
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  const maker = new CommitMaker()
+  const commits = Array.from({ length: 20 }, (_, n) => maker.make(withRandomKeys(100, `${n}`)))
+  for (const commit of commits) await journal.append(commit)
+  await until(() => journal.backlog().segments <= 4 || undefined)
 })
