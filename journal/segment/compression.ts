@@ -13,6 +13,8 @@ export const COMPRESSED_HEAD_BYTES = LENGTH_AT + 4
 
 /** Less saves too little for the 20 µs that each call takes. */
 const BYTES_MIN = 1024
+/** Writing a page costs less than compressing it. */
+const TEMPORARY_BYTES_MIN = 8192
 /** Below this, setting up takes most of the time, so a better level costs little. */
 const SMALL_BYTES = 4096
 const WINDOW_BITS = 18
@@ -25,7 +27,7 @@ const MARK = COMPRESSED_MARK.readUInt32LE(0)
  * @param isTemporary whether they are deleted soon, so that half the time is worth a tenth more space.
  */
 export function compressed(bytes: Buffer, isTemporary = false): Buffer {
-  if (bytes.length < BYTES_MIN) return bytes
+  if (bytes.length < (isTemporary ? TEMPORARY_BYTES_MIN : BYTES_MIN)) return bytes
   const isSmall = bytes.length < SMALL_BYTES
   const stream = brotliCompressSync(bytes, {
     // Most streams fit in one chunk.
