@@ -33,6 +33,7 @@ export interface ConnectionOptions {
   readonly bytesMax: number | undefined
   /** Whether statements are compiled at their first use. They take half of the memory of a journal that is idle. */
   readonly preparesLazily?: boolean
+  readonly cacheKib?: number
 }
 
 /** @throws SetupError if the file cannot be opened or is not a database. */
@@ -46,7 +47,7 @@ export function connect(file: string, options: ConnectionOptions): Connection {
     })
     try {
       checkVersion(db)
-      db.pragma(`cache_size = -${CACHE_KIB}`)
+      db.pragma(`cache_size = -${options.cacheKib ?? CACHE_KIB}`)
       db.pragma('temp_store = MEMORY')
       if (!options.readOnly) makeWritable(db, options)
       if (options.preparesLazily === true) prepareLazily(db)

@@ -93,16 +93,13 @@ export const indexRow = {
   },
   unpack: (row: Row): RecordIndex => {
     const [value, tags, timerDueAt, retryDueAt, owes, quarantined, retrying, attributes] = row as IndexRow
-    return {
-      value,
-      tags,
-      owes,
-      ...(timerDueAt === undefined ? undefined : { timerDueAt }),
-      ...(retryDueAt === undefined ? undefined : { retryDueAt }),
-      ...(quarantined === undefined ? undefined : { quarantined }),
-      ...(retrying === undefined ? undefined : { retrying }),
-      ...(attributes === undefined ? undefined : { attributes }),
-    }
+    const index: { -readonly [Field in keyof RecordIndex]: RecordIndex[Field] } = { value, tags, owes }
+    if (timerDueAt !== undefined) index.timerDueAt = timerDueAt
+    if (retryDueAt !== undefined) index.retryDueAt = retryDueAt
+    if (quarantined !== undefined) index.quarantined = quarantined
+    if (retrying !== undefined) index.retrying = retrying
+    if (attributes !== undefined) index.attributes = attributes
+    return index
   },
 }
 
@@ -199,8 +196,8 @@ function withoutLists(record: ActorRecord): ActorRecord {
   return fields as unknown as ActorRecord
 }
 
-export function isPatched(bytes: Buffer): boolean {
-  return bytes.readUInt32LE(0) >= PATCHED
+export function isPatched(bytes: Buffer, from = 0): boolean {
+  return bytes.readUInt32LE(from) >= PATCHED
 }
 
 /** Whether a record holds only the changes of its invocations and children. */
@@ -305,18 +302,17 @@ export type RecordHead = Pick<ActorRecord, 'address' | 'version' | 'seq' | 'posi
 const ENTRY_HEAD_FIELDS = entryFields.indexOf('seq') + 1
 const RECORD_HEAD_FIELDS = recordFields.indexOf('status') + 1
 
-/** Called for every command, so the result is built as one literal. */
-export function entryHead(bytes: Buffer): EntryHead {
-  const leading = leadingItems(bytes, ENTRY_HEAD_FIELDS)
-  const [address, seq] = (leading ?? pack(entryFields, unpackEntry(bytes))) as [string, number]
-  return { address, seq }
+/** Called for every command, so it takes the entry's range in `bytes` instead of a view. */
+export function entryHead(bytes: Buffer, from = 0, to = bytes.length): EntryHead {
+  const leading = leadingItems(bytes, ENTRY_HEAD_FIELDS, from)
+  const row = (leading ?? pack(entryFields, unpackEntry(bytes.subarray(from, to)))) as [string, number]
+  return { address: row[0], seq: row[1] }
 }
 
-export function recordHead(bytes: Buffer): RecordHead {
-  const leading = leadingItems(bytes, RECORD_HEAD_FIELDS, RECORD_HEAD_BYTES)
-  const row = leading ?? pack(recordFields, unpackAround(bytes))
-  const [address, , version, seq, position, at, status] = row as RecordHeadRow
-  return { address, version, seq, position, at, status }
+export function recordHead(bytes: Buffer, from = 0): RecordHead {
+  const leading = leadingItems(bytes, RECORD_HEAD_FIELDS, from + RECORD_HEAD_BYTES)
+  const row = (leading ?? pack(recordFields, unpackAround(bytes.subarray(from)))) as RecordHeadRow
+  return { address: row[0], version: row[2], seq: row[3], position: row[4], at: row[5], status: row[6] }
 }
 
 export function incarnationIn(bytes: Buffer): number {
@@ -376,11 +372,11 @@ type Item = string | number
 function leadingItems(bytes: Buffer, count: number, from = 0): readonly Item[] | undefined {
   reader.begin(bytes, from)
   if (reader.listLength() < count) return undefined
-  const items: Item[] = []
-  while (items.length < count) {
+  const items = new Array<Item>(count)
+  for (let at = 0; at < count; at++) {
     const item = reader.next()
     if (item === undefined) return undefined
-    items.push(item)
+    items[at] = item
   }
   return items
 }

@@ -28,6 +28,7 @@ import {
   type EntryHead,
   entryHead,
   indexRow,
+  isPatched,
   publishedRow,
   type RecordHead,
   recordHead,
@@ -320,12 +321,10 @@ const noneBefore: StatesBefore = () => undefined
 
 /** Computes a segment's hashes. `before` is the chain hash of the previous segment. */
 export function sealSegment(packed: PackedSegment, before: Buffer): Segment {
-  const fields = {
-    ...packed,
-    entriesHash: sha256(packed.entries),
-    recordsHash: sha256(packed.records),
-  }
-  return { ...fields, hash: chainHash(before, fields) }
+  const { number, first, last, at, entries, records, hasLetters } = packed
+  const [entriesHash, recordsHash] = [sha256(entries), sha256(records)]
+  const hash = chainHash(before, { number, first, last, at, entriesHash, recordsHash })
+  return { number, first, last, at, entries, records, hasLetters, entriesHash, recordsHash, hash }
 }
 
 export function chainHash(before: Buffer, fields: Omit<SegmentHeader, 'hash'>): Buffer {
@@ -382,26 +381,30 @@ export function unpackPending(bytes: Uint8Array): readonly Command[] {
 }
 
 export function recordsIn(records: Buffer): SegmentRecord[] {
-  const indexes = decode(frameAt(records, INDEXES_AT)) as [unknown[], boolean][]
-  return indexes.map(([index, persistSnapshot], at) => ({
+  return indexesIn(records).map(([index, persistSnapshot], at) => ({
     bytes: recordAt(records, at),
     index: indexRow.unpack(index),
     persistSnapshot,
   }))
 }
 
+function indexesIn(records: Buffer): [index: unknown[], persistSnapshot: boolean][] {
+  return decode(frameAt(records, INDEXES_AT)) as [unknown[], boolean][]
+}
+
 export function contentsOf({ entries, records, hasLetters }: PackedSegment): SegmentContents {
   const { deadLetters, settledLetters } =
     hasLetters === false ? { deadLetters: [], settledLetters: [] } : tailOf(entries)
-  const stored = recordsIn(records)
+  const stored = indexesIn(records)
   const heads: EntryHead[] = []
-  for (let at = 0, count = entryCount(entries); at < count; at++) heads.push(entryHead(frameAt(entries, at)))
+  for (let at = 0, count = entryCount(entries); at < count; at++)
+    heads.push(entryHead(entries, frameStart(entries, at), frameStart(entries, at + 1)))
   return {
     entries: heads,
-    records: stored.map(({ bytes, index, persistSnapshot }) => ({
-      record: recordHead(bytes),
-      index,
-      persistSnapshot,
+    records: stored.map((row, at) => ({
+      record: recordHead(records, frameStart(records, FIRST_RECORD_AT + at)),
+      index: indexRow.unpack(row[0]),
+      persistSnapshot: row[1],
     })),
     deadLetters,
     settledLetters,
@@ -414,6 +417,10 @@ export function firstAddressIn(records: Buffer): Address | undefined {
   // Without records, the frames after the indexes are removals.
   const hasRecords = frameAt(records, INDEXES_AT).length > 1
   return hasRecords ? recordHead(recordAt(records, 0)).address : undefined
+}
+
+export function isPatchedAt(records: Buffer, index: number): boolean {
+  return isPatched(records, frameStart(records, FIRST_RECORD_AT + index))
 }
 
 /** The bytes of the record at an index within its segment, from 0. */

@@ -510,8 +510,7 @@ export class SqliteJournal implements Journal {
   }
 
   #makeVisible({ segment, commit, metadata }: PreparedCommit): void {
-    this.#readers.memTables.add(segment, commit)
-    this.#readers.records.noteCommit(commit)
+    this.#readers.records.noteAdded(this.#readers.memTables.add(segment, commit))
     this.#end = { number: segment.number, position: segment.last }
     this.#metadata = metadata
     if (commit.removals?.isErasure === true) this.#compaction?.runIfDue()

@@ -28,6 +28,7 @@ import {
 } from '../../segment/rows.js'
 import {
   baseAt,
+  isPatchedAt,
   type PackedSegment,
   type RecordContents,
   recordAt,
@@ -83,10 +84,11 @@ export class MemTable {
     this.#before = before
   }
 
+  /** Returns the addresses of the actors that are new in this memtable. */
   add(
     segment: PackedSegment,
     { entries, records, deadLetters, settledLetters, removals, audit }: SegmentContents,
-  ): void {
+  ): Address[] {
     const ordinal = this.segments.push(segment) - 1
     this.bytes += segment.entries.length + segment.records.length
     deadLetters.forEach((letter, at) => {
@@ -95,12 +97,15 @@ export class MemTable {
     })
     for (const { id } of settledLetters) this.settledLetters.add(id)
     if (audit !== undefined) this.audit.push(...withAuditIds(audit, segment.number))
-    for (let at = 0; at < records.length; at++) this.#addRecord(records[at]!, segment, at)
+    const added: Address[] = []
+    for (let at = 0; at < records.length; at++)
+      if (this.#addRecord(records[at]!, segment, at)) added.push(records[at]!.record.address)
     for (let at = 0; at < entries.length; at++) {
       const { address, seq } = entries[at]!
       this.actors.get(address)?.addEntry(seq, ordinal, at)
     }
     if (removals !== undefined) this.#remove(removals, segment, records.length)
+    return added
   }
 
   /** `Journal.removedSince` after these commits, given its value before them. */
@@ -152,16 +157,22 @@ export class MemTable {
     } else if (roots.length > 0) this.#removedSince = Math.min(this.#removedSince, segment.at)
   }
 
-  #addRecord({ record, index, persistSnapshot }: RecordContents, segment: PackedSegment, at: number): void {
+  /** Returns whether the actor is new here. */
+  #addRecord(
+    { record, index, persistSnapshot }: RecordContents,
+    segment: PackedSegment,
+    at: number,
+  ): boolean {
     let actor = this.actors.get(record.address)
     if (actor !== undefined && this.removes(actor.address, actor.position)) {
       this.#replaced.push(actor)
       actor = undefined
     }
     if (record.status !== 'active' && record.at < this.endedSince) this.endedSince = record.at
-    const bytes = recordAt(segment.records, at)
     // A split state is held also if it was written in full, since the next patch is made against that form.
-    const state = isPatched(bytes) || isSplit(record) ? this.#stateOf(record, bytes, actor) : undefined
+    const isHeld = isPatchedAt(segment.records, at) || isSplit(record)
+    const state = isHeld ? this.#stateOf(record, recordAt(segment.records, at), actor) : undefined
+    const isNew = actor === undefined
     if (actor === undefined) {
       actor = new MemTableActor(this.segments, record, index, segment, at)
       this.actors.set(record.address, actor)
@@ -170,6 +181,7 @@ export class MemTable {
     }
     if (state !== undefined) this.statesBytes += actor.holdState(state)
     if (persistSnapshot) actor.keepSnapshot()
+    return isNew
   }
 
   /** Undefined if the patch's base state is damaged. */

@@ -37,13 +37,15 @@ export class MemTables {
     this.#memTables = [new IndexedMemTable(this.#before)]
   }
 
-  add(segment: PackedSegment, contents: SegmentContents): void {
+  /** Returns the addresses of the actors that are new in the active memtable. */
+  add(segment: PackedSegment, contents: SegmentContents): Address[] {
     const current = this.#current
-    current.add(segment, contents)
-    if (contents.removals === undefined) return
+    const added = current.add(segment, contents)
+    if (contents.removals === undefined) return added
     const { roots } = contents.removals
     current.removeLettersOf(roots, this.deadLetters())
     for (const id of this.#rows.lettersOf(roots)) current.settledLetters.add(id)
+    return added
   }
 
   /** Starts a new active memtable, because the writer has begun to materialize the current one. */
@@ -234,12 +236,13 @@ class IndexedMemTable extends MemTable {
     }
   }
 
-  override add(segment: PackedSegment, contents: SegmentContents): void {
-    super.add(segment, contents)
+  override add(segment: PackedSegment, contents: SegmentContents): Address[] {
+    const added = super.add(segment, contents)
     for (const { record, index } of contents.records) {
       pushDue(this.due.timer, record.address, index.timerDueAt)
       pushDue(this.due.retry, record.address, index.retryDueAt)
     }
+    return added
   }
 
   #newest(address: Address): MemTableActor | undefined {

@@ -1,7 +1,7 @@
 /** Reads records as of the last commit: from the memtables, else from the table, else from the last intact snapshot. */
 
 import type { Address } from '../../../actors/model/address.js'
-import type { Commit, StateAt } from '../../../actors/model/commit.js'
+import type { StateAt } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { StoredRecord } from '../../../actors/ports/journal.js'
 import { SNAPSHOTS_KEPT } from '../../common/snapshots.js'
@@ -33,10 +33,9 @@ export class Records {
       this.#filter = new AddressFilter(table, () => memTables().actors(), ADDRESS_FILTER_BYTES_MAX)
   }
 
-  /** Call for each commit that is added to the memtables. */
-  noteCommit({ records }: Pick<Commit, 'records'>): void {
-    if (this.#filter === undefined) return
-    for (const { record } of records) this.#filter.add(record.address)
+  /** Call for each commit, with the actors that it has added to the active memtable. */
+  noteAdded(addresses: readonly Address[]): void {
+    for (const address of addresses) this.#filter?.add(address)
   }
 
   read(address: Address): StoredRecord | undefined {
@@ -148,7 +147,7 @@ export class AddressFilter {
     return false
   }
 
-  /** Must be called for every record of every new commit. */
+  /** Must be called for every actor that a commit adds to a memtable. */
   add(address: Address): void {
     const words = this.#words
     if (words === undefined) return

@@ -4,7 +4,6 @@ import { SetupError, type SetupErrorCode } from '../../../actors/errors/errors.j
 import type { JournalMetadata } from '../../common/journal-metadata.js'
 import { type Durability, translated } from '../../files/database.js'
 import type { JournalFiles } from '../../files/directory.js'
-import type { PackedSegment } from '../../segment/segment.js'
 import type { JournalLimits } from './backlog.js'
 import type { MaintenanceTask, Report } from './journal-writer.js'
 import type { CopierTask } from './wal-copier.js'
@@ -23,11 +22,16 @@ export interface ThreadSetup {
   readonly requests: Int32Array
 }
 
-/** The sizes of a segment's entries and records, which follow each other in the request's `bytes`. */
-export interface SentSegment extends Omit<PackedSegment, 'entries' | 'records'> {
-  readonly entriesBytes: number
-  readonly recordsBytes: number
-}
+/** A `PackedSegment`, whose entries and records follow each other in the request's `bytes`. A list is cloned faster. */
+export type SentSegment = readonly [
+  number: number,
+  first: number,
+  last: number,
+  at: number,
+  hasLetters: boolean | undefined,
+  entriesBytes: number,
+  recordsBytes: number,
+]
 
 export interface CommitRequest {
   readonly kind: 'commit'

@@ -16,6 +16,7 @@ import {
   type CommitRequest,
   errorOf,
   type Message,
+  type SentSegment,
   type ThreadSetup,
   type WriterRequest,
 } from './messages.js'
@@ -341,11 +342,11 @@ function commitRequest(
 ): CommitRequest {
   const total = segments.reduce((sum, { entries, records }) => sum + entries.length + records.length, 0)
   const bytes = Buffer.allocUnsafeSlow(total)
-  let at = 0
-  const sent = segments.map(({ entries, records, ...rest }) => {
-    at += entries.copy(bytes, at)
-    at += records.copy(bytes, at)
-    return { ...rest, entriesBytes: entries.length, recordsBytes: records.length }
+  let end = 0
+  const sent = segments.map(({ number, first, last, at, hasLetters, entries, records }): SentSegment => {
+    end += entries.copy(bytes, end)
+    end += records.copy(bytes, end)
+    return [number, first, last, at, hasLetters, entries.length, records.length]
   })
   return { kind: 'commit', segments: sent, bytes, metadata, ...how }
 }

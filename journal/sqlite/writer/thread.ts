@@ -32,6 +32,9 @@ let journals = 0
 const withWork = new Set<WrittenJournal>()
 let isMaterializing = false
 
+/** Most pages are written once and not read again, and a transaction that splits a page scans the whole cache. */
+const CACHE_KIB = 8 * 1024
+
 class WrittenJournal {
   readonly #setup: ThreadSetup
   readonly #port: MessagePort
@@ -56,7 +59,13 @@ class WrittenJournal {
 
   #connect(): Connection {
     const { files, durability, bytesMax, preparesLazily } = this.#setup
-    return connect(files.journal, { readOnly: false, durability, bytesMax, preparesLazily })
+    return connect(files.journal, {
+      readOnly: false,
+      durability,
+      bytesMax,
+      preparesLazily,
+      cacheKib: CACHE_KIB,
+    })
   }
 
   #newWriter(): Writer {
@@ -252,13 +261,17 @@ class WrittenJournal {
 
 /** A transferred Buffer arrives as a plain Uint8Array. */
 function packedIn(segments: readonly SentSegment[], bytes: Uint8Array): PackedSegment[] {
-  let at = bytes.byteOffset
+  let end = bytes.byteOffset
   const next = (length: number) => {
-    at += length
-    return Buffer.from(bytes.buffer, at - length, length)
+    end += length
+    return Buffer.from(bytes.buffer, end - length, length)
   }
-  return segments.map(({ entriesBytes, recordsBytes, ...rest }) => ({
-    ...rest,
+  return segments.map(([number, first, last, at, hasLetters, entriesBytes, recordsBytes]) => ({
+    number,
+    first,
+    last,
+    at,
+    hasLetters,
     entries: next(entriesBytes),
     records: next(recordsBytes),
   }))
