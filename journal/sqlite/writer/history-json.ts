@@ -4,7 +4,7 @@
  */
 import { toJson } from '../../../actors/codec/codec.js'
 import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
-import type { Command } from '../../../actors/model/command.js'
+import type { Command, Operation } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { commandFields, entryFields, TARGET_AT, tokenFields } from '../../segment/fields.js'
 import { unpackEntry } from '../../segment/rows.js'
@@ -120,7 +120,7 @@ export class HistoryJson {
           this.#put('}')
         )
       default:
-        return false
+        return to.operation(FREQUENT_OPERATIONS)
     }
   }
 
@@ -155,6 +155,9 @@ export class HistoryJson {
 const KINDS = Object.fromEntries(
   Object.keys(commandFields).map(kind => [kind, kind.charCodeAt(0)]),
 ) as Record<Command['kind'], number>
+
+/** Operations that `requestOf` leaves as they are. */
+const FREQUENT_OPERATIONS: readonly Operation['type'][] = ['claim', 'spawn']
 
 /** No other outcome begins with this letter. */
 const APPLIED = ('applied' satisfies JournalEntry['outcome']).charCodeAt(0)
@@ -315,6 +318,25 @@ class JsonWriter {
     }
   }
 
+  /** Writes the next value as an event, if it is an object that begins with one of these types. */
+  operation(types: readonly string[]): boolean {
+    const word = this.#from[this.#at]!
+    const typeAt = this.#at + 2 + 'type'.length
+    if (word <= 0x80 || word > 0x8f || !this.#isText(this.#at + 1, 'type')) return false
+    const type = types.find(one => this.#isText(typeAt, one))
+    if (type === undefined) return false
+    this.#at = typeAt + 1 + type.length
+    this.literal(`{"type":"$${type}"`)
+    return this.#fields(1, word & 0x0f)
+  }
+
+  #isText(at: number, text: string): boolean {
+    if (this.#from[at] !== (0xa0 | text.length)) return false
+    for (let index = 0; index < text.length; index++)
+      if (this.#from[at + 1 + index] !== text.charCodeAt(index)) return false
+    return true
+  }
+
   /** Size of a number or string after its header; -1 for other types. */
   #payloadBytes(word: number): number {
     if ((word & 0xe0) === 0xa0) return word & 0x1f
@@ -365,7 +387,11 @@ class JsonWriter {
 
   #object(count: number): boolean {
     this.literal('{')
-    for (let field = 0; field < count; field++) {
+    return this.#fields(0, count)
+  }
+
+  #fields(from: number, count: number): boolean {
+    for (let field = from; field < count; field++) {
       if (field > 0) this.#to[this.#end++] = COMMA
       if (!this.#key()) return false
       this.#reserve(WORD_BYTES)

@@ -85,6 +85,15 @@ const anyCommand = (value: fc.Arbitrary<unknown>): fc.Arbitrary<Command> => {
       { requiredKeys: ['kind', 'commandId', 'target', 'token', 'outcome'] },
     ),
     fc.record({ kind: fc.constant('timer' as const), ...head, timer: fc.nat() }),
+    fc.record({
+      kind: fc.constant('operator' as const),
+      ...head,
+      order: fc.oneof(
+        token.map(token => ({ type: 'claim', token })),
+        token.map(token => ({ token, type: 'claim' })),
+        value.map(input => ({ type: 'spawn', srcs: ['a'], input })),
+      ),
+    }),
     fc.constant({
       kind: 'operator' as const,
       commandId: 'o',
