@@ -8,18 +8,19 @@ import type { LeasedTask, ReportResult, WorkerReport } from '../../../../actors/
 import type { Limits } from '../../../../actors/limits/limits.js'
 import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limits/limits.js'
 import { readAttemptToken } from '../../../../actors/model/attempt-token.js'
-import type { ActorEvent, Outcome } from '../../../../actors/model/command.js'
+import type { ActorEvent, InvocationToken, Outcome } from '../../../../actors/model/command.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
+import type { Task } from '../../../../actors/model/record.js'
 import { joinTrace } from '../../../../actors/model/trace-context.js'
 import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { admitPayload } from '../../../client/handle/admission.js'
-import { Attempt } from '../../../engine/dispatch/attempt.js'
+import { Attempt, type AttemptDeps } from '../../../engine/dispatch/attempt.js'
 import type { ActivityHooks } from '../../../engine/shared/hooks.js'
 import type { Observer } from '../../../engine/shared/observer.js'
 import type { AttemptRequest } from '../../../engine/step/attempt-commands.js'
 import type { HostLogger } from '../../../util/default-logger.js'
-import type { Reporter } from './reporter.js'
+import type { Reporter, ReportSender } from './reporter.js'
 
 const RENEWALS_PER_LEASE = 3
 
@@ -37,10 +38,15 @@ export interface LeaseDeps {
   closed(attempt: LeasedAttempt): void
 }
 
-export class LeasedAttempt {
+export class LeasedAttempt implements AttemptDeps, ReportSender {
   readonly attempt: Attempt
   /** Its place in the worker's list. */
   index = 0
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly blobs: BlobStore
+  readonly logger: HostLogger
+  readonly hooks: ActivityHooks | undefined
   readonly #task: LeasedTask
   readonly #deps: LeaseDeps
   #unsent: WorkerReport[] = []
@@ -54,33 +60,20 @@ export class LeasedAttempt {
   constructor(task: LeasedTask, source: ActivitySource, deps: LeaseDeps) {
     this.#task = task
     this.#deps = deps
-    const request = attemptRequestOf(task, source)
-    this.attempt = new Attempt(
-      request,
-      {
-        clock: deps.clock,
-        limits: deps.limits,
-        blobs: deps.blobs,
-        logger: deps.logger,
-        hooks: deps.hooks,
-        emit: (_, event) => this.#emit(event),
-        beat: (_, details) => this.#report({ token: task.token, type: 'beat', details }),
-        ended: (_, outcome) => this.#ended(outcome),
-        handedOff: attempt => {
-          attempt.leave()
-          this.#freeSlot()
-          this.#report({ token: task.token, type: 'handOff' })
-        },
-      },
-      deps.observer?.attempt(request),
-    )
+    this.clock = deps.clock
+    this.limits = deps.limits
+    this.blobs = deps.blobs
+    this.logger = deps.logger
+    this.hooks = deps.hooks
+    const request = new LeasedRequest(task, source)
+    this.attempt = new Attempt(request, this, deps.observer?.attempt(request))
     this.#renewed()
   }
 
   /** Returns an attempt that was not started to its queue. */
   release(): void {
     this.attempt.leave()
-    this.#ended(undefined)
+    this.ended(this.attempt, undefined)
   }
 
   /** Aborts the function's signal if it still runs, and reports nothing more. */
@@ -117,7 +110,7 @@ export class LeasedAttempt {
   }
 
   /** Live events are best effort: they are dropped when too many wait or their request fails. */
-  #emit(event: ActorEvent): void {
+  emit(_: Attempt, event: ActorEvent): void {
     const { limits } = this.#deps
     const { token, actor } = this.#task
     if (this.#unsent.length < limits.eventsWaitingMax)
@@ -128,7 +121,17 @@ export class LeasedAttempt {
       })
   }
 
-  #ended(outcome: Outcome | undefined): void {
+  beat(_: Attempt, details: unknown): void {
+    this.#report({ token: this.#task.token, type: 'beat', details })
+  }
+
+  handedOff(): void {
+    this.attempt.leave()
+    this.#freeSlot()
+    this.#report({ token: this.#task.token, type: 'handOff' })
+  }
+
+  ended(_: Attempt, outcome: Outcome | undefined): void {
     const { token, lease } = this.#task
     this.#freeSlot()
     if (outcome === undefined) this.#report({ token, type: 'release', lease })
@@ -147,12 +150,12 @@ export class LeasedAttempt {
 
   #sendNext(): void {
     this.#isSending = this.#unsent.length > 0 && !this.#isClosed
-    if (this.#isSending) return this.#deps.reporter.send(this.#unsent, results => this.#received(results))
+    if (this.#isSending) return this.#deps.reporter.send(this.#unsent, this)
     this.#pauseMs = RECONNECT_INITIAL_MS
     if (this.attempt.isOver) this.close('the attempt has ended')
   }
 
-  #received(results: readonly ReportResult[]): void {
+  received(results: readonly ReportResult[]): void {
     const again = this.#unsent
       .splice(0, results.length)
       .filter((report, at) => !this.#handleResult(report, results[at]!))
@@ -180,23 +183,30 @@ export class LeasedAttempt {
   }
 }
 
-/** The function is the worker's; the policy is that of the actor's definition. */
-function attemptRequestOf(task: LeasedTask, source: ActivitySource): AttemptRequest {
-  const {
-    input,
-    attempt,
-    lastHeartbeat: heartbeat,
-    timeoutMs: attemptMs,
-    heartbeatMs,
-    once,
-    nonRetryable,
-  } = task
-  return {
-    token: readAttemptToken(task.token),
-    task: { input, attempt, state: 'elsewhere', heartbeat },
-    source: { ...source, policy: { ...source.policy, attemptMs, heartbeatMs, once, nonRetryable } },
-    src: task.activity,
-    deadlineAt: Number.POSITIVE_INFINITY,
-    trace: joinTrace(task),
+/** A class, since V8 would allocate the literals of a worker's first batch, and so of all later ones, in the old generation. */
+class LeasedRequest implements AttemptRequest {
+  readonly token: InvocationToken
+  readonly task: Task
+  /** The function is the worker's; the policy is that of the actor's definition. */
+  readonly source: ActivitySource
+  readonly src: string
+  readonly deadlineAt = Number.POSITIVE_INFINITY
+  readonly trace: string | undefined
+
+  constructor(task: LeasedTask, source: ActivitySource) {
+    const {
+      input,
+      attempt,
+      lastHeartbeat: heartbeat,
+      timeoutMs: attemptMs,
+      heartbeatMs,
+      once,
+      nonRetryable,
+    } = task
+    this.token = readAttemptToken(task.token)
+    this.task = { input, attempt, state: 'elsewhere', heartbeat }
+    this.source = { ...source, policy: { ...source.policy, attemptMs, heartbeatMs, once, nonRetryable } }
+    this.src = task.activity
+    this.trace = joinTrace(task)
   }
 }

@@ -12,55 +12,50 @@ export interface ReporterDeps {
   readonly limits: Limits
 }
 
-/** Consecutive reports of one attempt in a request. */
-interface Part {
-  readonly count: number
-  receive(results: readonly ReportResult[]): void
+export interface ReportSender {
+  /** Gets a result for each report that was sent, also if the request has failed. */
+  received(results: readonly ReportResult[]): void
 }
 
 export class Reporter {
   readonly #deps: ReporterDeps
   #reports: WorkerReport[] = []
-  #parts: Part[] = []
+  /** Of each report. Those of one sender are consecutive. */
+  #senders: ReportSender[] = []
   #bytes = 0
 
   constructor(deps: ReporterDeps) {
     this.#deps = deps
   }
 
-  /**
-   * Sends the first of the reports and as many more as fit the same request, so that they arrive in order.
-   * @param receive gets a result for each report that was sent, also if the request fails
-   */
-  send(reports: readonly WorkerReport[], receive: Part['receive']): void {
+  /** Sends the first of the reports and as many more as fit the same request, so that they arrive in order. */
+  send(reports: readonly WorkerReport[], sender: ReportSender): void {
     const { clock, limits } = this.#deps
-    let count = 0
     for (const report of reports) {
       const bytes = encodedLength(report)
       if (this.#reports.length >= limits.queueBatchMax || this.#bytes + bytes > limits.payloadBytesMax) {
-        if (count > 0) break
+        if (this.#senders.at(-1) === sender) break
         void this.#flush()
       }
       if (this.#reports.length === 0) clock.soon(() => void this.#flush())
       this.#bytes += bytes
       this.#reports.push(report)
-      count++
+      this.#senders.push(sender)
     }
-    this.#parts.push({ count, receive })
   }
 
   async #flush(): Promise<void> {
     const reports = this.#reports
-    const parts = this.#parts
+    const senders = this.#senders
     if (reports.length === 0) return
     this.#reports = []
-    this.#parts = []
+    this.#senders = []
     this.#bytes = 0
     const results = await this.#request(reports)
-    let from = 0
-    for (const { count, receive } of parts) {
-      receive(results.slice(from, from + count))
-      from += count
+    for (let from = 0, to = 1; from < senders.length; to++) {
+      if (senders[to] === senders[from]) continue
+      senders[from]!.received(results.slice(from, to))
+      from = to
     }
   }
 
