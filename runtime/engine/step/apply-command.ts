@@ -467,10 +467,12 @@ function isSameValue(one: unknown, other: unknown): boolean {
   if (!isNested(one) || !isNested(other)) return false
   const keys = Object.keys(one)
   const others = Object.keys(other)
-  return (
-    keys.length === others.length &&
-    keys.every((key, index) => key === others[index] && isSameValue(one[key], other[key]))
-  )
+  if (keys.length !== others.length) return false
+  for (let index = 0; index < keys.length; index++) {
+    const key = keys[index]!
+    if (key !== others[index] || !isSameValue(one[key], other[key])) return false
+  }
+  return true
 }
 
 function isNested(value: unknown): value is Readonly<Record<string, unknown>> {
