@@ -4,12 +4,7 @@
  */
 
 import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
-import {
-  DeadLetterNotFoundError,
-  type ErrorValue,
-  NotStartedError,
-  type PerdureError,
-} from '../../../actors/errors/errors.js'
+import { DeadLetterNotFoundError, type ErrorValue, type PerdureError } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
@@ -35,7 +30,7 @@ import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
 import type { Bindings } from '../step/bindings.js'
 import { droppingBaggage } from '../step/carried-trace.js'
-import { callerVersionFor, implicitStartFor } from '../step/create-actor.js'
+import { callerVersionFor, implicitStartFor, NotStarted } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
 import { AUDIT_FORMAT, auditRecordOf, isSameRetry, withoutCaller } from './audit-records.js'
@@ -275,7 +270,7 @@ export class Batch {
 
   #send(command: Command): void {
     if (this.#deps.isHere?.(command.target) === false) this.#sent.push(this.#withCallerVersion(command))
-    else this.pending.push(command)
+    else this.pending.pushSent(command)
   }
 
   /** The owner of the other shard may start actors on another version. */
@@ -290,8 +285,7 @@ export class Batch {
     const application = this.#tryApply(
       version !== undefined && command.kind === 'start' ? { ...command, version } : command,
     )
-    if (application.kind !== 'refused' || !(application.error instanceof NotStartedError))
-      return { application }
+    if (!(application instanceof NotStarted)) return { application }
     const implicitStart = this.#startImplicitly(command, version)
     if (implicitStart === undefined) return { application }
     // The dead letter holds the original message, not the start derived from it.

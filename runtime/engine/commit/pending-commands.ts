@@ -33,8 +33,12 @@ export class PendingCommands {
     return this.#bytes
   }
 
-  push(command: Command): void {
-    const weight = encodedLength(command)
+  /** For a command that a step has sent. Most are alone here and are stepped at once; such a one is not measured, and counts no bytes. */
+  pushSent(command: Command): void {
+    this.push(command, this.size === 0 ? 0 : encodedLength(command))
+  }
+
+  push(command: Command, weight = encodedLength(command)): void {
     this.#commands.push(command)
     this.#weights.push(weight)
     this.#bytes += weight

@@ -5,7 +5,7 @@
 
 import { decode, encodePayload } from '../../../actors/codec/codec.js'
 import { NotStartedError } from '../../../actors/errors/errors.js'
-import { addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
+import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
 import type { Command, OperatorCommand, StartCommand } from '../../../actors/model/command.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
@@ -69,19 +69,24 @@ export function rootCreation(
   }
   // The message was for an earlier instance, and no sender waits for it.
   if (command.kind === 'message' && command.instance !== undefined) return { kind: 'dropped' }
-  if (command.kind === 'message' || isExternalOperation(command))
-    return { kind: 'refused', error: notFound(command.target) }
+  if (command.kind === 'message' || isExternalOperation(command)) return new NotStarted(command.target)
   return { kind: 'dropped' }
 }
 
-/** Without a stack, which costs as much as a step: every actor that is created by its first message comes this way. */
-function notFound(address: string): NotStartedError {
-  const { stackTraceLimit } = Error
-  // An assignment would throw under `--frozen-intrinsics`.
-  Reflect.set(Error, 'stackTraceLimit', 0)
-  const error = new NotStartedError(address)
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
-  return error
+/** The refusal of a command without an actor. Most of these start one instead, so the error is created when it is read. */
+export class NotStarted {
+  readonly kind = 'refused'
+  readonly #address: Address
+  #error: NotStartedError | undefined
+
+  constructor(address: Address) {
+    this.#address = address
+  }
+
+  get error(): NotStartedError {
+    this.#error ??= new NotStartedError(this.#address)
+    return this.#error
+  }
 }
 
 export function childCreation(
