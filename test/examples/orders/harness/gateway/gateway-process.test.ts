@@ -109,6 +109,19 @@ describe('the payment gateway, in its own process', () => {
       assert.deepEqual(await charge('o-6'), { failure: 'CardDeclined', moved: false })
     })
 
+    it("rejects with the signal's reason when a request is aborted, or was before", async () => {
+      await gateway.misbehave({ hang: 1 })
+      const { requests } = await countLedger(ledger)
+      const stop = new AbortController()
+      const request = { key: 'o-10', orderId: 'o-10', amount: 5 }
+      const charging = client.charge(request, stop.signal)
+      await until(async () => (await countLedger(ledger)).requests > requests || undefined)
+      const reason = new Error('the order was cancelled')
+      stop.abort(reason)
+      await assert.rejects(charging, error => error === reason)
+      await assert.rejects(client.charge(request, stop.signal), error => error === reason)
+    })
+
     it('drops the connection, before or after it charges', async () => {
       await gateway.misbehave({ drop: 1 })
       const met = await Promise.all(Array.from({ length: 12 }, (_, nth) => charge(`o-7-${nth}`)))
