@@ -4,8 +4,9 @@
  */
 import type { Connection, Statement } from '../../files/database.js'
 
-/** Rows in the largest statement. Half as many in the next, and so on. */
 export const GROUP_ROWS_MAX = 32
+/** Few, since each journal compiles a statement for each. */
+const GROUP_SIZES = [GROUP_ROWS_MAX, 6, 1]
 
 export class GroupedInsert {
   readonly #db: Connection
@@ -26,14 +27,15 @@ export class GroupedInsert {
   /** Returns the rows of a `RETURNING` clause, in any order. @param values of all rows, one row after the other. */
   run(values: readonly unknown[]): unknown[][] {
     const returned: unknown[][] = []
-    for (let at = 0, rows = GROUP_ROWS_MAX; at < values.length; at += rows * this.#columns) {
-      while (at + rows * this.#columns > values.length) rows /= 2
-      const statement = this.#statement(rows)
-      // Arguments are bound faster than the items of an array.
-      const group = values.slice(at, at + rows * this.#columns)
-      if (statement.reader) returned.push(...(statement.raw().all(...group) as unknown[][]))
-      else statement.run(...group)
-    }
+    let at = 0
+    for (const rows of GROUP_SIZES)
+      for (const length = rows * this.#columns; at + length <= values.length; at += length) {
+        const statement = this.#statement(rows)
+        // Arguments are bound faster than the items of an array.
+        const group = values.slice(at, at + length)
+        if (statement.reader) returned.push(...(statement.raw().all(...group) as unknown[][]))
+        else statement.run(...group)
+      }
     return returned
   }
 
