@@ -54,6 +54,7 @@
  *    Commits in the table `new_segment`, compressed segments and records (journal/sqlite/tables/segment-table.ts), and the short form
  *    of history pages: only in journals and checkpoints of schema 12.
  *    Patched records that hold the changes of their invocations and children (journal/segment/changed-lists.ts).
+ *    A request `fork` without its restore point, which an older owner refuses unless it has the original actor.
  *    `ActorRecord.cancelled`; `worker` of the operation `claim` and of a failure. Older members ignore it in polls and grants.
  *    `Command.caller` and `Commit.audit` (audit.ts), and the request `audit` between members. Older members ignore the header `Perdure-Caller`
  *    and `caller` in requests, so those are sent at once.

@@ -20,7 +20,12 @@ import type {
   StartReply,
   Stats,
 } from '../../../actors/contract/views.js'
-import { InvalidEventError, UnavailableError } from '../../../actors/errors/errors.js'
+import {
+  InvalidEventError,
+  PerdureError,
+  TooLargeError,
+  UnavailableError,
+} from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, addressOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
@@ -89,6 +94,24 @@ export type ClusterApi = RemoteApi &
 
 type Waiting = Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>
 
+/** A restore point that does not fit a message is left out. The shard's owner then reads it, since a reply may have several parts. */
+async function forkAt(
+  requests: ShardRequests,
+  shard: number,
+  request: Input<'fork'>,
+  point: unknown,
+): ReturnType<Api['fork']> {
+  try {
+    return await requests.of(shard, 'fork', { ...request, point })
+  } catch (tooLarge) {
+    if (!(tooLarge instanceof TooLargeError)) throw tooLarge
+    return requests.of<Awaited<ReturnType<Api['fork']>>>(shard, 'fork', request).catch(error => {
+      // An owner of an earlier release looks for the actor in its own shard.
+      throw error instanceof PerdureError && error.code === 'NotFound' ? tooLarge : error
+    })
+  }
+}
+
 function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
   const requests = new ShardRequests(wire, limits)
   const ofOwner = forwardingApi((name, input) => requests.ofOwner(name, input))
@@ -99,7 +122,7 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
     ...summariesOfAllShards(requests, limits),
     fork: async request => {
       const shard = wire.shardOf(addressOf(typeOf(request.address), request.key))
-      return requests.of(shard, 'fork', { ...request, point: await ofOwner.restorePoint(request) })
+      return forkAt(requests, shard, request, await ofOwner.restorePoint(request))
     },
     ...statusVerbs(wire, requests, () => api),
     // An owner of an earlier release would ignore `before` and `last`.

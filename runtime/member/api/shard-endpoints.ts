@@ -34,7 +34,7 @@ import { MemberActors } from './member-actors.js'
 export interface ShardEndpointsDeps {
   readonly client: ClusterClient
   /** Of the whole cluster. */
-  readonly api: Pick<Api, 'doctor'>
+  readonly api: Pick<Api, 'doctor' | 'restorePoint'>
   readonly bindings: Bindings
   readonly about: About
   readonly clock: Clock
@@ -79,6 +79,7 @@ export class ShardEndpoints {
     const isStillOwned = () => host.isStillOwned
     const verbs = new ShardVerbs(api, {
       service,
+      cluster: this.#deps.api,
       isStillOwned,
       queues: host.queues,
       heldForCode: host.heldForCode,
@@ -122,6 +123,8 @@ export class ShardEndpoints {
 /** The verbs that a single shard can answer. */
 const SHARD_VERBS = verbNames.filter(name => ['owner', 'shards'].includes(verbOf(name).servedBy ?? ''))
 
+type ForkRequest = Parameters<Api['fork']>[0] & { readonly point?: unknown }
+
 /** The sender of a request. `reply` may be called several times. */
 interface Requester {
   readonly subject: string
@@ -130,6 +133,7 @@ interface Requester {
 
 export interface ShardVerbsDeps {
   readonly service: FeedDeps['service']
+  readonly cluster: Pick<Api, 'restorePoint'>
   readonly isStillOwned: FeedDeps['isStillOwned']
   readonly blobs: Pick<ShardBlobs, 'handle'>
   readonly queues: Pick<ShardQueues, 'receive'>
@@ -194,6 +198,7 @@ class ShardVerbs {
   #result(verb: string, request: unknown): Promise<unknown> {
     if (verb === QUEUE_VERB) return this.#deps.queues.receive(request as QueueMessage)
     if (verb === BLOBS_VERB) return this.#aboutBlobs(request as BlobRequest)
+    if (verb === 'fork') return this.#fork(request as ForkRequest)
     if (!isShardVerb(verb))
       throw new PerdureError(
         'InvalidEvent',
@@ -201,6 +206,12 @@ class ShardVerbs {
       )
     const call = this.#api[verb] as (request: unknown) => Promise<unknown>
     return call.call(this.#api, request)
+  }
+
+  /** The request lacks a restore point that is larger than a message. */
+  async #fork(request: ForkRequest): Promise<unknown> {
+    const point = request.point ?? (await this.#deps.cluster.restorePoint(request))
+    return this.#api.fork({ ...request, point } as ForkRequest)
   }
 
   /** A former owner does not know what its successor holds. */
