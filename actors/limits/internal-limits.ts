@@ -97,7 +97,7 @@ export const internalLimits = {
   patchedStateBytesMin: 4 * 1024,
   /** Bytes of complete states kept in memory until their commits are materialized. */
   unsettledStatesBytesMax: 64 * 1024 * 1024,
-  /** Consecutive patches of one actor's state in a cluster's log. */
+  /** Consecutive patches of one actor's state in a cluster's log. Records above 128 KiB may have more. */
   logPatchesMax: 64,
 
   // Cluster

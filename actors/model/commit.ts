@@ -179,8 +179,8 @@ export type StatesBefore = (address: Address) => StateAt | undefined
  * A commit as it is read from the log of a cluster. The record of a large state may hold only a patch against the state after the previous
  * commit, with the digest of that state, and only the changes of long lists. Everything but the records can be read without it.
  *
- * A state is written in full after a claim of the shard, with a persisted snapshot, after `logPatchesMax` patches in a row, and when the patches
- * have grown larger than the state itself.
+ * A state is written in full after a claim of the shard, with a persisted snapshot, after `logPatchesMax` patches in a row (more for
+ * a very large one), and when the patches have grown larger than the state itself.
  */
 export interface LoggedCommit extends Omit<Commit, 'records'> {
   /**

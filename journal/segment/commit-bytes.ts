@@ -43,6 +43,8 @@ import {
 
 /** Actors of a shard whose states are written to the log as patches. */
 const PATCHED_ACTORS_MAX = 10_000
+/** Larger records get longer chains, so that writing them in full adds at most that much for each patch. */
+const FULL_BYTES_PER_PATCH = 2 * 1024
 
 const frames = new FrameWriter()
 
@@ -207,7 +209,8 @@ class PatchChains {
   /** Whether the actor's next record may be a patch. */
   mayProceed(address: Address): boolean {
     const chain = this.#chains.get(address)
-    return chain !== undefined && chain.patches < limits.logPatchesMax && chain.patchBytes < chain.fullBytes
+    if (chain === undefined || chain.patchBytes >= chain.fullBytes) return false
+    return chain.patches < Math.max(limits.logPatchesMax, chain.fullBytes / FULL_BYTES_PER_PATCH)
   }
 
   wroteFull(address: Address, bytes: number): void {
