@@ -3,6 +3,7 @@
  * are plain. At the first value that is not, `write` returns false and removes what it has written. The bytes are the same as msgpackr's.
  */
 import { prototypeHere } from '../util/realm.js'
+import { type EncodedGroup, GROUP_ITEMS, groupsOf, KEPT_ITEMS_MIN } from './kept-list.js'
 import { wordsOfKey } from './known-keys.js'
 
 const INITIAL_BYTES = 16 * 1024
@@ -161,7 +162,26 @@ export class PlainWriter {
 
   #list(items: readonly unknown[], depth: number): boolean {
     this.#head(items.length, 0x90, 0xdc)
+    const groups = items.length < KEPT_ITEMS_MIN ? undefined : groupsOf(items)
+    if (groups !== undefined) return this.#groups(items, groups, depth)
     for (let index = 0; index < items.length; index++) if (!this.#value(items[index], depth + 1)) return false
+    return true
+  }
+
+  /** Writes the items of a list that keeps their bytes (kept-list.ts). */
+  #groups(items: readonly unknown[], groups: (EncodedGroup | undefined)[], depth: number): boolean {
+    const levels = this.#levels - depth
+    for (let first = 0; first < items.length; first += GROUP_ITEMS) {
+      const known = groups[first / GROUP_ITEMS]
+      if (known !== undefined && known.levels <= levels) {
+        this.writeBytes(known.bytes)
+        continue
+      }
+      const start = this.#end
+      for (const item of items.slice(first, first + GROUP_ITEMS))
+        if (!this.#value(item, depth + 1)) return false
+      groups[first / GROUP_ITEMS] = { bytes: this.since(start), levels }
+    }
     return true
   }
 

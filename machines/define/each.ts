@@ -21,6 +21,7 @@ import {
   stopChild,
 } from 'xstate'
 import { toErrorValue } from '../../actors/codec/codec.js'
+import { keptUpTo, keptWith } from '../../actors/codec/kept-list.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import { behavior } from '../../actors/model/definition.js'
@@ -160,7 +161,7 @@ function eachChild(child: AnyActorLogic, concurrency: number, structure: object)
           const input = waiting[waiting.length - 1 - index]
           enqueue.spawnChild('item', { id: String(started + index), input } as never)
         }
-        enqueue.assign({ started: started + count, waiting: waiting.slice(0, waiting.length - count) })
+        enqueue.assign({ started: started + count, waiting: keptUpTo(waiting, waiting.length - count) })
       }),
       /** Leaves only the running children to wait for. */
       cancel: assign(({ context: { results, started } }) => ({
@@ -206,7 +207,7 @@ function eachChild(child: AnyActorLogic, concurrency: number, structure: object)
       },
       done: { type: 'final' },
     },
-    output: ({ context }) => context.results,
+    output: ({ context }) => [...context.results],
   })
   return withStructure(machine, structure)
 }
@@ -263,5 +264,5 @@ export function withCleanUp(actor: AnyActorLogic, source: Source): Source {
 }
 
 function ended({ results, ended }: Context, { actorId }: Ended, result: PromiseSettledResult<unknown>) {
-  return { ended: ended + 1, results: results.with(Number(actorId), result) }
+  return { ended: ended + 1, results: keptWith(results, Number(actorId), result) }
 }

@@ -1,0 +1,42 @@
+/**
+ * Long lists of which each step changes one item, and whose items are never changed in place. They are plain arrays, but keep
+ * the bytes of their items in groups, and pass them on to the lists that are made from them. So a writer encodes only the groups
+ * that differ. Never give such a list to user code.
+ */
+
+export const GROUP_ITEMS = 64
+/** Shorter lists are encoded as any other. */
+export const KEPT_ITEMS_MIN = 4 * GROUP_ITEMS
+
+export interface EncodedGroup {
+  readonly bytes: Uint8Array
+  /** Its items fit into that many levels of nesting. */
+  readonly levels: number
+}
+
+/** A writer fills in those that are missing. */
+type Groups = (EncodedGroup | undefined)[]
+
+const groupsByList = new WeakMap<readonly unknown[], Groups>()
+
+export function groupsOf(list: readonly unknown[]): Groups | undefined {
+  return groupsByList.get(list)
+}
+
+/** As `list.with`. */
+export function keptWith<Item>(list: readonly Item[], index: number, item: Item): readonly Item[] {
+  return kept(list.with(index, item), list, index)
+}
+
+/** As `list.slice(0, length)`. */
+export function keptUpTo<Item>(list: readonly Item[], length: number): readonly Item[] {
+  return kept(list.slice(0, length), list, length)
+}
+
+function kept<Item>(list: readonly Item[], before: readonly Item[], changedAt: number): readonly Item[] {
+  if (list.length < KEPT_ITEMS_MIN) return list
+  const groups = groupsByList.get(before)?.slice(0, Math.ceil(list.length / GROUP_ITEMS)) ?? []
+  groups[Math.floor(changedAt / GROUP_ITEMS)] = undefined
+  groupsByList.set(list, groups)
+  return list
+}
