@@ -114,6 +114,14 @@ export function itemCount({ invocations, children }: RecordLists): number {
   return invocations.mapGroups(countTasks).reduce((sum, count) => sum + count, sizeOf(children))
 }
 
+/** The lowest `position` among the invocations; Infinity if there are none. */
+export function firstPosition(invocations: ById<Invocation>): number {
+  if (invocations instanceof VersionedMap) return Math.min(...invocations.mapGroups(firstPosition))
+  let first = Number.POSITIVE_INFINITY
+  for (const { position } of invocations) first = Math.min(first, position)
+  return first
+}
+
 function countTasks(invocations: readonly Invocation[]): number {
   let count = 0
   for (let at = 0; at < invocations.length; at++) count += taskCount(invocations[at]!)

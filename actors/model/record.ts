@@ -58,6 +58,12 @@ export function isRetrying({ invocations }: Pick<ActorRecord, 'invocations'>): b
   return invocations.some(({ tasks }) => tasks.some(({ state }) => state === 'waiting'))
 }
 
+/** When the engine must act for a task: to begin its next attempt, or to end one that is too late. Undefined: never. */
+export function dueAtOf({ state, dueAt }: Task, invocation: Invocation): number | undefined {
+  if (state === 'waiting' || state === 'elsewhere') return dueAt
+  return state === 'asked' || state === 'offered' ? invocation.deadlineAt : undefined
+}
+
 export interface Quarantine {
   readonly reason: string
   /** `at` of the entry that began it. */

@@ -1,7 +1,7 @@
 /** Derives the index fields of a record. */
 import type { RecordIndex } from '../../../actors/model/commit.js'
 import { type ById, earliestTasks, partsOf } from '../../../actors/model/large-record.js'
-import type { ActorRecord, Invocation } from '../../../actors/model/record.js'
+import { type ActorRecord, dueAtOf, type Invocation } from '../../../actors/model/record.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Writable } from '../step/draft.js'
@@ -50,13 +50,11 @@ function workOf(invocations: readonly Invocation[]): Work {
   for (const invocation of invocations) {
     const tasks = earliestTasks(invocation)
     owes ||= tasks.length === 0
-    for (const { state, dueAt } of tasks) {
+    for (const task of tasks) {
       // A linked actor reports its own end, so waiting for it is not pending work.
-      owes ||= state !== 'linked'
-      isRetrying ||= state === 'waiting'
-      if (state === 'waiting' || state === 'elsewhere') retryDueAt = Math.min(retryDueAt, dueAt!)
-      else if (state === 'asked' || state === 'offered')
-        retryDueAt = Math.min(retryDueAt, invocation.deadlineAt)
+      owes ||= task.state !== 'linked'
+      isRetrying ||= task.state === 'waiting'
+      retryDueAt = Math.min(retryDueAt, dueAtOf(task, invocation) ?? retryDueAt)
     }
   }
   return { owes, isRetrying, retryDueAt }

@@ -8,7 +8,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { RecordIndex } from '../../../actors/model/commit.js'
-import type { Invocation, Timer } from '../../../actors/model/record.js'
+import { dueAtOf, type Invocation, type Timer } from '../../../actors/model/record.js'
 import { compareSortKeys, type TimerSortKey } from '../../../actors/model/sort-key.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { ActorInstance } from '../step/actor-instance.js'
@@ -137,42 +137,32 @@ export function earlyRetries(instance: ActorInstance): readonly Command[] {
 }
 
 function invocationDue(instance: ActorInstance, invocation: Invocation, until: number): readonly Command[] {
-  const { address, incarnation } = instance.record
   const commands: Command[] = []
-  for (const [index, task] of invocation.tasks.entries()) {
-    const token = {
-      actor: address,
-      incarnation,
-      id: invocation.id,
-      epoch: invocation.epoch,
-      task: index,
-      attempt: task.attempt,
-    }
-    const envelope = {
-      commandId: `${idempotencyKeyOf(token)}.due.${task.attempt}`,
-      sender: address,
-      target: address,
-      ...carried(invocation.trace),
-    }
-    if (task.state === 'waiting' && task.dueAt! <= until)
-      commands.push({ ...envelope, kind: 'operator', order: { type: 'attempt', token } })
-    if (task.state === 'elsewhere' && task.dueAt! <= until)
-      commands.push({
-        ...envelope,
-        kind: 'result',
-        token,
-        outcome: { status: 'error', ...overdue(task, invocation, policyOf(instance, invocation)?.once) },
-      })
-    if (task.state === 'offered' && invocation.deadlineAt <= until)
-      commands.push({ ...envelope, kind: 'result', token, outcome: TOO_LATE })
-    if (task.state === 'asked' && invocation.deadlineAt <= until) {
-      const error = {
-        name: 'Timeout',
-        message: `no answer within ${invocation.deadlineAt - invocation.startedAt} ms`,
-        code: 'Timeout',
-      }
-      commands.push({ ...envelope, kind: 'result', token, outcome: { status: 'error', error, retry: false } })
-    }
+  const { tasks } = invocation
+  for (let index = 0; index < tasks.length; index++) {
+    const dueAt = dueAtOf(tasks[index]!, invocation)
+    if (dueAt !== undefined && dueAt <= until) commands.push(dueCommand(instance, invocation, index))
   }
   return commands
+}
+
+function dueCommand(instance: ActorInstance, invocation: Invocation, index: number): Command {
+  const { address, incarnation } = instance.record
+  const { id, epoch, tasks, trace, startedAt, deadlineAt } = invocation
+  const task = tasks[index]!
+  const token = { actor: address, incarnation, id, epoch, task: index, attempt: task.attempt }
+  const envelope = {
+    commandId: `${idempotencyKeyOf(token)}.due.${task.attempt}`,
+    sender: address,
+    target: address,
+    ...carried(trace),
+  }
+  if (task.state === 'waiting') return { ...envelope, kind: 'operator', order: { type: 'attempt', token } }
+  if (task.state === 'offered') return { ...envelope, kind: 'result', token, outcome: TOO_LATE }
+  if (task.state === 'elsewhere') {
+    const failure = overdue(task, invocation, policyOf(instance, invocation)?.once)
+    return { ...envelope, kind: 'result', token, outcome: { status: 'error', ...failure } }
+  }
+  const error = { name: 'Timeout', message: `no answer within ${deadlineAt - startedAt} ms`, code: 'Timeout' }
+  return { ...envelope, kind: 'result', token, outcome: { status: 'error', error, retry: false } }
 }

@@ -17,6 +17,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, OperatorCommand } from '../../../actors/model/command.js'
 import type { Commit, Loss } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
+import { firstPosition, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { currentTask } from '../step/apply-result.js'
@@ -100,10 +101,15 @@ export class LostAttempts {
     return own + this.needed(record, invocation).length
   }
 
+  /** Whether any invocation is older than a loss. */
+  #concerns(record: ActorRecord): boolean {
+    return this.times(record, { position: firstPosition(partsOf(record).invocations) }) > 0
+  }
+
   /** Whether the actor has losses to count. */
   holds(actor: ActorWork): boolean {
     const { record } = actor
-    if (record.status !== 'active') return false
+    if (record.status !== 'active' || !this.#concerns(record)) return false
     return record.invocations.some(one => this.times(record, one) > 0 && policyOf(actor, one) !== undefined)
   }
 
@@ -130,7 +136,7 @@ export class LostAttempts {
 
   operation(record: ActorRecord): OperatorCommand {
     const { address } = record
-    const position = Math.min(...record.invocations.map(one => one.position))
+    const position = firstPosition(partsOf(record).invocations)
     const lost = this.needed(record, { position }).map(loss => loss.until)
     if (position <= this.until) lost.push(this.until)
     const until = lost.pop() ?? 0
@@ -159,7 +165,7 @@ export class LostAttempts {
   /** The actor with its losses counted. Leaves out the invocations whose attempts may not begin yet. */
   counted(actor: ActorWork): ActorWork {
     const { record, binding } = actor
-    if (this.isOver || !record.invocations.some(one => this.times(record, one) > 0)) return actor
+    if (this.isOver || !this.#concerns(record)) return actor
     if (record.address <= this.#begun)
       return withLosses(this.#withoutEnded(actor), this.#formats, one => this.times(record, one))
     const invocations = record.invocations.filter(one => this.times(record, one) === 0)
