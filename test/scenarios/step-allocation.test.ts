@@ -14,7 +14,7 @@ const job = workflow({
   type: 'job',
   version: '1',
   types: { events: {} as { type: 'ITEM'; index: number } | { type: 'GO' } },
-  actors: { work, items: each(work, { concurrency: 100 }) },
+  actors: { work, items: each(work, { concurrency: 50 }) },
   *run({ work, items, all, receive }, { kind, count }: { kind: string; count: number }) {
     if (kind === 'sequence') for (const index of range(count)) yield* work(index)
     if (kind === 'all') yield* all(range(count).map(work))
