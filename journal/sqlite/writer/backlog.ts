@@ -49,6 +49,13 @@ const REMOVED_MAX = 16_384
 /** The longest slice, in multiples of `settleSliceEntriesMax`. */
 const SLICE_PARTS_MAX = 16
 
+/**
+ * Under load a memtable is written evenly while the next one fills from the first to the second of these fractions. Before
+ * that, rows are prepared. A faster pace would delay commits, with the writer idle afterwards.
+ */
+const PACE_FROM = 0.05
+const PACE_TO = 0.85
+
 /** An actor's columns and index entries, besides its record. */
 const ACTOR_ROW_BYTES = 512
 
@@ -134,14 +141,15 @@ export class Backlog {
     return this.#materializing !== undefined
   }
 
-  /** Whether materialization lags the pace at which it ends when the active memtable is half full. */
+  /** Whether materialization lags its pace. */
   get isBehind(): boolean {
     return this.#materializing !== undefined && this.#isBehindAt(this.#materializing.cursor)
   }
 
   #isBehindAt({ step, row }: Cursor): boolean {
     const { rows, steps } = this.#materializing!
-    return rows.actorsBefore(row) + step < (rows.actorCount + steps.length) * 2 * this.#fill
+    const due = (this.#fill - PACE_FROM) / (PACE_TO - PACE_FROM)
+    return rows.actorsBefore(row) + step < (rows.actorCount + steps.length) * due
   }
 
   /** Whether rows are still to be deleted. Counts and the cleaner wait for that. */
