@@ -187,17 +187,21 @@ export function firstQueued(invocation: Invocation): number {
   return tasks.queuedFrom < tasks.byIndex.size ? tasks.queuedFrom : -1
 }
 
-/** Some of the tasks, in any order. For each state that occurs they include the task that is due first. */
+/** All of few tasks. Of many, the one in each state that is due first. */
 export function earliestTasks(invocation: Invocation): readonly Task[] {
-  return sharedTasksOf(invocation)?.byIndex.mapGroups(earliestByState).flat() ?? invocation.tasks
+  const groups = sharedTasksOf(invocation)?.byIndex.mapGroups(earliestByState)
+  return groups?.reduce<Task[]>(keepEarliest, []) ?? invocation.tasks
 }
 
 function earliestByState(tasks: readonly Task[]): readonly Task[] {
-  const earliest: Task[] = []
+  return keepEarliest([], tasks)
+}
+
+function keepEarliest(earliest: Task[], tasks: readonly Task[]): Task[] {
   for (const task of tasks) {
-    const at = earliest.findIndex(({ state }) => state === task.state)
-    if (at === -1) earliest.push(task)
-    else if ((task.dueAt ?? 0) < (earliest[at]!.dueAt ?? 0)) earliest[at] = task
+    let at = 0
+    while (at < earliest.length && earliest[at]!.state !== task.state) at++
+    if (at === earliest.length || (task.dueAt ?? 0) < (earliest[at]!.dueAt ?? 0)) earliest[at] = task
   }
   return earliest
 }
