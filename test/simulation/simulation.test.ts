@@ -16,7 +16,7 @@ import type { SimulationResult } from './simulation.js'
  */
 const FIRST_ROUND = {
   embedded: [1, 2, 7, 9, 25, 30, 49, 51, 70, 72],
-  cluster: [9, 23, 26, 30, 39, 40, 70],
+  cluster: [1, 2, 23, 26, 30, 39, 40],
 }
 const LATER_ROUNDS = seedRange(0, 12).map(round => seedRange(3 + 20 * round, 20))
 /** A run has stalled if it takes this many times the tasks that its seed takes without sabotage. */
