@@ -344,7 +344,8 @@ export class ShardHost {
     else batchBuilder.fill(this.#sources, SLICE_COMMANDS_MAX)
     observer?.paused()
     this.#open = batchBuilder.hasContent || this.#wantsCommit || this.#isFull ? batchBuilder : undefined
-    return this.queues.noteSteps(batchBuilder.batch, steppedBefore)
+    // Only once for a batch, or a steady stream of offers would delay it until it is full.
+    return this.queues.noteSteps(batchBuilder.batch, steppedBefore) && steppedBefore === 0
   }
 
   /** While the journal is full, even empty commits are attempted, to detect when commands can be accepted again. */
