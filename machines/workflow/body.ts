@@ -15,6 +15,7 @@ import type { ActorEvent } from '../../actors/model/command.js'
 import type { Capacity } from '../../actors/model/formats.js'
 import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { Reference } from '../../actors/model/reference.js'
+import { appended } from '../../actors/util/appended.js'
 import { runDeterministically } from '../common/deterministic-window.js'
 import { seedWithActor } from '../common/random.js'
 import type { AnySchemas } from '../common/schema-types.js'
@@ -786,14 +787,6 @@ export class Body {
       setOwn(tools, name, (input: unknown) => maker.make(name, { kind: 'call', name, input }))
     return tools
   }
-}
-
-/** Appends in place, except to an empty list, which may be the shared `NONE`. */
-function appended<Item>(list: readonly Item[], item: Item): readonly Item[] {
-  if (list.length === 0) return [item]
-  const own = list as Item[]
-  own.push(item)
-  return own
 }
 
 /** The branches directly below a branch that have not ended: those of its join, and its tasks. */

@@ -45,6 +45,7 @@ import type {
   Timer,
 } from '../../../actors/model/record.js'
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
+import { appended } from '../../../actors/util/appended.js'
 import { defined } from '../../../actors/util/defined.js'
 import { runDeterministically, seedWithActor, withoutRecordedSteps } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, keptState, recordBytesOf } from './actor-instance.js'
@@ -63,14 +64,6 @@ export interface FailedAttempt {
 
 const NO_BYTES = new Uint8Array()
 const NONE: readonly never[] = []
-
-/** Appends in place, except to an empty list, which may be the shared `NONE`. */
-function added<Item>(list: readonly Item[], item: Item): readonly Item[] {
-  if (list.length === 0) return [item]
-  const own = list as Item[]
-  own.push(item)
-  return own
-}
 
 export class Draft implements FormatGate {
   readonly address: Address
@@ -238,7 +231,7 @@ export class Draft implements FormatGate {
 
   adoptsChange(change: string): boolean {
     if (this.#recordedPatches?.includes(change) === false) return false
-    if (this.mayUse(2)) this.#patches = added(this.#patches, change)
+    if (this.mayUse(2)) this.#patches = appended(this.#patches, change)
     return true
   }
 
@@ -383,16 +376,16 @@ export class Draft implements FormatGate {
   }
 
   send(command: Command): void {
-    this.sends = added(this.sends, this.trace === undefined ? command : { ...command, trace: this.trace })
+    this.sends = appended(this.sends, this.trace === undefined ? command : { ...command, trace: this.trace })
   }
 
   publish(event: ActorEvent): void {
     const { address, seq, position, at } = this
-    this.published = added(this.published, { address, seq, position, at, event })
+    this.published = appended(this.published, { address, seq, position, at, event })
   }
 
   act(act: Act): void {
-    this.acts = added(this.acts, act)
+    this.acts = appended(this.acts, act)
   }
 
   /**
