@@ -75,14 +75,7 @@ export class ControlConnection {
         throw new OverloadedError('the requests of this client', this.#requests.size)
       const outgoing = this.#open(wire, this.#agent, reject)
       if (outgoing === undefined) return
-      const cancel = this.#clock.after(replyMsMax, () =>
-        outgoing.destroy(new SilentError(this.#directory, replyMsMax)),
-      )
-      this.#requests.add(outgoing)
-      outgoing.once('close', () => {
-        this.#requests.delete(outgoing)
-        cancel()
-      })
+      this.#track(outgoing, replyMsMax)
       outgoing.once('response', incoming => {
         this.readAll(this.#chunks(incoming), wire.replyBytesMax).then(
           body =>
@@ -132,15 +125,7 @@ export class ControlConnection {
         error instanceof ConnectionLostError ? resolve(undefined) : reject(error),
       )
       if (outgoing === undefined) return
-      const { remoteReplyMsMax } = this.#limits
-      const cancel = this.#clock.after(remoteReplyMsMax, () =>
-        outgoing.destroy(new SilentError(this.#directory, remoteReplyMsMax)),
-      )
-      this.#requests.add(outgoing)
-      outgoing.once('close', () => {
-        this.#requests.delete(outgoing)
-        cancel()
-      })
+      this.#track(outgoing, this.#limits.remoteReplyMsMax)
       outgoing.once('connect', ({ statusCode, headers }, socket) => {
         const close = () => void socket.destroy()
         this.#streams.add(close)
@@ -149,6 +134,18 @@ export class ControlConnection {
         resolve(statusCode === 200 ? { socket, headers } : undefined)
       })
       outgoing.end()
+    })
+  }
+
+  /** Counts a request until it closes, and ends it if that takes longer than `replyMsMax`. */
+  #track(outgoing: ClientRequest, replyMsMax: number): void {
+    const cancel = this.#clock.after(replyMsMax, () =>
+      outgoing.destroy(new SilentError(this.#directory, replyMsMax)),
+    )
+    this.#requests.add(outgoing)
+    outgoing.once('close', () => {
+      this.#requests.delete(outgoing)
+      cancel()
     })
   }
 
