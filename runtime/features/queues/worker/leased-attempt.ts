@@ -14,6 +14,7 @@ import type { Task } from '../../../../actors/model/record.js'
 import { joinTrace } from '../../../../actors/model/trace-context.js'
 import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Slot } from '../../../../actors/util/listener-list.js'
 import { admitPayload } from '../../../client/handle/admission.js'
 import { Attempt, type AttemptDeps } from '../../../engine/dispatch/attempt.js'
 import type { ActivityHooks } from '../../../engine/shared/hooks.js'
@@ -41,7 +42,7 @@ export interface LeaseDeps {
 export class LeasedAttempt implements AttemptDeps, ReportSender {
   readonly attempt: Attempt
   /** Its place in the worker's list. */
-  index = 0
+  place: Slot<LeasedAttempt> | undefined
   readonly clock: Clock
   readonly limits: Limits
   readonly blobs: BlobStore

@@ -10,6 +10,7 @@ import type { Api } from '../../../../actors/contract/contract.js'
 import type { LeasedTask } from '../../../../actors/contract/queues.js'
 import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limits/limits.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
+import { ListenerList } from '../../../../actors/util/listener-list.js'
 import { within } from '../../../util/within.js'
 import { type LeaseDeps, LeasedAttempt } from './leased-attempt.js'
 import { Reporter } from './reporter.js'
@@ -34,8 +35,7 @@ export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'freed'
 export class QueueWorker {
   readonly #options: QueueWorkerOptions
   readonly #leaseDeps: LeaseDeps
-  /** In no order. The discarded tables of a `Set` would keep every attempt until a full collection. */
-  readonly #attempts: LeasedAttempt[] = []
+  readonly #attempts = new ListenerList<LeasedAttempt>()
   #takenSlots = 0
   #running: Promise<void> = Promise.resolve()
   #isStopping = false
@@ -48,11 +48,7 @@ export class QueueWorker {
       this.#wake()
     }
     const closed = (attempt: LeasedAttempt) => {
-      const last = this.#attempts.pop()!
-      if (last !== attempt) {
-        last.index = attempt.index
-        this.#attempts[last.index] = last
-      }
+      this.#attempts.leave(attempt.place!)
       this.#wake()
     }
     this.#leaseDeps = { ...options, reporter: new Reporter(options), freed, closed }
@@ -73,11 +69,11 @@ export class QueueWorker {
     this.#isStopping = true
     this.#wake()
     await within(clock, graceMs, () => this.#running)
-    for (const { attempt } of [...this.#attempts]) attempt.interrupt('the worker is stopping')
+    for (const { attempt } of this.#attempts.all()) attempt.interrupt('the worker is stopping')
     await within(clock, limits.stopMsMax, () => this.#running)
-    for (const { attempt } of [...this.#attempts]) attempt.abandon()
+    for (const { attempt } of this.#attempts.all()) attempt.abandon()
     await within(clock, limits.remoteReplyMsMax, () => this.#running)
-    for (const attempt of [...this.#attempts]) attempt.close('the worker has stopped')
+    for (const attempt of this.#attempts.all()) attempt.close('the worker has stopped')
   }
 
   #poll(max: number): Promise<readonly LeasedTask[]> {
@@ -95,7 +91,7 @@ export class QueueWorker {
 
   get #wanted(): number {
     const { concurrency } = this.#options
-    return Math.min(concurrency - this.#takenSlots, LEASES_PER_SLOT_MAX * concurrency - this.#attempts.length)
+    return Math.min(concurrency - this.#takenSlots, LEASES_PER_SLOT_MAX * concurrency - this.#attempts.size)
   }
 
   async #run(): Promise<void> {
@@ -118,7 +114,7 @@ export class QueueWorker {
         await this.#pause(Math.min(RECONNECT_INITIAL_MS * 2 ** failures++, RECONNECT_MS_MAX))
       }
     }
-    while (this.#attempts.length > 0) await this.#pause(limits.queueRefreshMs)
+    while (this.#attempts.size > 0) await this.#pause(limits.queueRefreshMs)
   }
 
   #begin(task: LeasedTask): void {
@@ -126,7 +122,7 @@ export class QueueWorker {
     // An upgrade of the actor may have renamed the activity while it was claimed.
     const source = activities.get(task.activity)
     const leased = new LeasedAttempt(task, source ?? [...activities.values()][0]!, this.#leaseDeps)
-    leased.index = this.#attempts.push(leased) - 1
+    leased.place = this.#attempts.enter(leased)
     this.#takenSlots++
     if (this.#isStopping || source === undefined) leased.release()
     else leased.attempt.start(clock.now())
