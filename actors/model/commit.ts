@@ -180,7 +180,7 @@ export type StatesBefore = (address: Address) => StateAt | undefined
  * commit, with the digest of that state, and only the changes of long lists. Everything but the records can be read without it.
  *
  * A state is written in full after a claim of the shard, with a persisted snapshot, after `logPatchesMax` patches in a row (more for
- * a very large one), and when the patches have grown larger than the state itself.
+ * a very large one), and when the patches have grown larger than the whole record.
  */
 export interface LoggedCommit extends Omit<Commit, 'records'> {
   /**
