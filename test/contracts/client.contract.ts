@@ -459,11 +459,14 @@ function vainWaitsContract(world: WorldMaker): void {
     const one = w.client.actor(payment, 'one')
     await one.start(undefined)
     for (let n = 0; n < 2; n++)
-      for (const wait of [one.waitFor('paid', patience), one.output(patience)])
-        await assert.rejects(wait, ({ code, cause }: PerdureError) => {
-          assert.deepEqual([code, (cause as PerdureError).code], ['StepFailed', 'E_FUNDS'])
-          return true
-        })
+      await Promise.all(
+        [one.waitFor('paid', patience), one.output(patience)].map(wait =>
+          assert.rejects(wait, ({ code, cause }: PerdureError) => {
+            assert.deepEqual([code, (cause as PerdureError).code], ['StepFailed', 'E_FUNDS'])
+            return true
+          }),
+        ),
+      )
   })
 
   test('a wait fails with the error of a timer step that throws', async () => {
