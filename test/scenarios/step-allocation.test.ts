@@ -30,6 +30,8 @@ const runtime = await createRuntime({
   actors: [job, parent],
   path: directory.path,
   limits: { actorChildrenMax: 10_000 },
+  // A sample replays an actor at some time, and would count as the allocation of steps.
+  verify: false,
 })
 after(() => runtime.stop())
 let keys = 0
