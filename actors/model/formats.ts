@@ -4,9 +4,9 @@
  * (cluster/members/failure-detector.ts).
  *
  * To write something new:
- * 1. Add it to the list of the current format below; if that was released already, raise the format first.
- * 2. Where it is written, ask `draft.mayUse(3)` in a step, or `mayUse(context, 3)` in an actor's logic. If it returns false, write what was written
- *    before. A true result is recorded in the entry, so a replay decides the same.
+ * 1. Give it a name in `FORMAT_OF`, with the current format; if that was released already, raise the format first.
+ * 2. Where it is written, ask `draft.mayUse(FORMAT_OF.name)` in a step, or `mayUse(context, FORMAT_OF.name)` in an actor's logic. If it returns false,
+ *    write what was written before. A true result is recorded in the entry, so a replay decides the same.
  * 3. Outside of steps compare with `format()` of the shard host's options, or `membership.format` in a cluster. For a new schema of journals, add its
  *    format to `schemaFormats`.
  * 4. Read it wherever it occurs, whatever the current format is.
@@ -69,8 +69,39 @@
  *    of the bucket of shards, which older members ignore.
  *    The requests `problems`, `problemMembers`, `states` and `suggest`, which older members refuse. `prefix`, ages and `order` in `list` and `count`,
  *    whose responses have `format` to show that these were applied. `prefix`, ages and `problem` in the query of a batch.
+ * 6: see `FORMAT_OF`.
  */
-export const CURRENT_FORMAT = 5
+export const CURRENT_FORMAT = 6
+
+/** The format from which each feature may be written. */
+export const FORMAT_OF = {
+  /** Ids of commands in an index of the journal. */
+  idIndex: 6,
+
+  /** Idempotency keys that are stored with their invocations. */
+  storedKeys: 6,
+
+  /** Hashes of the inputs of a workflow's steps. */
+  inputHashes: 6,
+
+  /** Events that a workflow leaves unreceived. */
+  unreceivedEvents: 6,
+
+  /** Upgrades of workflows by replay, and at `continueAsNew`. */
+  workflowUpgrades: 6,
+
+  /** A hash of the effects in every entry. */
+  effectHashes: 6,
+
+  /** `ref.send()` in the action of a machine. */
+  sendsOfActions: 6,
+
+  /** Erasure of the dead letters of consumer groups. */
+  erasedLetters: 6,
+
+  /** The operation `resume`. */
+  resume: 6,
+} as const
 
 export const FIRST_FORMAT = 1
 
