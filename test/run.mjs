@@ -1,11 +1,11 @@
 /**
- * Runs the compiled tests: `node test/run.mjs fast` (no servers, under a minute) or `all`. Further arguments select
- * tests by path prefix, and `--repeat N` repeats them: `node test/run.mjs all test/journal --repeat 20`.
+ * Runs the compiled tests: `node test/run.mjs fast` (no servers), `faults` (of clusters), `main` (all but those) or `all`.
+ * Further arguments select tests by path prefix, and `--repeat N` repeats them: `node test/run.mjs all test/journal --repeat 20`.
  *
  * Tests are discovered from the sources, so stale build output never runs. An uncompiled test is a failure, and so is a
  * file or a run without tests. A test's folder decides whether it is slow. `PERDURE_TEST_EFFORT`
- * (test/support/effort.ts) is `short` for `fast` and `full` for `all`. `fast` keeps temporary files in memory where
- * possible; `all` uses the disk.
+ * (test/support/effort.ts) is `short` for `fast` and `full` for the others. `fast` keeps temporary files in memory where
+ * possible; the others use the disk.
  *
  * Test output and measurements go to `dist/test-output-<suite>.log`, and also to the terminal if a prefix is given. The
  * files that took longest in the previous run start first, so that none of them is left for the end.
@@ -24,11 +24,8 @@ const SLOW = ['test/scenarios/', 'test/integration/']
 const LONG = ['test/contracts/', 'test/scenarios/', 'test/simulation/']
 /** These tests mostly wait, for servers or for leases to expire. */
 const WAITING = 'test/integration/'
-/**
- * With these, `npm test` would be too close to its limit of 20 minutes on two slow cores. They run in the soak, and when a
- * prefix selects them. Other files test the same features with fewer kinds of faults.
- */
-const SOAK_ONLY = [
+/** Faults of clusters. They kill, freeze and disconnect processes, and run apart from the other tests. */
+const FAULTS = [
   'test/integration/cluster/divergence.test.ts',
   'test/integration/cluster/faults-partition.test.ts',
   'test/integration/cluster/faults-servers.test.ts',
@@ -39,6 +36,7 @@ const SOAK_ONLY = [
   'test/integration/cluster/real-nats.test.ts',
   'test/scenarios/cluster-orders.test.ts',
 ]
+const WITH_SERVERS = { effort: 'full', silenceMinutesMax: 6, inMemory: false, bytesMax: 600 * 2 ** 20 }
 const SUITES = {
   fast: {
     takes: path => !SLOW.some(folder => path.startsWith(folder)),
@@ -46,7 +44,9 @@ const SUITES = {
     silenceMinutesMax: 5,
     inMemory: true,
   },
-  all: { takes: () => true, effort: 'full', silenceMinutesMax: 6, inMemory: false, bytesMax: 600 * 2 ** 20 },
+  main: { takes: path => !FAULTS.includes(path), ...WITH_SERVERS },
+  faults: { takes: path => FAULTS.includes(path), ...WITH_SERVERS },
+  all: { takes: () => true, ...WITH_SERVERS },
 }
 
 const { name, prefixes, repeat } = readArguments()
@@ -56,12 +56,9 @@ if (suite === undefined) fail(`no suite '${name}': expected one of ${Object.keys
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'))
 // Some tests run the bundle, which `tsc` does not update.
 await import('../bundle.mjs')
-const leftOut =
-  prefixes.length === 0 && process.env.PERDURE_TEST_EFFORT !== 'soak' ? SOAK_ONLY.filter(suite.takes) : []
-if (leftOut.length > 0) console.log(`left to 'npm run soak':\n  ${leftOut.join('\n  ')}`)
 const sources = readdirSync('test', { recursive: true })
   .map(path => posix.join('test', path.replaceAll('\\', '/')))
-  .filter(path => path.endsWith('.test.ts') && suite.takes(path) && !leftOut.includes(path))
+  .filter(path => path.endsWith('.test.ts') && suite.takes(path))
   .filter(path => prefixes.length === 0 || prefixes.some(prefix => path.startsWith(prefix)))
   .sort()
 if (sources.length === 0) fail(`no test in '${name}' begins with ${prefixes.join(' or ') || 'test/'}`)

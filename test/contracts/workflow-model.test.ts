@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../simulation/random.js'
-import { isFull, isSoak, runs } from '../support/effort.js'
+import { isFull, runs } from '../support/effort.js'
 import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.js'
 import { bindingsOf, EngineWorld } from './workflow-model/engine-world.js'
 import { generateProgram } from './workflow-model/programs.js'
 
-const SEEDS = isSoak ? 500 : isFull ? 200 : 40
+const SEEDS = isFull ? 500 : 40
 
 test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point', () => {
   for (let seed = 1; seed <= SEEDS; seed++) compareSeed(seed)

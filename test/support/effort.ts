@@ -1,6 +1,6 @@
 /**
  * How many cases the tests try, by `PERDURE_TEST_EFFORT`: `short` (the default) in `npm run check`, `full` in `npm test`, `soak` in
- * `npm run soak`. `soak` adds cases, and a few expensive variants of tests that `full` runs.
+ * `npm run soak`. `soak` adds cases, and runs no other tests.
  */
 import { type TestContext, type TestOptions, test } from 'node:test'
 
@@ -20,9 +20,6 @@ export function slowTest(name: string, ...rest: [Body] | [TestOptions, Body]): v
   const [options, body] = rest.length === 1 ? [{}, ...rest] : rest
   test(name, isFull ? options : slow, body)
 }
-
-/** Options for an expensive variant of another test. `npm test` has a time limit, and reports it as skipped. */
-export const soakOnly = { skip: !isSoak && "'npm run soak' runs it" }
 
 type Body = (t: TestContext) => void | Promise<void>
 

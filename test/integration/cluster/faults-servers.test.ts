@@ -3,7 +3,6 @@
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '../../../actors/limits/limits.js'
-import { soakOnly } from '../../support/effort.js'
 import { between } from '../../support/faults/link.js'
 import { startPartitionableCluster } from '../../support/faults/partitionable-cluster.js'
 import { kill } from '../../support/faults/processes.js'
@@ -51,28 +50,24 @@ test('servers isolated, killed and restarted: nothing acknowledged is lost; serv
   await world.checked()
 })
 
-test(
-  'members switch to the other servers when the server that they all use is isolated',
-  soakOnly,
-  async t => {
-    const world3 = await startPartitionableCluster({ servers: 3 })
-    t.after(() => world3.stop())
-    const [first, ...others] = world3.cluster.urls
-    const links = await Promise.all(others.map(between))
-    t.after(() => Promise.all(links.map(link => link.close())))
-    const servers = [first!, ...links.map(link => link.url)]
-    await Promise.all(links.map(link => link.refuse()))
-    const world = await TillWorld.open(t, {
-      servers: [servers, servers, servers],
-      clientServers: others,
-      replicas: 3,
-    })
-    await Promise.all(links.map(link => link.heal()))
+test('members switch to the other servers when the server that they all use is isolated', async t => {
+  const world3 = await startPartitionableCluster({ servers: 3 })
+  t.after(() => world3.stop())
+  const [first, ...others] = world3.cluster.urls
+  const links = await Promise.all(others.map(between))
+  t.after(() => Promise.all(links.map(link => link.close())))
+  const servers = [first!, ...links.map(link => link.url)]
+  await Promise.all(links.map(link => link.refuse()))
+  const world = await TillWorld.open(t, {
+    servers: [servers, servers, servers],
+    clientServers: others,
+    replicas: 3,
+  })
+  await Promise.all(links.map(link => link.heal()))
 
-    await world3.isolate(0)
-    t.diagnostic(`every till served after ${await world.served()} ms`)
-    await world3.rejoin(0)
-    await world3.cluster.ready()
-    await world.checked()
-  },
-)
+  await world3.isolate(0)
+  t.diagnostic(`every till served after ${await world.served()} ms`)
+  await world3.rejoin(0)
+  await world3.cluster.ready()
+  await world.checked()
+})

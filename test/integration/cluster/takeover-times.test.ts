@@ -15,7 +15,7 @@ import { assign } from '../../../cluster/members/assignment.js'
 import type { ShardRecord } from '../../../cluster/members/shard-table.js'
 import { connect, defineActor } from '../../../runtime/index.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
-import { isSoak, soakOnly } from '../../support/effort.js'
+import { isSoak } from '../../support/effort.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { connectionTo, jetstreamOf, serverFor } from '../../support/nats/nats-world.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
@@ -199,47 +199,43 @@ function lengthOf({ firstMs, lastMs }: Pause): number {
   return firstMs - lastMs
 }
 
-test(
-  'owners killed under load: others commit to their shards, and every ask is applied once',
-  soakOnly,
-  async t => {
-    const shape = { name: NAME, shards: SHARDS, ...(SERVERS > 1 ? { replicas: SERVERS } : {}) }
-    const members = counterMembers(t, shape)
-    const servers = await serversFor(t)
-    for (const member of MEMBERS) await members.start(member, servers)
-    const observed = await Observed.open(t, await connectionTo(t, servers))
-    await observed.settled()
+test('owners killed under load: others commit to their shards, and every ask is applied once', async t => {
+  const shape = { name: NAME, shards: SHARDS, ...(SERVERS > 1 ? { replicas: SERVERS } : {}) }
+  const members = counterMembers(t, shape)
+  const servers = await serversFor(t)
+  for (const member of MEMBERS) await members.start(member, servers)
+  const observed = await Observed.open(t, await connectionTo(t, servers))
+  await observed.settled()
 
-    const client = await connect({ actors: [counter], servers, name: NAME, limits: testLimits })
-    t.after(() => client[Symbol.asyncDispose]())
-    for (let n = 0; n < COUNTERS; n++) await client.actor(counter, `c-${n}`).start({ from: 0 })
-    const load = new CounterLoad(t, { counters: COUNTERS, everyMs: ASK_EVERY_MS, phase: 'calm' })
-    const asking = load.run(key =>
-      client.actor(counter, key).ask({ type: 'ADD', n: 1 }, { timeoutMs: TIMEOUT_MS }),
-    )
-    const pauses: number[] = []
-    for (let kill = 0; kill < KILLS; kill++) {
-      load.phase = 'calm'
-      await delay(CALM_MS)
-      const member = MEMBERS[kill % MEMBERS.length]!
-      const owned = await observed.busy(member)
-      load.phase = `kill ${kill}`
-      const killedMs = Date.now()
-      await members.end(member, 'SIGKILL')
-      const taken = await observed.takenFrom(member, owned, killedMs)
-      pauses.push(...taken.map(lengthOf))
-      t.diagnostic(observed.told(member, taken, killedMs))
-      load.phase = 'comes back'
-      await members.start(member, servers)
-      await observed.settled()
-    }
-    load.end()
-    await asking
-    for (const phase of load.took.keys()) t.diagnostic(load.told(phase))
-    const worst = Math.max(...pauses)
-    t.diagnostic(`longest pause of ${pauses.length}: ${Math.round(worst)} ms (term ${limits.leaseMs} ms)`)
-    assert.deepEqual(load.failures, [])
-    for (const [key, count] of load.asked)
-      assert.equal((await client.actor(counter, key).getSnapshot())?.context.n, count, `${key}: once each`)
-  },
-)
+  const client = await connect({ actors: [counter], servers, name: NAME, limits: testLimits })
+  t.after(() => client[Symbol.asyncDispose]())
+  for (let n = 0; n < COUNTERS; n++) await client.actor(counter, `c-${n}`).start({ from: 0 })
+  const load = new CounterLoad(t, { counters: COUNTERS, everyMs: ASK_EVERY_MS, phase: 'calm' })
+  const asking = load.run(key =>
+    client.actor(counter, key).ask({ type: 'ADD', n: 1 }, { timeoutMs: TIMEOUT_MS }),
+  )
+  const pauses: number[] = []
+  for (let kill = 0; kill < KILLS; kill++) {
+    load.phase = 'calm'
+    await delay(CALM_MS)
+    const member = MEMBERS[kill % MEMBERS.length]!
+    const owned = await observed.busy(member)
+    load.phase = `kill ${kill}`
+    const killedMs = Date.now()
+    await members.end(member, 'SIGKILL')
+    const taken = await observed.takenFrom(member, owned, killedMs)
+    pauses.push(...taken.map(lengthOf))
+    t.diagnostic(observed.told(member, taken, killedMs))
+    load.phase = 'comes back'
+    await members.start(member, servers)
+    await observed.settled()
+  }
+  load.end()
+  await asking
+  for (const phase of load.took.keys()) t.diagnostic(load.told(phase))
+  const worst = Math.max(...pauses)
+  t.diagnostic(`longest pause of ${pauses.length}: ${Math.round(worst)} ms (term ${limits.leaseMs} ms)`)
+  assert.deepEqual(load.failures, [])
+  for (const [key, count] of load.asked)
+    assert.equal((await client.actor(counter, key).getSnapshot())?.context.n, count, `${key}: once each`)
+})
