@@ -1,16 +1,14 @@
 /** Applies the operations `reset`, `fork` and `upgrade` (actors/model/revision.ts). */
 
-import { copyKnown, decode, normalize, toErrorValue } from '../../../actors/codec/codec.js'
+import { decode, toErrorValue } from '../../../actors/codec/codec.js'
 import {
   AlreadyStartedError,
   NotStartedError,
   PerdureError,
   QuarantinedError,
   UnavailableError,
-  ValueTooLargeError,
 } from '../../../actors/errors/errors.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
-import type { UpgradeOperation } from '../../../actors/model/command.js'
 import {
   type ActorRecord,
   childInstance,
@@ -24,10 +22,11 @@ import {
   type RevisionCommand,
   WorkInProgressError,
 } from '../../../actors/model/revision.js'
-import { endingIn, type Relocated, relocateMachine, runDeterministically } from '../../../machines/index.js'
+import { endingIn, type Relocated, relocateMachine } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
 import { applyEffects, beginTask, startState, stop } from './apply-effects.js'
+import { upgrade } from './apply-upgrade.js'
 import { Draft } from './draft.js'
 import { taskSource } from './policies.js'
 
@@ -115,41 +114,6 @@ function emptyRecord(address: Address, point: RestorePoint, { position, at }: Dr
   const seq = hasNumberedIds ? point.seq : 0
   const none = { timers: [], invocations: [], children: [], recent: [], epoch: 0, timer: 0 }
   return { address, incarnation: position, version, seq, position, at, status, state, ...none }
-}
-
-function upgrade(
-  before: ActorInstance,
-  command: RevisionCommand & { readonly order: UpgradeOperation },
-  binding: Binding,
-  step: DraftStep,
-): Revised {
-  const { order, target: actorId } = command
-  const { attributes: _, ...record } = before.record
-  const { migration, version } = binding.behavior
-  const { status } = record
-  if (status !== 'active')
-    throw new PerdureError('NotHandled', `${actorId} is ${status}: only an active actor can be upgraded`, {
-      actorId,
-      details: { status },
-    })
-  const old = { behavior: before.binding.behavior, record }
-  const draft = new Draft({ ...before, binding, record: { ...record, version } }, step)
-  const { context } = draft
-  const run = (): unknown => normalize(migration.run(old, copyKnown(order.start)))
-  const migrated = 'migrated' in order ? order.migrated : runDeterministically(context, run)
-  const { state, invocations, timers, effects } = migration.resume(copyKnown(migrated), old, context)
-  const { stateBytesMax } = step.limits
-  if (state.length > stateBytesMax)
-    throw new ValueTooLargeError(actorId, 'its state', state.length, stateBytesMax)
-  draft.addSize(state)
-  draft.bytes = state
-  draft.state = binding.logic.decode(state)
-  draft.invocations = invocations
-  draft.timers = timers
-  draft.status = binding.logic.status(draft.state)
-  draft.effects = effects
-  applyEffects(draft, effects)
-  return { draft, recorded: { ...command, order: { type: 'upgrade', version, migrated } } }
 }
 
 interface Restoring {
