@@ -71,6 +71,11 @@ export interface Step<State> {
   readonly encoded?: SplitBytes | undefined
 }
 
+export interface ReplayProblem extends Error {
+  /** Set if only the input of a step differs, and the definition lets its actors continue with a warning. */
+  readonly isWarning?: boolean
+}
+
 export type ActorStatus = 'active' | 'done' | 'error' | 'stopped'
 
 /**
@@ -86,6 +91,11 @@ export interface ActorLogic<State = unknown> {
   isCancelled?(state: State): boolean
   /** Whether it runs the clean-up of a cancellation or of a stopped part, which an upgrade would drop. May run user code. */
   isCleaningUp?(state: State, self: Address): boolean
+  /**
+   * Replays the recorded steps of an active state, which other code may have recorded, and returns what does not match.
+   * Runs user code, but has no effects and no logs.
+   */
+  replayProblem?(state: State, self: Address): ReplayProblem | undefined
   /** Why an event must not be stored, if so. Not asked in a replay. Only a logic with this method takes calls. */
   refusal?(state: State, stimulus: EventStimulus, context: StepContext): PerdureError | undefined
   /** Whether it copies inputs and outputs before user code gets them, and the inputs of the effects that it returns. */

@@ -26,6 +26,7 @@ import {
   type EventStimulus,
   isCancellable,
   type LogLine,
+  type ReplayProblem,
   type Source,
   type Step,
   type StepContext,
@@ -219,6 +220,17 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       // Code that no longer fits its recorded steps cannot finish a clean-up.
       if (error instanceof WorkflowMistake) return false
       throw error
+    }
+  }
+
+  replayProblem(state: WorkflowState, self: string): ReplayProblem | undefined {
+    if (state.data.status !== 'active') return undefined
+    try {
+      const { body } = this.#runAgain(state, { self })
+      const dropped = state.data.receives.find(type => !body.isReceiving(type))
+      return dropped === undefined ? undefined : changed(`receive ${dropped}`, body)
+    } catch (error) {
+      return error instanceof Error ? error : new WorkflowMistake(codec.toErrorValue(error).message)
     }
   }
 

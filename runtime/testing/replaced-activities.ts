@@ -67,6 +67,7 @@ function logicWith(logic: ActorLogic, activities: ActivityReplacements): ActorLo
     isCancelled: logic.isCancelled?.bind(logic),
     refusal: logic.refusal?.bind(logic),
     isCleaningUp: logic.isCleaningUp?.bind(logic),
+    replayProblem: logic.replayProblem?.bind(logic),
   }
   const machine = machineOf(logic)
   if (machine !== undefined) rememberMachine(replaced, machine)
