@@ -146,6 +146,8 @@ export interface Task {
   readonly begunWith?: number
   /** Of an attempt that a worker holds: the position of its claim, and the heartbeat timeout that the worker asked for (0: none). */
   readonly lease?: { readonly id: number; readonly ms: number }
+  /** Its idempotency key, if that is not the one that its invocation gives it (runtime/engine/step/attempt-commands.ts). */
+  readonly key?: string
 }
 
 /**

@@ -158,6 +158,7 @@ export const taskFields = fields<Task>()(
   'deaths',
   'begunWith',
   'lease',
+  'key',
 )
 export const invocationFields = fields<Invocation>()(
   'id',

@@ -276,7 +276,7 @@ function writeInvocations(to: PlainWriter, invocations: readonly Invocation[]): 
 function writeTasks(to: PlainWriter, tasks: readonly Task[]): boolean {
   to.list(tasks.length)
   for (const task of tasks) {
-    const { input, attempt, state, dueAt, output, error, heartbeat, away, deaths } = task
+    const { input, attempt, state, dueAt, output, error, heartbeat, away, deaths, key } = task
     // `endsAt` implies `dueAt`, and `begunWith` implies `deaths`, so neither needs a check.
     const isUsual =
       dueAt === undefined &&
@@ -284,7 +284,8 @@ function writeTasks(to: PlainWriter, tasks: readonly Task[]): boolean {
       error === undefined &&
       heartbeat === undefined &&
       away === undefined &&
-      deaths === undefined
+      deaths === undefined &&
+      key === undefined
     if (!isUsual || holdsUndefined(task)) {
       if (!writeRow(to, taskFields, task)) return false
       continue

@@ -41,7 +41,7 @@ import {
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
-import { type AttemptRequest, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
+import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { withTrace } from '../engine/step/carried-trace.js'
 
 /** A span that has begun, and the context for whatever it causes. */
@@ -122,7 +122,7 @@ export class Tracing {
   }
 
   /** The span of an attempt; undefined when the command that started it had no context. */
-  attempt({ token, src, trace }: AttemptRequest): Traced | undefined {
+  attempt({ token, src, trace, idempotencyKey }: AttemptRequest): Traced | undefined {
     const parent = contextOf(trace)
     if (parent === undefined) return undefined
     const { type } = idOf(token.actor)
@@ -132,7 +132,7 @@ export class Tracing {
       'perdure.activity.src': src,
       'perdure.activity.id': token.id,
       'perdure.attempt': token.attempt,
-      'perdure.idempotency_key': idempotencyKeyOf(token),
+      'perdure.idempotency_key': idempotencyKey,
     }
     return this.#safely(() =>
       this.#open(`run ${type}/${src}`, { kind: SpanKind.INTERNAL, attributes }, parent),

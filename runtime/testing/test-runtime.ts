@@ -24,7 +24,7 @@ import { areBlobsInTransfer } from '../engine/shared/blobs.js'
 import { graceMsOf, type StopOptions } from '../engine/shared/grace.js'
 import { HOOK_NAMES, type Hooks, hooksOf } from '../engine/shared/hooks.js'
 import { expectedOneOf, warnOfIgnoredOptions } from '../engine/step/activity-names.js'
-import { type AttemptRequest, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
+import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { BATCH_TYPE } from '../features/batches/batch-workflow.js'
 import { SCHEDULE_TYPE } from '../features/schedules/schedule-actor.js'
 import { openDataDirectory } from '../shard/data-directory.js'
@@ -259,11 +259,11 @@ export class VirtualTimeRuntime implements TestRuntime {
     )
   }
 
-  #noteCall({ token, task, src }: AttemptRequest): void {
+  #noteCall({ token, task, src, idempotencyKey }: AttemptRequest): void {
     // Activities of built-in actors are not recorded.
     if ([SCHEDULE_TYPE, BATCH_TYPE].includes(typeOf(token.actor))) return
     const input = decode(encode(task.input))
-    this.#calls.push({ src, input, idempotencyKey: idempotencyKeyOf(token), attempt: token.attempt })
+    this.#calls.push({ src, input, idempotencyKey, attempt: token.attempt })
   }
 
   /** As `#untilIdle`, and waits for workers as for running activities. */

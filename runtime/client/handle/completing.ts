@@ -9,7 +9,7 @@ import type { Command, InvocationToken, Outcome } from '../../../actors/model/co
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { defined } from '../../../actors/util/defined.js'
 import { isWait } from '../../engine/dispatch/thrown-failure.js'
-import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
+import { taskNameOf } from '../../engine/step/attempt-commands.js'
 import { admitPayload } from './admission.js'
 import type { ActorService } from './service.js'
 
@@ -39,7 +39,7 @@ export function completionCommand(
   request: Input<'complete'>,
 ): Command {
   const outcome = outcomeOf(token.actor, request, service)
-  const commandId = `${idempotencyKeyOf(token)}.done.${token.attempt}`
+  const commandId = `${taskNameOf(token)}.done.${token.attempt}`
   return { kind: 'result', commandId, target: token.actor, token, outcome }
 }
 

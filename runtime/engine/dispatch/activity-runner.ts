@@ -85,6 +85,7 @@ type Attempts = ByTask<Attempt>
 class Request implements AttemptRequest {
   readonly token: InvocationToken
   readonly task: Task
+  readonly idempotencyKey: string
   readonly source: ActivitySource
   readonly src: string
   readonly deadlineAt: number
@@ -93,6 +94,8 @@ class Request implements AttemptRequest {
   constructor(invocation: Invocation, token: InvocationToken, source: ActivitySource, hasDeadline: boolean) {
     this.token = token
     this.task = taskAt(invocation, token.task)!
+    const actor = { address: token.actor, incarnation: token.incarnation }
+    this.idempotencyKey = idempotencyKeyOf(actor, invocation, token.task)
     this.source = source
     this.src = invocation.src
     this.deadlineAt = hasDeadline ? invocation.deadlineAt : Number.POSITIVE_INFINITY
@@ -298,7 +301,7 @@ export class ActivityRunner {
 
   /** A stopped invocation waits for the outcomes of its attempts, also of those that run nowhere. */
   #endUnbegun(token: InvocationToken, trace: string | undefined): void {
-    if (!this.#stopping && this.#deps.mayBegin()) this.#submit(token, idempotencyKeyOf(token), STOPPED, trace)
+    if (!this.#stopping && this.#deps.mayBegin()) this.#submit(token, STOPPED, trace)
   }
 
   #begin(
@@ -387,7 +390,7 @@ export class ActivityRunner {
     if (!this.#deps.mayBegin()) return
     if (now < request.deadlineAt) this.#start(request, now)
     else {
-      this.#submit(request.token, idempotencyKeyOf(request.token), TOO_LATE, request.trace)
+      this.#submit(request.token, TOO_LATE, request.trace)
       this.#suspects.ended(request.token)
     }
   }
@@ -407,7 +410,7 @@ export class ActivityRunner {
   #ended(attempt: Attempt, outcome: Outcome | undefined): void {
     const { token } = attempt.request
     if (outcome === undefined) this.#interrupted.add(token.actor)
-    else this.#submit(token, attempt.idempotencyKey, this.#withMember(outcome), attempt.observer?.trace)
+    else this.#submit(token, this.#withMember(outcome), attempt.observer?.trace)
     this.#release(attempt)
     this.#fill(this.#pools.of(token.actor))
   }
@@ -419,8 +422,8 @@ export class ActivityRunner {
     return worker === undefined ? outcome : { ...outcome, worker }
   }
 
-  #submit(token: InvocationToken, key: string, outcome: Outcome, trace: string | undefined): void {
-    this.#deps.submit(resultOf(token, key, outcome, trace))
+  #submit(token: InvocationToken, outcome: Outcome, trace: string | undefined): void {
+    this.#deps.submit(resultOf(token, outcome, trace))
   }
 
   #release({ request }: Attempt): void {

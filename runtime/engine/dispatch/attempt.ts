@@ -26,7 +26,7 @@ import type { HostLogger } from '../../util/default-logger.js'
 import { BlobUpload, blobsIn, withLoadedBlobs } from '../shared/blobs.js'
 import type { ActivityHooks, ActivityInterceptor } from '../shared/hooks.js'
 import type { AttemptObserver } from '../shared/observer.js'
-import { type AttemptRequest, idempotencyKeyOf, STOPPED } from '../step/attempt-commands.js'
+import { type AttemptRequest, STOPPED } from '../step/attempt-commands.js'
 import { OUTCOME_UNKNOWN } from '../step/lost-attempts.js'
 import { failureOf, isAbortError } from './thrown-failure.js'
 
@@ -71,7 +71,7 @@ export class Attempt {
 
   constructor(request: AttemptRequest, deps: AttemptDeps, observer: AttemptObserver | undefined) {
     this.request = request
-    this.idempotencyKey = idempotencyKeyOf(request.token)
+    this.idempotencyKey = request.idempotencyKey
     this.observer = observer
     this.#deps = deps
   }

@@ -14,7 +14,7 @@ import { isBuiltIn } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, Outcome } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { PoisonLock } from '../shared/poison-lock.js'
-import { idempotencyKeyOf, nameOf, resultOf, type Suspect, trialCommand } from '../step/attempt-commands.js'
+import { nameOf, resultOf, type Suspect, trialCommand } from '../step/attempt-commands.js'
 import { SUSPECT_CRASHES } from '../step/lost-attempts.js'
 
 /** Suspects are restarted in up to this many groups, one after another. */
@@ -132,7 +132,7 @@ export class Suspects {
       { activity: labelOf(suspect), deaths },
       'an activity failed permanently because the process ended each time it ran',
     )
-    this.#deps.submit(resultOf(token, idempotencyKeyOf(token), poisonous(deaths), trace))
+    this.#deps.submit(resultOf(token, poisonous(deaths), trace))
   }
 
   #logGroup(group: readonly Suspect[]): void {

@@ -12,7 +12,7 @@ import { dueAtOf, type Invocation, type Timer } from '../../../actors/model/reco
 import { compareSortKeys, type TimerSortKey } from '../../../actors/model/sort-key.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { ActorInstance } from '../step/actor-instance.js'
-import { idempotencyKeyOf, TOO_LATE } from '../step/attempt-commands.js'
+import { TOO_LATE, taskNameOf } from '../step/attempt-commands.js'
 import { carried } from '../step/carried-trace.js'
 import { overdue } from '../step/external-attempts.js'
 import { policyOf } from '../step/lost-attempts.js'
@@ -152,7 +152,7 @@ function dueCommand(instance: ActorInstance, invocation: Invocation, index: numb
   const task = tasks[index]!
   const token = { actor: address, incarnation, id, epoch, task: index, attempt: task.attempt }
   const envelope = {
-    commandId: `${idempotencyKeyOf(token)}.due.${task.attempt}`,
+    commandId: `${taskNameOf(token)}.due.${task.attempt}`,
     sender: address,
     target: address,
     ...carried(trace),

@@ -10,8 +10,9 @@ import type {
   Outcome,
   ResultCommand,
 } from '../../../actors/model/command.js'
+import { taskAt } from '../../../actors/model/large-record.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
-import type { Task } from '../../../actors/model/record.js'
+import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import { carried } from './carried-trace.js'
 
 export interface Suspect {
@@ -24,6 +25,7 @@ export interface Suspect {
 export interface AttemptRequest {
   readonly token: InvocationToken
   readonly task: Task
+  readonly idempotencyKey: string
   readonly source: ActivitySource
   readonly src: string
   readonly deadlineAt: number
@@ -61,7 +63,7 @@ export function reportCommand(order: AttemptReport, trace: string | undefined): 
   const what = type === 'attempt' ? 'begin' : type
   return {
     kind: 'operator',
-    commandId: `${idempotencyKeyOf(token)}.${what}.${token.attempt}`,
+    commandId: `${taskNameOf(token)}.${what}.${token.attempt}`,
     sender: token.actor,
     target: token.actor,
     ...carried(trace),
@@ -69,14 +71,9 @@ export function reportCommand(order: AttemptReport, trace: string | undefined): 
   }
 }
 
-export function resultOf(
-  token: InvocationToken,
-  key: string,
-  outcome: Outcome,
-  trace: string | undefined,
-): ResultCommand {
+export function resultOf(token: InvocationToken, outcome: Outcome, trace: string | undefined): ResultCommand {
   const { actor, attempt } = token
-  const commandId = `${key}.${attempt}`
+  const commandId = `${taskNameOf(token)}.${attempt}`
   const result: ResultCommand = { kind: 'result', commandId, sender: actor, target: actor, token, outcome }
   return trace === undefined ? result : { trace, ...result }
 }
@@ -107,9 +104,19 @@ export function memberGoneCommand(target: Address, at: MemberSession, isInOrder 
   return { kind: 'operator', commandId, sender: target, target, order }
 }
 
-/** The key is the same for all attempts of an invocation's task, and unique to that task. */
-export function idempotencyKeyOf(token: InvocationToken): string {
+/** The same for all attempts of an invocation's task, and unique among the tasks of one store. The ids of its commands begin with it. */
+export function taskNameOf(token: Pick<InvocationToken, 'actor' | 'incarnation' | 'epoch' | 'task'>): string {
   return `${token.actor}:${token.incarnation}.${token.epoch}.${token.task}`
+}
+
+/** The idempotency key of an unfinished task. */
+export function idempotencyKeyOf(
+  { address, incarnation }: Pick<ActorRecord, 'address' | 'incarnation'>,
+  invocation: Invocation,
+  index: number,
+): string {
+  const { key } = taskAt(invocation, index)!
+  return key ?? taskNameOf({ actor: address, incarnation, epoch: invocation.epoch, task: index })
 }
 
 /** Which attempts a scan of the records looks for. */

@@ -20,7 +20,7 @@ import type { StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
 import { ByTask } from '../../engine/shared/by-task.js'
 import type { Backlog, Grant, QueuedActivity, QueueHost } from '../../engine/shared/queues.js'
 import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
-import { idempotencyKeyOf, resultOf } from '../../engine/step/attempt-commands.js'
+import { resultOf } from '../../engine/step/attempt-commands.js'
 import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
 import { Queue } from '../../util/queue.js'
 import { KeyedOffers, type Offer } from './keyed-offers.js'
@@ -277,7 +277,7 @@ export class QueueIndex {
   #fail(actor: ActorWork, invocation: Invocation, task: number, failure: Failure): void {
     if (!isOffered(taskAt(invocation, task)!)) return
     const token = tokenOf(actor, invocation, task)
-    this.#host.submit(resultOf(token, idempotencyKeyOf(token), failure, invocation.trace))
+    this.#host.submit(resultOf(token, failure, invocation.trace))
   }
 
   /** While attempts are left out, new ones do not pass them. */

@@ -357,7 +357,7 @@ function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): Le
     actor: token.actor,
     input: copyKnown(task.input),
     attempt: token.attempt,
-    idempotencyKey: idempotencyKeyOf(token),
+    idempotencyKey: idempotencyKeyOf(actor.record, invocation, token.task),
     timeoutMs: Math.max(0, task.endsAt! - actor.record.at),
     leaseMs: heartbeatDueMs(task, policy),
     heartbeatMs: policy.heartbeatMs,

@@ -188,6 +188,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
 class LeasedRequest implements AttemptRequest {
   readonly token: InvocationToken
   readonly task: Task
+  readonly idempotencyKey: string
   /** The function is the worker's; the policy is that of the actor's definition. */
   readonly source: ActivitySource
   readonly src: string
@@ -207,6 +208,7 @@ class LeasedRequest implements AttemptRequest {
     this.token = readAttemptToken(task.token)
     this.task = { input, attempt, state: 'elsewhere', heartbeat }
     this.source = { ...source, policy: { ...source.policy, attemptMs, heartbeatMs, once, nonRetryable } }
+    this.idempotencyKey = task.idempotencyKey
     this.src = task.activity
     this.trace = joinTrace(task)
   }
