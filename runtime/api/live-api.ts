@@ -49,11 +49,13 @@ import {
   callWorkflow,
   endCommand,
   firstLater,
+  inOrder,
   messageCommand,
   quarantineCommand,
   type Recipient,
   releaseCommand,
   startCommand,
+  submitInOrder,
   submitWithin,
 } from '../client/handle/sending.js'
 import type { CommittedState } from '../client/handle/service.js'
@@ -179,21 +181,21 @@ export class LiveApi implements Api {
 
   async start(request: Input<'start'>): Promise<StartReply> {
     const to = this.#root(request.address)
-    const command = startCommand(to, request.input, { ...request, caller: callerOf(request) })
+    const command = () => startCommand(to, request.input, { ...request, caller: callerOf(request) })
     const { applied, committed } = await this.#applied(to, command, request)
     return this.#askReply(request.address, applied, committed)
   }
 
   async tell(request: Input<'tell'>): Promise<TellReply> {
     const to = this.#recipient(request)
-    return this.#tellReply(await this.#deps.service.submit(await messageCommand(to, request.event, request)))
+    return this.#tellReply(await submitInOrder(to, messageCommand(to, request.event, request)))
   }
 
   async ask(request: Input<'ask'>): Promise<AskReply> {
     const to = this.#recipient(request)
     const { applied, committed } = await this.#applied(
       to,
-      messageCommand(to, request.event, request),
+      () => messageCommand(to, request.event, request),
       request,
     )
     return this.#askReply(request.address, applied, committed)
@@ -202,15 +204,14 @@ export class LiveApi implements Api {
   /** Sends a command, and waits for the first state at or after it that matches `until`. */
   async #applied(
     to: Recipient,
-    command: StartCommand | MessageCommand | Promise<StartCommand | MessageCommand>,
+    command: () => StartCommand | MessageCommand | Promise<StartCommand | MessageCommand>,
     { until, ...waitLimits }: Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>,
   ): Promise<{ readonly applied: AppliedCommand; readonly committed: CommittedState }> {
     const began = to.service.clock.elapsed()
-    const admitted = await command
     const matches = until === undefined ? undefined : matchesUntil(to.address, until)
     const of = until === undefined ? undefined : this.#versioned(to)
     if (until !== undefined && of !== undefined) assertKnownState(to.address, until, of)
-    const applied = await submitWithin(to, admitted, waitLimits)
+    const applied = await submitWithin(to, command(), waitLimits)
     if (matches === undefined || matches(applied.snapshot)) return { applied, committed: applied }
     const condition = {
       toSnapshot: (committed: CommittedState) => committed,
@@ -234,25 +235,25 @@ export class LiveApi implements Api {
 
   async cancel({ address, reason, ...names }: Input<'cancel'>): Promise<ReceiptReply> {
     const to = this.#recipient({ address })
-    return this.#receipt(await this.#deps.service.submit(endCommand('cancel', to, reason, names)))
+    return this.#receipt(await submitInOrder(to, endCommand('cancel', to, reason, names)))
   }
 
   async terminate({ address, reason, ...names }: Input<'terminate'>): Promise<ReceiptReply> {
     const to = this.#recipient({ address })
-    return this.#receipt(await this.#deps.service.submit(endCommand('terminate', to, reason, names)))
+    return this.#receipt(await submitInOrder(to, endCommand('terminate', to, reason, names)))
   }
 
   async quarantine({ address, reason, caller }: Input<'quarantine'>): Promise<ReceiptReply> {
     const to = this.#root(address, QUARANTINE_IS_FOR_ROOTS)
     return this.#receipt(
-      await this.#deps.service.submit({ ...quarantineCommand(to, reason), ...defined({ caller }) }),
+      await submitInOrder(to, { ...quarantineCommand(to, reason), ...defined({ caller }) }),
     )
   }
 
   async release({ address, ...request }: Input<'release'>): Promise<ReceiptReply> {
     const to = this.#root(address, QUARANTINE_IS_FOR_ROOTS)
     const command = { ...releaseCommand(to), ...defined({ caller: callerOf(request) }) }
-    return this.#receipt(await this.#deps.service.submit(command))
+    return this.#receipt(await submitInOrder(to, command))
   }
 
   async retry({ address, ...request }: Input<'retry'>): Promise<RetryReply> {
@@ -270,12 +271,12 @@ export class LiveApi implements Api {
   }
 
   async reset(request: Input<'reset'>): Promise<AskReply> {
-    const applied = await this.#deps.service.revisions.reset(request)
+    const applied = await this.#inOrder(request, () => this.#deps.service.revisions.reset(request))
     return this.#askReply(request.address, applied, applied)
   }
 
   async fork(request: Input<'fork'>): Promise<AskReply> {
-    const applied = await this.#deps.service.revisions.fork(request)
+    const applied = await this.#inOrder(request, () => this.#deps.service.revisions.fork(request))
     const address = addressOf(idOf(request.address).type, request.key)
     return { ...this.#askReply(address, applied, applied), created: true }
   }
@@ -285,7 +286,7 @@ export class LiveApi implements Api {
   }
 
   async upgrade(request: Input<'upgrade'>): Promise<AskReply> {
-    const applied = await this.#deps.service.revisions.upgrade(request)
+    const applied = await this.#inOrder(request, () => this.#deps.service.revisions.upgrade(request))
     return this.#askReply(request.address, applied, applied)
   }
 
@@ -450,7 +451,7 @@ export class LiveApi implements Api {
   /** The type need not be known: its definition may be retired. */
   async erase({ address, wait, ...request }: Input<'erase'>): Promise<EraseReply> {
     const { service, eraseCopies } = this.#deps
-    const reply = await service.erase({ address, ...request })
+    const reply = await this.#inOrder({ address }, () => service.erase({ address, ...request }))
     // An actor that has got the address since then keeps its events.
     const successor = service.journal.read(address)?.record.incarnation ?? service.journal.position + 1
     if (wait === true) await eraseCopies?.(address, successor - 1)
@@ -463,6 +464,13 @@ export class LiveApi implements Api {
 
   async backup({ to }: { to: string }): Promise<BackupReply> {
     return { to, ...(await this.#deps.service.journal.backup(to)) }
+  }
+
+  #inOrder<Result>(
+    { address }: { readonly address: Address },
+    operate: () => Promise<Result>,
+  ): Promise<Result> {
+    return inOrder({ address, service: this.#deps.service }, undefined, operate)
   }
 
   #rows(limit: number | undefined): number {

@@ -18,7 +18,7 @@ import { OptionNames } from '../../actors/options/option-names.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { ActorDefinition, AnyDefinition } from '../../machines/index.js'
-import { messageCommand, receipt } from '../client/handle/sending.js'
+import { inOrder, messageCommand, receipt } from '../client/handle/sending.js'
 import type { Receipt } from '../client/handle/types.js'
 import type { EventTimeRuntime } from '../client/types.js'
 import { dueRetries, dueTimers } from '../engine/inbox/due-actors.js'
@@ -26,7 +26,6 @@ import { graceMsOf, type StopOptions } from '../engine/shared/grace.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import { overdue } from '../engine/step/external-attempts.js'
 import { linkedAddress } from '../engine/step/linked-actors.js'
-import { mapMaybePromise } from '../util/map-maybe-promise.js'
 import { Queue } from '../util/queue.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded-runtime.js'
 
@@ -98,7 +97,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
       throw new InvalidEventError(address, "milliseconds since 1970 as 'at'", String(at))
     const to = { address, behavior: definition[behavior], service }
     const message = messageCommand(to, event, { id })
-    const applied = await mapMaybePromise(message, given => this.#queued({ ...given, at }))
+    const applied = await inOrder(to, message, given => this.#queued({ ...given, at }))
     return { handled: applied.handled, ...receipt(applied) }
   }
 

@@ -33,6 +33,7 @@ import {
   waitingView,
 } from '../api/common/views.js'
 import { resumedEvents } from '../client/handle/resumed-events.js'
+import { SendOrder } from '../client/handle/send-order.js'
 import type { ActorService, CommittedState, Watch } from '../client/handle/service.js'
 import type { ShardHost } from '../engine/shard-host.js'
 import { BlobGate } from '../engine/shared/blobs.js'
@@ -83,6 +84,7 @@ export interface ShardServiceDeps {
 
 export class ShardService implements ActorService {
   readonly revisions: OwnerRevisions
+  readonly sendOrder: SendOrder
   readonly #deps: ShardServiceDeps
   readonly #blobGate: BlobGate
   /** Resolves when all readers that wait for a turn have had it. */
@@ -90,6 +92,7 @@ export class ShardService implements ActorService {
 
   constructor(deps: ShardServiceDeps) {
     this.#deps = deps
+    this.sendOrder = new SendOrder(deps.limits.inboxCommandsMax)
     this.#blobGate = new BlobGate(deps.limits)
     this.revisions = new OwnerRevisions({
       service: this,

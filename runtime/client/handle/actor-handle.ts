@@ -35,11 +35,13 @@ import {
   endCommand,
   firstLater,
   heldReceipt,
+  inOrder,
   type MessageOptions,
   messageCommand,
   type Recipient,
   receipt,
   startCommand,
+  submitInOrder,
   submitWithin,
   waitForState,
 } from './sending.js'
@@ -101,13 +103,13 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     if (parentOf(this.id) !== undefined)
       throw new InvalidEventError(this.id, 'a root actor: children are started by their parent', 'a child')
     const condition = this.#conditionOf(options.until)
-    let command = startCommand(this.#to, input, options)
-    if (command instanceof Promise) command = await command
+    const command = startCommand(this.#to, input, options)
     let applied: AppliedCommand
     try {
       applied = await this.#submitted(command, options, condition === undefined ? STORED : undefined)
     } catch (error) {
-      return heldStart(command, error)
+      if (heldIn(error) === undefined) throw error
+      return heldStart(await command, error)
     }
     const { handled, created } = applied
     const snapshot =
@@ -120,12 +122,12 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     options: { id?: string; start?: InputFrom<L>; delayMs?: Duration } = {},
   ): Promise<Receipt> {
     this.#assertNames(callOptions.send, options)
-    const message = messageCommand(this.#to, event, withStart(this.#to, options))
-    const command = message instanceof Promise ? await message : message
+    const command = messageCommand(this.#to, event, withStart(this.#to, options))
     try {
-      return receipt(await this.#service.submit(command, STORED))
+      return receipt(await submitInOrder(this.#to, command, STORED))
     } catch (error) {
-      return heldReceipt(command, error)
+      if (heldIn(error) === undefined) throw error
+      return heldReceipt(await command, error)
     }
   }
 
@@ -156,7 +158,6 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     options: Wait & { until?: Until<L> },
     otherwise?: typeof STORED,
   ): ReturnType<ActorService['submit']> {
-    if (command instanceof Promise) return command.then(given => this.#submitted(given, options))
     return submitWithin(
       this.#to,
       command,
@@ -258,30 +259,31 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   async cancel(reason: string, options: { id?: string } = {}): Promise<Receipt> {
     this.#assertNames(callOptions.cancel, options)
-    return receipt(await this.#service.submit(endCommand('cancel', this.#to, reason, options)))
+    return receipt(await submitInOrder(this.#to, endCommand('cancel', this.#to, reason, options)))
   }
 
   async terminate(reason: string): Promise<Receipt> {
-    return receipt(await this.#service.submit(endCommand('terminate', this.#to, reason)))
+    return receipt(await submitInOrder(this.#to, endCommand('terminate', this.#to, reason)))
   }
 
   async erase(options: { wait?: boolean } = {}): ReturnType<ActorService['erase']> {
     this.#assertNames(callOptions.erase, options)
     const { wait = false } = options
-    return this.#service.erase({ address: this.id, wait })
+    return inOrder(this.#to, { address: this.id, wait }, request => this.#service.erase(request))
   }
 
   async retry(): Promise<number> {
-    return (await this.#service.api!.retry({ address: this.id })).begun
+    return (await inOrder(this.#to, { address: this.id }, request => this.#service.api!.retry(request))).begun
   }
 
   async quarantine(reason: string): Promise<Receipt> {
     const { api, limits } = this.#service
-    return api!.quarantine({ address: this.id, reason: admitReason(this.id, reason, limits) })
+    const request = { address: this.id, reason: admitReason(this.id, reason, limits) }
+    return inOrder(this.#to, request, given => api!.quarantine(given))
   }
 
   async release(): Promise<Receipt> {
-    return this.#service.api!.release({ address: this.id })
+    return inOrder(this.#to, { address: this.id }, request => this.#service.api!.release(request))
   }
 
   async pending(): Promise<readonly PendingWork[]> {
@@ -304,12 +306,14 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   async reset(to: Parameters<ActorHandle<L, S>['reset']>[0]): Promise<Applied<L>> {
     this.#assertNames(callOptions.reset, to)
-    return this.#revised(await this.#service.revisions.reset({ ...to, address: this.#root }))
+    const request = { ...to, address: this.#root }
+    return this.#revised(await inOrder(this.#to, request, given => this.#service.revisions.reset(given)))
   }
 
   async fork(key: string, from?: Parameters<ActorHandle<L, S>['fork']>[1]): Promise<Applied<L>> {
     this.#assertNames(callOptions.fork, from)
-    return this.#revised(await this.#service.revisions.fork({ ...from, key, address: this.#root }))
+    const request = { ...from, key, address: this.#root }
+    return this.#revised(await inOrder(this.#to, request, given => this.#service.revisions.fork(given)))
   }
 
   async upgrade(options: { timeoutMs?: Duration; id?: string } = {}): Promise<Applied<L>> {
@@ -321,7 +325,9 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     for (;;) {
       try {
         const timeoutMs = Math.max(0, Math.ceil(deadline - clock.elapsed()))
-        return this.#revised(await revisions.upgrade({ ...request, timeoutMs }))
+        return this.#revised(
+          await inOrder(this.#to, { ...request, timeoutMs }, given => revisions.upgrade(given), options),
+        )
       } catch (error) {
         if (!isWorkInProgress(error) || clock.elapsed() >= deadline) throw error
       }

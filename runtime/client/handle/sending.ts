@@ -30,6 +30,8 @@ export interface Recipient {
   readonly service: ActorService
 }
 
+type Sent = StartCommand | MessageCommand
+
 export interface WaitLimits {
   /** `limits.askTimeoutMs` when absent. */
   readonly timeoutMs?: Duration
@@ -111,16 +113,72 @@ function operatorCommand({ address, service }: Recipient, order: Operation): Ope
   return { kind: 'operator', commandId: service.mintId(), target: address, order }
 }
 
-/** Sends a command and waits for at most the caller's timeout. @param until as for `submit`. @throws TimeoutError, and what `submit` throws */
+/**
+ * Calls `submit` after the client's earlier commands to the same root were sent: at once, unless a schema is asynchronous.
+ * @param checking a command, or the request of an operation
+ */
+export function inOrder<Checked, Result>(
+  to: Pick<Recipient, 'address' | 'service'>,
+  checking: Checked | Promise<Checked>,
+  submit: (checked: Checked) => Promise<Result>,
+  waitLimits: WaitLimits = {},
+): Promise<Result> {
+  const { sendOrder } = to.service
+  if (!(checking instanceof Promise) && !sendOrder.delays(to.address)) return submit(checking)
+  // An invalid timeout must not leave a refusal unhandled.
+  if (checking instanceof Promise) checking.catch(nothing)
+  const options = waitOptions(to, waitLimits, SCHEMA, timeoutOf(to, waitLimits))
+  return sendOrder.send(checking, { ...options, isReply: true }, submit)
+}
+
+/** Sends a command in its order, and waits for its reply without a timeout. */
+export function submitInOrder(
+  to: Recipient,
+  command: Command | Promise<Command>,
+  until?: SubmitUntil,
+): Promise<AppliedCommand> {
+  return inOrder(to, command, checked => to.service.submit(checked, until))
+}
+
+/**
+ * Sends a command in its order, and waits for at most the caller's timeout.
+ * @param until as for `submit`
+ * @throws TimeoutError, and what `submit` throws
+ */
 export function submitWithin(
   to: Recipient,
-  command: StartCommand | MessageCommand,
+  command: Sent | Promise<Sent>,
   waitLimits: WaitLimits,
   until?: SubmitUntil,
 ): Promise<AppliedCommand> {
+  if (command instanceof Promise || to.service.sendOrder.delays(to.address))
+    return submitLater(to, command, waitLimits, until)
+  return submitNow(to, command, waitLimits, until, 0)
+}
+
+/** A function of its own, so that a command that need not wait allocates no closure. */
+function submitLater(
+  to: Recipient,
+  command: Sent | Promise<Sent>,
+  waitLimits: WaitLimits,
+  until: SubmitUntil | undefined,
+): Promise<AppliedCommand> {
+  const { clock } = to.service
+  const began = clock.elapsed()
+  const submit = (checked: Sent) => submitNow(to, checked, waitLimits, until, clock.elapsed() - began)
+  return inOrder(to, command, submit, waitLimits)
+}
+
+function submitNow(
+  to: Recipient,
+  command: Sent,
+  waitLimits: WaitLimits,
+  until: SubmitUntil | undefined,
+  waitedMs: number,
+): Promise<AppliedCommand> {
   const timeoutMs = timeoutOf(to, waitLimits)
   const options = waitOptions(to, waitLimits, `'${command.kind}'`, timeoutMs, command.commandId)
-  const waiting = { ...options, isReply: true }
+  const waiting = { ...options, leftMs: Math.max(0, timeoutMs - waitedMs), isReply: true }
   return wait<AppliedCommand>(waiting, (resolve, reject) => {
     to.service.submit(command, until).then(resolve, reject)
     return nothing
@@ -149,7 +207,7 @@ export async function callWorkflow(
   const { address, service } = to
   const began = service.clock.elapsed()
   const command = messageCommand(to, event, { ...options, isCall: true })
-  const applied = await mapMaybePromise(command, given => submitWithin(to, given, options))
+  const applied = await submitWithin(to, command, options)
   const timeoutMs = timeoutOf(to, options)
   const leftMs = Math.max(0, timeoutMs - (service.clock.elapsed() - began))
   const waiting = {
@@ -182,10 +240,11 @@ export function waitForState(to: Recipient, waitLimits: WaitLimits): WaitOptions
 }
 
 const STATE = 'the wait for a state'
+const SCHEMA = 'the wait for an asynchronous schema, before anything was sent,'
 const nothing = () => {}
 
 function waitOptions(
-  { address, service }: Recipient,
+  { address, service }: Pick<Recipient, 'address' | 'service'>,
   { signal, timeoutMs: given }: WaitLimits,
   what: string,
   timeoutMs: number,
@@ -195,7 +254,10 @@ function waitOptions(
   return { service, leftMs: timeoutMs, signal, address, what, timeoutMs, commandId, isDefault }
 }
 
-function timeoutOf({ address, service }: Recipient, { timeoutMs }: WaitLimits): number {
+function timeoutOf(
+  { address, service }: Pick<Recipient, 'address' | 'service'>,
+  { timeoutMs }: WaitLimits,
+): number {
   return timeoutMs === undefined ? service.limits.askTimeoutMs : admitWait(address, 'a time-out', timeoutMs)
 }
 

@@ -23,6 +23,7 @@ import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/journal.js'
+import type { SendOrder } from './send-order.js'
 
 /** Properties of a state that are known before it is decoded. */
 export type StateOutline = Pick<ActorSnapshot, 'value' | 'status' | 'tags'>
@@ -74,6 +75,8 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   readonly types: readonly string[]
   readonly revisions: Revisions
   readonly blobs: BlobStore
+  /** Shared by all handles and verbs of a client. */
+  readonly sendOrder: SendOrder
   /** All verbs, for operations. Absent only for a shard of a member, which has no clients of its own. */
   readonly api?: Api | undefined
   erase(request: Input<'erase'>): Promise<EraseReply>

@@ -35,6 +35,7 @@ import { ListenerList } from '../../../actors/util/listener-list.js'
 import { BlobGate } from '../../engine/shared/blobs.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { HostLogger } from '../../util/default-logger.js'
+import { SendOrder } from '../handle/send-order.js'
 import type {
   ActorService,
   CommittedState,
@@ -90,6 +91,7 @@ export class RemoteService implements ActorService {
     write: (hash, content) => this.#reconnecting.retry(() => this.#deps.api.blobs.write(hash, content)),
     read: hash => this.#readBlob(hash),
   }
+  readonly sendOrder: SendOrder
   readonly #blobGate: BlobGate
   readonly #removeBlobSource = addBlobSource(this.blobs)
   readonly #deps: RemoteDeps
@@ -108,6 +110,7 @@ export class RemoteService implements ActorService {
 
   constructor(deps: RemoteDeps) {
     this.#deps = deps
+    this.sendOrder = new SendOrder(deps.limits.inboxCommandsMax)
     this.#blobGate = new BlobGate(deps.limits)
     this.clock = deps.clock
     this.limits = deps.limits

@@ -19,6 +19,7 @@ import {
 import { startNatsServer } from '../../../runtime/testing/index.js'
 import { listeningLogger } from '../../support/engine-world.js'
 import { RawNats } from '../../support/raw-nats.js'
+import { assertSendOrder, basket } from '../../support/send-order.js'
 import { testLimits } from '../../support/timeouts.js'
 
 const server = await startNatsServer()
@@ -49,7 +50,7 @@ const bill = workflow({
 })
 
 const common = { limits: { ...testLimits, queueRefreshMs: 100 }, logger: listeningLogger() }
-const setup = { ...common, actors: [bill] }
+const setup = { ...common, actors: [bill, basket] }
 
 /** Adds 1.11 to a new bill, in parts that arrive in different ways. */
 async function addByClientAndHttp(runtime: Runtime, client: Client): Promise<void> {
@@ -111,4 +112,6 @@ test('in a cluster', async () => {
   await nats.request('perdure.ask.bill.a', '{"type":"ADD","price":"0.001"}', { 'Perdure-Timeout': '1m' })
   await nats.close()
   assert.equal(await close(client), '22.222')
+  await assertSendOrder(member, 'member')
+  await assertSendOrder(client, 'client')
 })

@@ -20,6 +20,7 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
     types: service.types,
     revisions: service.revisions,
     blobs: service.blobs,
+    sendOrder: service.sendOrder,
     erase: request => service.erase(request),
     compact: () => service.compact(),
     mintId: () => service.mintId(),

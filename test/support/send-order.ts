@@ -1,0 +1,64 @@
+/** A workflow whose asynchronous schemas a test holds up, and the checks of order that every kind of client must pass. */
+import assert from 'node:assert/strict'
+import { z } from 'zod'
+import { type Client, workflow } from '../../runtime/index.js'
+
+const held = new Map<string, Promise<boolean>>()
+
+/** Holds up the checks of an item. The result ends them. */
+export function hold(item: string): (isValid: boolean) => void {
+  let end!: (isValid: boolean) => void
+  held.set(item, new Promise(resolve => (end = resolve)))
+  return end
+}
+
+const item = z.string().refine(async name => held.get(name) ?? true)
+
+export const basket = workflow({
+  type: 'basket',
+  version: '1',
+  input: z.object({ first: item }),
+  events: { CHECKED: z.object({ item }), PLAIN: z.object({ item: z.string() }), END: z.object({}) },
+  context: { items: [] as string[] },
+  *run({ receive, context }, { first }) {
+    context.items.push(first)
+    for (;;) {
+      const event = yield* receive(['CHECKED', 'PLAIN', 'END'])
+      if (event.type === 'END') return context.items
+      context.items.push(event.item)
+    }
+  },
+})
+
+export async function assertSendOrder(client: Pick<Client, 'actor'>, key: string): Promise<void> {
+  const handle = (name = key) => client.actor(basket, name)
+  const [endStart, endSlow, endRefused] = ['start', 'slow', 'refused'].map(name => hold(`${key} ${name}`))
+  hold('for ever')
+  const aborting = new AbortController()
+  const sent = [
+    handle().start({ first: `${key} start` }),
+    handle().send({ type: 'PLAIN', item: '1' }),
+    handle().send({ type: 'CHECKED', item: `${key} slow` }),
+    assert.rejects(handle().send({ type: 'CHECKED', item: `${key} refused` }), { code: 'InvalidEvent' }),
+    assert.rejects(
+      handle().ask({ type: 'CHECKED', item: 'for ever' }, { signal: aborting.signal }),
+      /enough/,
+    ),
+    assert.rejects(handle().ask({ type: 'PLAIN', item: 'never' }, { signal: aborting.signal }), /enough/),
+    handle().ask({ type: 'CHECKED', item: '2' }),
+    handle().ask({ type: 'PLAIN', item: '3' }),
+    handle().send({ type: 'END' }),
+  ]
+  await handle(`${key}-other`).start({ first: 'not held up' })
+  aborting.abort(new Error('enough'))
+  endRefused!(false)
+  await Promise.all(sent.slice(3, 6))
+  endSlow!(true)
+  endStart!(true)
+  await Promise.all(sent)
+  assert.deepEqual(await handle().output(), [`${key} start`, '1', `${key} slow`, '2', '3'])
+
+  const other = handle(`${key}-other`)
+  await Promise.all([other.send({ type: 'CHECKED', item: 'last' }), other.terminate('done')])
+  assert.deepEqual((await other.getSnapshot())!.context.items, ['not held up', 'last'])
+}
