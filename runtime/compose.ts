@@ -40,7 +40,7 @@ import type { EngineMetrics } from './observe/engine-metrics.js'
 import { tracingFor } from './observe/engine-observer.js'
 import { openDataDirectory } from './shard/data-directory.js'
 import { storeRedactedFields } from './shard/redacted-fields.js'
-import { mintCommandId } from './util/command-id.js'
+import { mintCommandId, mintLocalCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
 import { packageVersion } from './util/package-version.js'
 import { SystemClock } from './util/system-clock.js'
@@ -373,7 +373,7 @@ async function embeddedOptions(
     clock,
     limits,
     logger,
-    mintId: mintCommandId,
+    mintId: mintLocalCommandId,
     about: aboutOf(options),
     versionsRequired: process.env.NODE_ENV === 'production',
     isFrozen: process.env.NODE_ENV === 'development',

@@ -8,6 +8,9 @@ import { A_DURATION, isDurationName, type WithDurations, withMs } from '../optio
 import { suggestion, type WarningLogger, warnOnce } from '../options/option-names.js'
 import { fixedLimitNames, internalLimits } from './internal-limits.js'
 
+/** Not Infinity, which would change the layout of all limits in V8. */
+const ANY_NUMBER = 2 ** 31 - 1
+
 export const documentedLimits = {
   // What one actor may hold
 
@@ -48,10 +51,10 @@ export const documentedLimits = {
   batchCommandsMax: 512,
   /** How long an ask waits for its reply, from outside and from a machine. */
   askTimeoutMs: 30_000,
-  /** Command ids that an actor remembers. */
-  recentCommandsMax: 64,
-  /** How long an actor remembers a command id. */
-  recentCommandAgeMsMax: 24 * 3600_000,
+  /** Command ids that an actor remembers; by default any number. If it is set, older ids are forgotten unless the definition has `rememberIdsMs`. */
+  recentCommandsMax: ANY_NUMBER,
+  /** How long an actor remembers a command id that a caller gave, unless its definition has `rememberIdsMs`. */
+  recentCommandAgeMsMax: 7 * 24 * 3600_000,
   /** Crashes that a command may cause before it becomes a dead letter; an activity may cause two more. At least 2, in a cluster 3. */
   poisonAttemptsMax: 3,
   /** Commands kept for one quarantined actor, not counting results of its own work; further ones become dead letters. */
@@ -183,6 +186,19 @@ export interface Limits
 export type LimitOptions = WithDurations<Partial<Limits>>
 
 export const limits: Limits = { ...documentedLimits, ...internalLimits }
+
+/** Command ids in a record unless `recentCommandsMax` is set. */
+const RECORD_IDS = 64
+
+/** Whether the program has set `recentCommandsMax`. */
+export function limitsIdsByCount({ recentCommandsMax }: Limits): boolean {
+  return recentCommandsMax !== ANY_NUMBER
+}
+
+/** How many command ids a record holds. Before format 6 an actor remembers no others. */
+export function recordIdsMax(of: Limits): number {
+  return limitsIdsByCount(of) ? of.recentCommandsMax : RECORD_IDS
+}
 
 /** The longest timeout that a caller may give. */
 export const TIMEOUT_MS_MAX = 10 * 365 * 24 * 3600_000

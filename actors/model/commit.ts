@@ -12,6 +12,7 @@ import type { Address } from './address.js'
 import type { Attributes } from './attributes.js'
 import type { AuditRecord } from './audit.js'
 import type { ActorEvent, Command } from './command.js'
+import type { IndexedId } from './command-id.js'
 import type { Capacity } from './formats.js'
 import type { RecordLists } from './large-record.js'
 import type { Policies } from './logic.js'
@@ -42,6 +43,8 @@ export interface Commit {
   readonly removals?: Removals
   /** Who asked for its operations. Absent: none is recorded. */
   readonly audit?: readonly AuditRecord[]
+  /** The ids that its steps have moved out of records. Absent: none. */
+  readonly ids?: readonly IndexedId[]
 }
 
 /** What a commit removes. It is invisible once the commit is durable; rows and bytes are deleted later. */

@@ -75,7 +75,7 @@ export const CURRENT_FORMAT = 6
 
 /** The format from which each feature may be written. */
 export const FORMAT_OF = {
-  /** Ids of commands in an index of the journal. */
+  /** `Commit.ids` and `ActorRecord.hasOlderIds`; a child keeps the ids of the one before it at its address. */
   idIndex: 6,
 
   /** Idempotency keys that are stored with their invocations. */
@@ -106,7 +106,10 @@ export const FORMAT_OF = {
 export const FIRST_FORMAT = 1
 
 /** The format that each schema of journals belongs to. Checkpoints with it are made once all members read that format. */
-export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT, 10: 3, 11: 4, 12: 5 }
+export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT, 10: 3, 11: 4, 12: 5, 13: 6 }
+
+/** By the format that a cluster writes: the schema that its journals keep, so that a member can go back to the release of that format. */
+export const DOWNGRADE_SCHEMAS: Readonly<Record<number, number>> = { 4: 11, 5: 12 }
 
 /** Decides during a step what may be written. */
 export interface FormatGate {

@@ -37,6 +37,8 @@ export interface ActorRecord {
   readonly timer: number
   /** Recently applied commands, oldest first. */
   readonly recent: readonly RecentCommand[]
+  /** Set once an older one has moved to the journal's index of ids. Only then is the index read. */
+  readonly hasOlderIds?: true
   /** Reason of its termination, if it was terminated. */
   readonly terminated?: string
   /** Reason of its first cancellation, also while it cleans up. */

@@ -9,6 +9,7 @@ import type { Address } from '../model/address.js'
 import type { Attributes } from '../model/attributes.js'
 import type { AuditQuery, StoredAuditRecord } from '../model/audit.js'
 import type { Command } from '../model/command.js'
+import type { IndexedId } from '../model/command-id.js'
 import type {
   Commit,
   DeadLetter,
@@ -73,6 +74,8 @@ export interface Journal extends CommitLog {
   readonly rebuiltUpTo?: number
   /** The actor as last committed. */
   read(address: Address): StoredRecord | undefined
+  /** An id that has moved out of the actor's record, also one that has expired and is not deleted yet. */
+  indexedId(address: Address, commandId: string): IndexedId | undefined
   /** Only the encoded state; undefined when there is none, or it is damaged. */
   stateOf(address: Address): StateAt | undefined
   /** Actors whose `timerDueAt` (or `retryDueAt`) is at most `until`, earliest first. */
@@ -190,7 +193,7 @@ export interface StoredRecord {
 }
 
 /** A commit from the journal. Removed entries and their events may be missing; once it is materialized, so may its dead letters. */
-export interface StoredCommit extends Omit<Commit, 'records' | 'pending' | 'removals' | 'audit'> {
+export interface StoredCommit extends Omit<Commit, 'records' | 'pending' | 'removals' | 'audit' | 'ids'> {
   /** Records that are still kept in the form they were committed in, for comparison by `verify`. */
   readonly records: readonly ActorRecord[]
 }

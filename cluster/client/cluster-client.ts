@@ -23,6 +23,7 @@ import { fromWireError } from '../../actors/errors/wire-error.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../actors/model/command.js'
+import { assertMayResend } from '../../actors/model/command-id.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
@@ -157,6 +158,7 @@ export class ClusterClient {
         const leftMs = timeoutMs - (clock.elapsed() - startedMs)
         if (leftMs <= 0)
           throw new TimeoutError(command.target, `'${command.kind}'`, timeoutMs, command.commandId)
+        if (tries > 0) assertMayResend(command.target, command.commandId, timeoutMs - leftMs)
         const encoded = this.#encoded(command, options, pending)
         if (tries === 0) bytes = this.#admit(encoded)
         const received = await this.#sendOnce(encoded, pending, Math.min(waitMs, leftMs), tries > 0).catch(

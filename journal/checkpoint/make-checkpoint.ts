@@ -45,6 +45,7 @@ const COPIED = [
   'blob',
   'blob_chunk',
   'blob_hold',
+  'command_id',
 ]
 /** Row filters by table. `@materialized` is the number of the last materialized commit. */
 const COPIED_FILTERED: Readonly<Record<string, string>> = {
@@ -112,7 +113,7 @@ function removeDatabase(file: string): void {
 }
 
 function copyState(db: Connection, file: string): JournalSummary {
-  assertTablesKnown(db)
+  const tables = knownTables(db)
   db.function('checksum_of', { deterministic: true }, bytes => crc32(bytes as Buffer))
   const damaged = db
     .prepare('SELECT address FROM live.actor WHERE checksum_of(record) <> checksum LIMIT 1')
@@ -127,7 +128,9 @@ function copyState(db: Connection, file: string): JournalSummary {
   const number = db.prepare('SELECT value FROM live.fact WHERE name = ?').pluck().get(materializedFact.number)
   const materialized = (number as number | undefined) ?? 0
   withoutTriggers(db, () => {
-    for (const table of COPIED) db.exec(`INSERT INTO main.${table} SELECT * FROM live.${table}`)
+    // The table of ids may not be there yet.
+    for (const table of COPIED.filter(name => tables.includes(name)))
+      db.exec(`INSERT INTO main.${table} SELECT * FROM live.${table}`)
   })
   for (const [table, rows] of Object.entries(COPIED_FILTERED))
     db.prepare(`INSERT INTO main.${table} SELECT * FROM live.${table} WHERE ${rows}`).run({ materialized })
@@ -165,7 +168,8 @@ function withoutTriggers(db: Connection, copy: () => void): void {
   for (const { sql } of triggers) db.exec(sql)
 }
 
-function assertTablesKnown(db: Connection): void {
+/** The tables of the journal. @throws if one is not listed */
+function knownTables(db: Connection): string[] {
   const tables = db
     .prepare("SELECT name FROM live.sqlite_schema WHERE type = 'table'")
     .pluck()
@@ -173,6 +177,7 @@ function assertTablesKnown(db: Connection): void {
   const known = [...COPIED, ...Object.keys(COPIED_FILTERED), ...OMITTED]
   const unknown = tables.filter(name => !known.includes(name) && !/^sqlite_/.test(name))
   if (unknown.length > 0) throw new Error(`cannot create a checkpoint: unknown tables: ${unknown.join(', ')}`)
+  return tables
 }
 
 /** Returns the SHA-256 of the uncompressed file, in hex. */

@@ -17,7 +17,7 @@ import { HighWaterFile } from '../files/high-water.js'
 import { contentsOf } from '../segment/segment.js'
 import { endOf, unmaterializedSegments } from '../sqlite/memtable/load.js'
 import { MetadataRow } from '../sqlite/tables/facts.js'
-import { migrate, schemaVersion } from '../sqlite/tables/schema.js'
+import { migrate, SCHEMA_WITHOUT_BLOBS, schemaVersion } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 
 export interface OpenTask {
@@ -37,7 +37,7 @@ export async function openCheckpoint({ file, to, metadata }: OpenTask): Promise<
   const db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
   try {
     // Whether the previous release may still use it is decided when the journal is opened.
-    migrate(db, files.journal, false, true)
+    migrate(db, files.journal, false, SCHEMA_WITHOUT_BLOBS)
     const segments = new SegmentTable(db, files.journal)
     const end = endOf(segments.newest())
     const found = {

@@ -26,6 +26,7 @@ import {
   writeCheckpointBase,
   writeRebuiltEnd,
 } from '../sqlite/tables/facts.js'
+import { IdTable } from '../sqlite/tables/id-table.js'
 import { migrate } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import { HistoryJson } from '../sqlite/writer/history-json.js'
@@ -65,6 +66,7 @@ interface BufferedEntry {
 
 export class JournalBuilder {
   readonly audit: Pick<AuditTable, 'insert'>
+  readonly ids: Pick<IdTable, 'insert'>
   readonly #files: JournalFiles
   readonly #db: Connection
   readonly #prepare: (sql: string) => Statement
@@ -101,6 +103,7 @@ export class JournalBuilder {
     this.#summaries = new SummaryRows(db)
     this.#detachedEvents = new DetachedEvents(db)
     this.audit = new AuditTable(db)
+    this.ids = new IdTable(db)
     this.#at = at
     if (after > 0) this.#segments.empty(this.#writeSegment(after, NO_BYTES))
   }

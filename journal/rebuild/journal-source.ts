@@ -22,6 +22,7 @@ import { LetterTable } from '../sqlite/query/dead-letters.js'
 import { Derived } from '../sqlite/query/derived.js'
 import { ActorTable } from '../sqlite/tables/actor-table.js'
 import { AuditTable } from '../sqlite/tables/audit-table.js'
+import { type IdRow, IdTable } from '../sqlite/tables/id-table.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import type { KindOf } from '../sqlite/writer/kind-rows.js'
 
@@ -36,6 +37,7 @@ const READ = [
   'segment_entries',
   'dead_letter',
   'audit',
+  'command_id',
   'blob',
   'blob_chunk',
   'blob_hold',
@@ -215,6 +217,10 @@ export class JournalSource {
 
   audit(): Iterable<StoredAuditRecord> {
     return new AuditTable(this.#db).all()
+  }
+
+  ids(): Iterable<IdRow> {
+    return new IdTable(this.#db).all()
   }
 
   /** Without those of dead letters, which depend on their ids. */

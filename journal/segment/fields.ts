@@ -197,6 +197,7 @@ export const recordFields = fields<ActorRecord>()(
   'successor',
   'generation',
   'cancelled',
+  'hasOlderIds',
 )
 
 export const TARGET_AT = head.indexOf('target')

@@ -230,7 +230,7 @@ export function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean 
   const { terminated, quarantine, link, attributes, watchers, successor, generation, cancelled } = record
   const isUsual =
     (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor ?? generation ?? cancelled) ===
-    undefined
+      undefined && record.hasOlderIds === undefined
   const length = isUsual ? RECENT_AT + 1 : lengthOf(recordFields, record)
   to.list(length)
   return (

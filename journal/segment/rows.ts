@@ -11,6 +11,7 @@ import { SplitBytes, type StateBytes } from '../../actors/codec/split-bytes.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Attributes } from '../../actors/model/attributes.js'
 import type { Command } from '../../actors/model/command.js'
+import type { IndexedId } from '../../actors/model/command-id.js'
 import type {
   DeadLetter,
   JournalEntry,
@@ -21,7 +22,7 @@ import type {
   StateAt,
 } from '../../actors/model/commit.js'
 import { areShared, largeRecord, partsOf, type RecordLists } from '../../actors/model/large-record.js'
-import type { ActorRecord } from '../../actors/model/record.js'
+import type { ActorRecord, RecentCommand } from '../../actors/model/record.js'
 import { type ChangedLists, changedLists, withChanges } from './changed-lists.js'
 import {
   childFields,
@@ -71,6 +72,17 @@ export const deadLetterRow = {
 export const settledLetterRow = {
   pack: (letter: ResolvedLetter): Row => pack(settledLetterFields, letter),
   unpack: (row: Row) => unpack(settledLetterFields, row) as unknown as ResolvedLetter,
+}
+
+export const recentRow = {
+  pack: (command: RecentCommand): Row => pack(recentFields, command),
+  unpack: (row: Row) => unpack(recentFields, row) as unknown as RecentCommand,
+}
+
+export const indexedIdRow = {
+  pack: ({ address, command, expiresAt }: IndexedId): Row => [address, recentRow.pack(command), expiresAt],
+  unpack: ([address, command, expiresAt]: Row) =>
+    ({ address, command: recentRow.unpack(command as Row), expiresAt }) as IndexedId,
 }
 
 type IndexRow = [
@@ -183,7 +195,7 @@ function writeFields(to: PlainWriter, record: ActorRecord, flags: number): void 
   if (!writePlainRecord(to, record)) {
     to.truncate(start)
     const row = pack(fieldsWithoutState, record)
-    row[RECENT_AT] = record.recent.map(command => pack(recentFields, command))
+    row[RECENT_AT] = record.recent.map(recentRow.pack)
     writeKnown(to, row)
   }
   to.setUint32(lengthAt, to.length - start + flags)

@@ -11,6 +11,7 @@ import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { AuditRecord } from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
+import type { IndexedId } from '../../actors/model/command-id.js'
 import type {
   Commit,
   DeadLetter,
@@ -27,6 +28,7 @@ import {
   deadLetterRow,
   type EntryHead,
   entryHead,
+  indexedIdRow,
   indexRow,
   isPatched,
   publishedRow,
@@ -148,6 +150,7 @@ export interface SegmentContents {
   readonly settledLetters: readonly ResolvedLetter[]
   readonly removals?: Removals
   readonly audit?: readonly AuditRecord[]
+  readonly ids?: readonly IndexedId[]
 }
 
 export interface RecordContents {
@@ -158,8 +161,8 @@ export interface RecordContents {
 }
 
 /**
- * Frames of the `records` buffer: pending commands, all indexes, one per record, then any removals and audit records,
- * and the base records of the removals. Audit records are here so that an erasure finds them only in their table.
+ * Frames of the `records` buffer: pending commands, all indexes, one per record, then any removals, audit records and ids,
+ * and the base records of the removals. Audit records and ids are here so that an erasure finds them only in their table.
  */
 const PENDING_AT = 0
 const INDEXES_AT = 1
@@ -231,12 +234,12 @@ function writeEntries(
 
 function writeRecords(
   frames: FrameWriter,
-  { pending, records, removals, audit }: Commit,
+  { pending, records, removals, audit, ids }: Commit,
   statesBefore: StatesBefore = noneBefore,
 ): void {
   const { to } = frames
   const { roots = null, isErasure = false, bases = [] } = removals ?? {}
-  const hasMore = removals !== undefined || audit !== undefined
+  const hasMore = removals !== undefined || audit !== undefined || ids !== undefined
   frames.begin(FIRST_RECORD_AT + records.length + (hasMore ? 1 + bases.length : 0))
   writeKnown(to, pending.map(commandRow.pack))
   frames.endPart()
@@ -255,7 +258,8 @@ function writeRecords(
     frames.endPart()
   }
   if (!hasMore) return
-  writeKnown(to, audit === undefined ? [roots, isErasure] : [roots, isErasure, audit])
+  if (ids !== undefined) writeKnown(to, [roots, isErasure, audit ?? null, ids.map(indexedIdRow.pack)])
+  else writeKnown(to, audit === undefined ? [roots, isErasure] : [roots, isErasure, audit])
   frames.endPart()
   for (const base of bases) {
     writeRecord(to, base)
@@ -263,17 +267,22 @@ function writeRecords(
   }
 }
 
-/** The removals and audit records of a segment. @param count number of records in it. */
-export function removalsIn(records: Buffer, count: number): Pick<Commit, 'removals' | 'audit'> {
+/** The removals, audit records and ids of a segment. @param count number of records in it. */
+export function removalsIn(records: Buffer, count: number): Pick<Commit, 'removals' | 'audit' | 'ids'> {
   const length = frameCount(records) - FIRST_RECORD_AT - count - 1
   if (length < 0) return {}
-  const [roots, isErasure, audit] = decode(recordAt(records, count)) as [
+  const [roots, isErasure, audit, ids] = decode(recordAt(records, count)) as [
     string[] | null,
     boolean,
-    AuditRecord[]?,
+    (AuditRecord[] | null)?,
+    unknown[][]?,
   ]
   const bases = Array.from({ length }, (_, index) => unpackRecord(baseAt(records, count, index)))
-  return { ...(roots && { removals: { roots, bases, isErasure } }), ...(audit && { audit }) }
+  return {
+    ...(roots && { removals: { roots, bases, isErasure } }),
+    ...(audit && { audit }),
+    ...(ids && { ids: ids.map(indexedIdRow.unpack) }),
+  }
 }
 
 /** The bytes of a base record. @param count number of records in the segment. */

@@ -50,8 +50,8 @@ export interface WriterOptions extends CommonOptions {
   readonly ownThread?: boolean
   /** A writer thread shared with other journals, used instead of a dedicated one. */
   readonly sharedThread?: JournalThread
-  /** Whether the journal must stay usable by the previous release. Asked when it is opened and when it is closed. */
-  readonly allowsDowngrade?: () => boolean
+  /** The schema of an earlier release by which the journal must stay usable, if any. Asked when it is opened and when it is closed. */
+  readonly downgradeTo?: () => number | undefined
 }
 
 export interface ReaderOptions extends CommonOptions {
@@ -118,12 +118,12 @@ function openFiles(
   const { bytesMax, sharedThread } = readOnly ? ({} as Partial<WriterOptions>) : options
   const open = () =>
     connect(files.journal, { readOnly, durability, bytesMax, preparesLazily: sharedThread !== undefined })
-  const allowsDowngrade = readOnly ? undefined : options.allowsDowngrade
-  const isProvisional = allowsDowngrade?.() === true
-  if (isProvisional) cleanup.add(() => cleanup.isOpened && settleSchema(open, allowsDowngrade!()))
+  const downgradeTo = () => (readOnly ? undefined : options.downgradeTo?.())
+  const keptSchema = downgradeTo()
+  if (keptSchema !== undefined) cleanup.add(() => cleanup.isOpened && settleSchema(open, downgradeTo()))
   let db = open()
   cleanup.add(() => db.close())
-  migrate(db, files.journal, readOnly, isProvisional)
+  migrate(db, files.journal, readOnly, keptSchema)
   const segments = new SegmentTable(db, files.journal)
   const bounds = { ...limits, ...options.limits }
   const hasThread = !readOnly && (options.ownThread === true || options.sharedThread !== undefined)

@@ -14,6 +14,7 @@ import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { AuditQuery, StoredAuditRecord } from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
+import type { IndexedId } from '../../actors/model/command-id.js'
 import type { Commit, InboxPosition, Loss } from '../../actors/model/commit.js'
 import type { Occurrence, Problems } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
@@ -240,6 +241,14 @@ export class SqliteJournal implements Journal {
 
   read(address: Address): StoredRecord | undefined {
     return this.#read(() => this.#readers.records.read(address))
+  }
+
+  indexedId(address: Address, commandId: string): IndexedId | undefined {
+    return this.#read(() => {
+      const { memTables, ids } = this.#readers
+      const id = memTables.indexedId(address, commandId)
+      return id !== undefined || memTables.isRemoved(address) ? id : ids.find(address, commandId)
+    })
   }
 
   stateOf(address: Address) {

@@ -28,6 +28,7 @@ const USES: Readonly<Record<keyof Settings, Use>> = {
   previous: 'own',
   keep: 'own',
   retainMs: 'own',
+  rememberIdsMs: 'own',
   snapshotEvery: 'own',
   unhandled: 'own',
   actors: 'own',

@@ -32,6 +32,7 @@ interface Options {
   readonly cancelEvent?: unknown
   readonly snapshotEvery?: unknown
   readonly retainMs?: unknown
+  readonly rememberIdsMs?: unknown
   readonly keep?: unknown
   readonly executor?: unknown
 }
@@ -73,6 +74,7 @@ export function checkOptions(type: string, options: Options, kind?: 'workflow'):
   checkChoice('executor', options.executor, ['compiled', 'reference'], problems)
   checkNumber('snapshotEvery', options.snapshotEvery, 1, problems)
   checkDuration('retainMs', options.retainMs, problems)
+  checkDuration('rememberIdsMs', options.rememberIdsMs, problems)
   checkKeep(options.keep, problems)
   problems.assertNone()
 }

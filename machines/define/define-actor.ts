@@ -100,6 +100,11 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
   /** How long an actor is kept after it has ended. Default: forever. */
   readonly retainMs?: Duration
   /**
+   * How long an actor remembers the id that a caller gave to a command. If this is set, an ended actor is kept at least as long, whatever
+   * `retainMs` says. Default: 7 days, or until `retainMs` deletes the actor.
+   */
+  readonly rememberIdsMs?: Duration
+  /**
    * The part of an actor's history that is kept: the newest `entries`, and all entries younger than `ms`.
    * Its state is not affected. Default: all of it.
    */
@@ -138,6 +143,7 @@ export const DEFINITION_NAMES: Names<DefinitionOptions<never, EventObject> & Sch
   cancelEvent: true,
   snapshotEvery: true,
   retainMs: true,
+  rememberIdsMs: true,
   keep: true,
 }
 
@@ -438,6 +444,7 @@ export function createDefinition(
     }),
     snapshotEvery: definition.snapshotEvery ?? limits.snapshotEvery,
     ...(retainMs !== undefined && { retainMs: toMs(retainMs) }),
+    ...(definition.rememberIdsMs !== undefined && { rememberIdsMs: toMs(definition.rememberIdsMs) }),
     ...(definition.keep !== undefined && { keep: withMs({ ...definition.keep }) }),
     checkedSchemas: schemas,
     ...checksOf(type, schemas, [executed.parser, ...previous.map(older => older[behavior].parser)]),

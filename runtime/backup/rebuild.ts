@@ -131,6 +131,7 @@ export class Rebuild {
       await this.#copyBlobs()
       await this.#copyDeadLetters()
       await this.#copyAudit()
+      await this.#copyIds()
       await this.#copyCommands()
       await this.#finish()
     } finally {
@@ -279,6 +280,15 @@ export class Rebuild {
         const builder = record.address === undefined ? this.#builders[0]! : this.#builderOf(record.address)
         builder.audit.insert(record)
         await this.#pace('restoring the audit log', ++count)
+      }
+  }
+
+  async #copyIds(): Promise<void> {
+    let count = 0
+    for (const journal of this.#contents.journals)
+      for (const row of journal.ids()) {
+        this.#builderOf(row.address).ids.insert(row)
+        await this.#pace('restoring command ids', ++count)
       }
   }
 

@@ -6,7 +6,7 @@
 import type { QueueSettings } from '../../actors/contract/queues.js'
 import { assertForMember, type Limits } from '../../actors/limits/limits.js'
 import type { Command } from '../../actors/model/command.js'
-import { CURRENT_FORMAT } from '../../actors/model/formats.js'
+import { DOWNGRADE_SCHEMAS } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal, LogPosition } from '../../actors/ports/journal.js'
 import {
@@ -443,10 +443,10 @@ function checkpointingOf(
   }
 }
 
-/** While the cluster writes the previous format, a member may still go back to the previous release. */
+/** While the cluster writes an earlier format, a member may still go back to the release of that format. */
 function journalOpener(parts: ConnectedParts, membership: Membership): (shard: number) => Journal {
-  const allowsDowngrade = () => membership.format === CURRENT_FORMAT - 1
-  return shard => openShard(shard, { ...parts, allowsDowngrade })
+  const downgradeTo = () => DOWNGRADE_SCHEMAS[membership.format]
+  return shard => openShard(shard, { ...parts, downgradeTo })
 }
 
 function repairOf(

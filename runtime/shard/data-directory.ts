@@ -24,7 +24,7 @@ export interface DataDirectory {
   /** A thread that also writes other journals, instead of one of its own. */
   readonly sharedThread?: JournalThread
   /** Whether a member of the previous release may still be started on it. */
-  readonly allowsDowngrade?: () => boolean
+  readonly downgradeTo?: () => number | undefined
 }
 
 /** The directory is held exclusively until the journal is closed. @throws SetupError */
@@ -56,6 +56,6 @@ export function openDataDirectory(options: DataDirectory): Journal {
     sharedThread,
     durability,
     bytesMax,
-    allowsDowngrade: options.allowsDowngrade,
+    downgradeTo: options.downgradeTo,
   })
 }

@@ -96,7 +96,12 @@ function applyOffline(command: Command, position: number, { journal, limits }: O
     position,
     // The journal may be in event time, where the clock would move the actor past all its deadlines.
     now: before.record.at,
-    limits,
+    // No id may leave the record: only the definition says how long it is needed.
+    limits: {
+      ...limits,
+      recentCommandsMax: before.record.recent.length + 1,
+      recentCommandAgeMsMax: Number.MAX_SAFE_INTEGER,
+    },
     // Only the start of an actor looks up a definition.
     bindings: {} as Bindings,
     format: FIRST_FORMAT,

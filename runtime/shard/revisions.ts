@@ -29,6 +29,7 @@ import { replay } from '../engine/step/apply-command.js'
 import { cancellationInProgress, continuing } from '../engine/step/apply-revision.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { isStartEntry, pinned, startOf } from '../engine/step/history.js'
+import { rememberedCommand } from '../engine/step/recent-commands.js'
 
 interface RevisionDeps {
   readonly service: ActorService & { readonly journal: Journal }
@@ -70,7 +71,7 @@ export class OwnerRevisions implements Revisions {
   async #assertKeepsCancellation(address: Address, toSeq: number, id: string | undefined): Promise<void> {
     const now = this.#record(address)
     if (now.status !== 'active' || now.link === undefined) return
-    if (now.recent.some(({ commandId }) => commandId === id)) return
+    if (rememberedCommand(this.#deps.service, address, id) !== undefined) return
     let cancelledAt: number | undefined
     for await (const { seq, position, command, outcome } of this.#deps.service.entries(address, toSeq)) {
       if (position < now.incarnation || command.kind !== 'operator' || outcome !== 'applied') continue
@@ -84,7 +85,7 @@ export class OwnerRevisions implements Revisions {
   async #assertKeysAreFree(address: Address, toSeq: number, id: string | undefined): Promise<void> {
     const { service, bindings } = this.#deps
     const now = this.#record(address)
-    const isRepeated = now.recent.some(({ commandId }) => commandId === id)
+    const isRepeated = rememberedCommand(service, address, id) !== undefined
     const then = isRepeated || toSeq === now.seq ? undefined : await this.#deps.instanceAt(address, toSeq)
     if (then === undefined) return
     const { journal, limits } = service

@@ -17,6 +17,7 @@ import {
   withAuditIds,
 } from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
+import type { IndexedId } from '../../actors/model/command-id.js'
 import type {
   Commit,
   InboxPosition,
@@ -89,6 +90,7 @@ export class MemoryJournal implements Journal {
   #bases = new Map<Address, ActorRecord>()
   #letters: StoredDeadLetter[] = []
   #audit: StoredAuditRecord[] = []
+  #ids: IndexedId[] = []
   #fingerprints = new Map<string, string>()
   #attributes = new Map<string, AttributeIndexProgress>()
   #position = 0
@@ -107,7 +109,8 @@ export class MemoryJournal implements Journal {
   async append(commit: Commit, at?: LogPosition): Promise<void> {
     checkCommit(commit, this.#position, id => this.deadLetter(id) !== undefined)
     const kept = normalize(commit)
-    const { records, pending, removals, audit = [], ...rest } = kept
+    const { records, pending, removals, audit = [], ids = [], ...rest } = kept
+    this.#ids.push(...ids)
     this.#count++
     for (const record of withAuditIds(audit, this.#count)) {
       if (record.operation === 'erase')
@@ -162,6 +165,10 @@ export class MemoryJournal implements Journal {
   read(address: Address): StoredRecord | undefined {
     const actor = this.#actors.get(address)
     return actor && { record: normalize(actor.change.record) }
+  }
+
+  indexedId(address: Address, commandId: string): IndexedId | undefined {
+    return normalize(this.#ids.findLast(id => id.address === address && id.command.commandId === commandId))
   }
 
   stateOf(address: Address): StateAt | undefined {
@@ -399,6 +406,7 @@ export class MemoryJournal implements Journal {
     for (const map of [this.#actors, this.#bases])
       for (const address of map.keys()) if (!stays(address)) map.delete(address)
     this.#letters = this.#letters.filter(letter => stays(letter.command.target))
+    this.#ids = this.#ids.filter(id => stays(id.address))
     const isKept = ({ address, seq }: Pick<JournalEntry, 'address' | 'seq'>) =>
       stays(address) && seq > (this.#bases.get(address)?.seq ?? 0)
     this.#commits = this.#commits

@@ -11,7 +11,9 @@ import TinyQueue from 'tinyqueue'
 import { SplitBytes } from '../../../actors/codec/split-bytes.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import { type StoredAuditRecord, withAuditIds } from '../../../actors/model/audit.js'
+import type { IndexedId } from '../../../actors/model/command-id.js'
 import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commit.js'
+import { IdMap } from '../../../actors/model/id-map.js'
 import { itemCount, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { DueActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
@@ -63,6 +65,8 @@ export class MemTable {
   readonly settledLetters = new Set<string>()
   /** In the order of their commits. */
   readonly audit: StoredAuditRecord[] = []
+  /** Includes those of removed actors; `indexedId` and `keptIds` leave them out. */
+  readonly #ids = new IdMap()
   /** Roots that were removed with their children, each with the last position at that time. */
   readonly removed = new Map<Address, number>()
   /** For each actor with a pruned history, the record after the last pruned entry. */
@@ -87,7 +91,7 @@ export class MemTable {
   /** Returns the addresses of the actors that are new in this memtable. */
   add(
     segment: PackedSegment,
-    { entries, records, deadLetters, settledLetters, removals, audit }: SegmentContents,
+    { entries, records, deadLetters, settledLetters, removals, audit, ids }: SegmentContents,
   ): Address[] {
     const ordinal = this.segments.push(segment) - 1
     this.bytes += segment.entries.length + segment.records.length
@@ -97,6 +101,7 @@ export class MemTable {
     })
     for (const { id } of settledLetters) this.settledLetters.add(id)
     if (audit !== undefined) this.audit.push(...withAuditIds(audit, segment.number))
+    if (ids !== undefined) for (const id of ids) this.#ids.add(id)
     const added: Address[] = []
     for (let at = 0; at < records.length; at++)
       if (this.#addRecord(records[at]!, segment, at)) added.push(records[at]!.record.address)
@@ -116,6 +121,15 @@ export class MemTable {
   get(address: Address): MemTableActor | undefined {
     const actor = this.actors.get(address)
     return actor === undefined || this.removes(address, actor.position) ? undefined : actor
+  }
+
+  indexedId(address: Address, commandId: string): IndexedId | undefined {
+    const id = this.#ids.get(address, commandId)
+    return id === undefined || this.removes(address, id.command.position) ? undefined : id
+  }
+
+  keptIds(): IndexedId[] {
+    return this.#ids.all().filter(({ address, command }) => !this.removes(address, command.position))
   }
 
   baseOf(address: Address): KeptRecord | undefined {

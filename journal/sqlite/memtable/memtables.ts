@@ -8,6 +8,7 @@
 
 import type { Address } from '../../../actors/model/address.js'
 import type { StoredAuditRecord } from '../../../actors/model/audit.js'
+import type { IndexedId } from '../../../actors/model/command-id.js'
 import type { DueActor, JournalBacklog, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { keptSnapshots } from '../../common/snapshots.js'
 import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
@@ -93,6 +94,15 @@ export class MemTables {
       const memTable = this.#memTables[at]!
       const actor = memTable.get(address)
       if (actor !== undefined || memTable.removes(address)) return actor
+    }
+    return undefined
+  }
+
+  indexedId(address: Address, commandId: string): IndexedId | undefined {
+    for (let at = this.#memTables.length - 1; at >= 0; at--) {
+      const memTable = this.#memTables[at]!
+      const id = memTable.indexedId(address, commandId)
+      if (id !== undefined || memTable.removes(address)) return id
     }
     return undefined
   }

@@ -15,6 +15,7 @@ import { MemTables } from '../memtable/memtables.js'
 import { ActorTable, type Damage, MaterializedStates } from '../tables/actor-table.js'
 import { AuditTable } from '../tables/audit-table.js'
 import { AttributeProgress, FingerprintTable, MetadataRow } from '../tables/facts.js'
+import { IdTable } from '../tables/id-table.js'
 import { type KeptSegment, SegmentTable } from '../tables/segment-table.js'
 import { ActorIndex } from './actor-index.js'
 import { Letters, LetterTable } from './dead-letters.js'
@@ -37,6 +38,7 @@ export class Readers {
   readonly lists: Lists
   readonly letters: Letters
   readonly audit: AuditTable
+  readonly ids: IdTable
   readonly problems: ProblemIndex
   readonly suggestions: SuggestionIndex
   readonly fingerprints: FingerprintTable
@@ -61,6 +63,7 @@ export class Readers {
     this.lists = new Lists(this.actors, new ActorIndex(db, times), times, memTables)
     this.letters = new Letters(new LetterTable(db), memTables)
     this.audit = new AuditTable(db)
+    this.ids = new IdTable(db)
     this.problems = new ProblemIndex(db, derived, this.letters, memTables)
     this.suggestions = new SuggestionIndex(db, this.actors, memTables)
     this.fingerprints = new FingerprintTable(db)

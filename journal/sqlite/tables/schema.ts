@@ -465,6 +465,18 @@ const shortEntries = `
     FROM actor JOIN page ON page.actor = actor.no, json_each(page.entries) AS entry;
 `
 
+/** The index of ids (id-table.ts). */
+const commandIds = `
+  CREATE TABLE command_id (
+    address TEXT NOT NULL,
+    id ANY NOT NULL, -- a short id, or the hash of a long one
+    expires_at INTEGER NOT NULL,
+    outcome BLOB NOT NULL,
+    PRIMARY KEY (address, id)
+  ) STRICT, WITHOUT ROWID;
+  CREATE INDEX command_id_by_expiry ON command_id (expires_at);
+`
+
 const dropBlobs = `
   DROP TABLE audit;
   DROP TABLE new_segment;
@@ -486,7 +498,9 @@ const withoutRemovals = 'CREATE TEMP TABLE history_base (actor, seq, checksum, r
 
 /** The schema of the first release. */
 const SCHEMA_WITHOUT_LISTS = 9
-const SCHEMA_WITHOUT_BLOBS = 11
+/** The oldest schema that a member can go back to. */
+export const SCHEMA_WITHOUT_BLOBS = 11
+export const SCHEMA_WITHOUT_IDS = 12
 /**
  * Lets a read-only connection use that schema. These temporary tables shadow those of the same name in the file, and
  * present every row as having no kind yet.
@@ -514,27 +528,42 @@ const migrations: readonly string[] = [
   lists,
   removals,
   blobs + newSegments + audit + summaries + shortEntries,
+  commandIds,
 ]
 
 /** The schema this code reads and writes. */
 export const schemaVersion = migrations.length
 
-/** False while the previous release may get the journal back: then only what that release reads may be written. */
-export function hasCurrentSchema(db: Connection): boolean {
-  return db.pragma('user_version', { simple: true }) === schemaVersion
+function markOf(db: Connection): number {
+  return db.pragma('user_version', { simple: true }) as number
+}
+
+/** False while a release that reads neither compressed rows nor short pages may get the journal back. */
+export function mayCompress(db: Connection): boolean {
+  return markOf(db) > SCHEMA_WITHOUT_BLOBS
+}
+
+export function hasIdTable(db: Connection): boolean {
+  return markOf(db) > SCHEMA_WITHOUT_IDS
+}
+
+/** Completes a migration that `migrate` has left open for a downgrade, within the caller's transaction. */
+export function addIdTable(db: Connection): void {
+  if (!hasIdTable(db)) db.exec(`${commandIds} PRAGMA user_version = ${SCHEMA_WITHOUT_IDS + 1}`)
 }
 
 /**
  * Migrates the database to the current schema.
- * @param allowsDowngrade keeps the number of the schema before `blobs`, so that the previous release can still open the file. That
- *   release ignores the tables of blobs, and none are stored while it may come back.
+ * @param downgradeTo the schema of a release that must still be able to open the file, 11 or 12. The file keeps that number and gets no
+ *   table of ids. A release of schema 11 ignores the tables of blobs, and none are stored while it may come back.
  * @throws SetupError `JournalTooNew` if a later release wrote it, `JournalTooOld` if a read-only connection would need
  *   a migration, `JournalCorrupt` if it is not a journal.
  */
-export function migrate(db: Connection, file: string, readOnly: boolean, allowsDowngrade = false): void {
-  const marked = db.pragma('user_version', { simple: true }) as number
+export function migrate(db: Connection, file: string, readOnly: boolean, downgradeTo?: number): void {
+  const marked = markOf(db)
   const found = marked === SCHEMA_WITHOUT_BLOBS && hasBlobTables(db) ? marked + 1 : marked
-  const mark = allowsDowngrade ? Math.max(marked, SCHEMA_WITHOUT_BLOBS) : schemaVersion
+  const mark = Math.max(marked, downgradeTo ?? schemaVersion)
+  const target = Math.max(mark, SCHEMA_WITHOUT_IDS)
   const owner = db.pragma('application_id', { simple: true }) as number
   const empty = db.prepare('SELECT count(*) FROM sqlite_schema').pluck().get() === 0
   if (owner !== APPLICATION_ID && !(empty && owner === 0 && !readOnly))
@@ -548,10 +577,10 @@ export function migrate(db: Connection, file: string, readOnly: boolean, allowsD
       `${file} has schema ${found}, but this version of Perdure supports schemas up to ${schemaVersion}: upgrade Perdure`,
       { file, found, known: schemaVersion },
     )
-  // It was not closed since it was opened with `allowsDowngrade`, so the previous release may have written actors since.
+  // It was not closed since it was opened with `downgradeTo`, so the previous release may have written actors since.
   if (found !== marked)
     db.exec(readOnly ? withoutSummaries : `BEGIN IMMEDIATE; ${dropSummaries} ${summaries} COMMIT`)
-  if (found === schemaVersion && (readOnly || marked === mark)) return
+  if (found === target && (readOnly || marked === mark)) return
   if (readOnly && found >= SCHEMA_WITHOUT_LISTS)
     return void db.exec(
       [withoutLists, withoutRemovals, withoutBlobs + withoutSummaries]
@@ -565,24 +594,26 @@ export function migrate(db: Connection, file: string, readOnly: boolean, allowsD
       { file, found, known: schemaVersion },
     )
   db.transaction(() => {
-    for (const migration of migrations.slice(found)) db.exec(migration)
+    for (const migration of migrations.slice(found, target)) db.exec(migration)
     db.pragma(`application_id = ${APPLICATION_ID}`)
     db.pragma(`user_version = ${mark}`)
   }).immediate()
 }
 
 /**
- * For a journal that was opened with `allowsDowngrade` and is closed now: undoes the migration if that still holds, since the previous
- * release makes no checkpoints of a journal with unknown tables, and otherwise makes it final.
+ * For a journal that was opened with `downgradeTo` and is closed now: removes the tables that the release of that schema does not know,
+ * since it would make no checkpoints. Without `downgradeTo` it makes the migration final.
  */
-export function settleSchema(open: () => Connection, allowsDowngrade: boolean): void {
+export function settleSchema(open: () => Connection, downgradeTo: number | undefined): void {
   let db: Connection | undefined
   try {
     db = open()
-    if (db.pragma('user_version', { simple: true }) !== SCHEMA_WITHOUT_BLOBS) return
-    if (allowsDowngrade && db.prepare('SELECT 1 FROM blob_hold').get() === undefined)
-      db.exec(`BEGIN IMMEDIATE; ${dropBlobs} ${dropSummaries} COMMIT`)
-    else db.pragma(`user_version = ${schemaVersion}`)
+    if (markOf(db) === SCHEMA_WITHOUT_BLOBS) {
+      if (downgradeTo === SCHEMA_WITHOUT_BLOBS && db.prepare('SELECT 1 FROM blob_hold').get() === undefined)
+        db.exec(`BEGIN IMMEDIATE; ${dropBlobs} ${dropSummaries} COMMIT`)
+      else db.pragma(`user_version = ${SCHEMA_WITHOUT_IDS}`)
+    }
+    if (downgradeTo === undefined) migrate(db, db.name, false)
   } catch {
     // As after a crash, the journal stays as it was opened, which both releases can use.
   } finally {

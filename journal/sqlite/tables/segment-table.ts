@@ -28,7 +28,7 @@ import {
   sha256,
 } from '../../segment/segment.js'
 import { readCheckpointBase } from './facts.js'
-import { hasCurrentSchema } from './schema.js'
+import { mayCompress } from './schema.js'
 
 /** Segments whose entries are cached. Reading a history visits the same few segments repeatedly. */
 const ENTRIES_CACHED_MAX = 8
@@ -107,7 +107,7 @@ export class SegmentTable {
   constructor(db: Connection, file: string) {
     this.#file = file
     this.#base = readCheckpointBase(db)
-    this.#isCurrent = hasCurrentSchema(db)
+    this.#isCurrent = mayCompress(db)
     this.#prepare = statementCache(db)
     // Readers and backups open journals of earlier schemas as they are.
     const has = (table: string, column: string) =>

@@ -165,7 +165,12 @@ export class Backlog {
     this.#active = new MemTable(this.#before)
     const rows = new RowQueue(memTable.keptActors(), materializer.preparer)
     const removals = removal.removals(memTable)
-    const steps = [...removals, ...removal.prunings(memTable), ...materializer.segmentSteps(memTable)]
+    const steps = [
+      ...removals,
+      ...removal.prunings(memTable),
+      ...materializer.idSteps(memTable),
+      ...materializer.segmentSteps(memTable),
+    ]
     const cursor = { step: 0, row: 0 }
     this.#materializing = { memTable, rows, steps, stepsBefore: removals.length, cursor }
   }

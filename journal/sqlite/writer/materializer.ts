@@ -1,5 +1,5 @@
 /**
- * Writes a memtable into the tables: actors, history pages, persisted snapshots and dead letters. Takes prepared
+ * Writes a memtable into the tables: actors, history pages, persisted snapshots, ids and dead letters. Takes prepared
  * rows in groups, within the caller's transactions.
  *
  * Invariant: it is idempotent, so it can start over after a crash.
@@ -18,10 +18,12 @@ import type { MemTable } from '../memtable/memtable.js'
 import { writeAttributes } from '../tables/attribute-text.js'
 import { AuditTable } from '../tables/audit-table.js'
 import { AttributeProgress } from '../tables/facts.js'
-import { hasCurrentSchema } from '../tables/schema.js'
+import { IdTable } from '../tables/id-table.js'
+import { mayCompress } from '../tables/schema.js'
 import type { SegmentTable } from '../tables/segment-table.js'
 import { BlobRows } from './blob-rows.js'
 import { GROUP_ROWS_MAX, GroupedInsert } from './grouped-insert.js'
+import { idSteps } from './id-rows.js'
 import type { KindRows } from './kind-rows.js'
 import { type PreparedRow, RowPreparer } from './prepared-rows.js'
 import { type LetterRows, type RemovalStep, RowRemoval } from './row-removal.js'
@@ -48,6 +50,7 @@ export class Materializer {
   readonly #segments: SegmentTable
   readonly #audit: AuditTable
   readonly #auditRetainMs: number
+  readonly #ids: IdTable
   readonly #writeFact: Statement
   readonly #removalMark: () => number
 
@@ -60,6 +63,7 @@ export class Materializer {
   ) {
     this.#audit = new AuditTable(db)
     this.#auditRetainMs = auditRetainMs
+    this.#ids = new IdTable(db)
     this.removal = new RowRemoval(db, letters)
     this.blobs = new BlobRows(db)
     this.summaries = new SummaryRows(db)
@@ -83,7 +87,7 @@ export class Materializer {
          AND older.seq < snapshot.seq AND older.seq / ${MILESTONE_ENTRIES} = snapshot.seq / ${MILESTONE_ENTRIES}))`,
     )
     this.#segments = segments
-    this.preparer = new RowPreparer(hasCurrentSchema(db))
+    this.preparer = new RowPreparer(mayCompress(db))
     this.#writeFact = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
     this.#removalMark = () => readRemovalMark(db)
   }
@@ -100,8 +104,13 @@ export class Materializer {
       } while (from < actor.entryCount)
     }
     this.write(rows)
-    for (const step of this.removal.prunings(memTable)) while (!step().isDone);
+    for (const step of [...this.removal.prunings(memTable), ...this.idSteps(memTable)])
+      while (!step().isDone);
     this.finish(memTable)
+  }
+
+  idSteps(memTable: MemTable): RemovalStep[] {
+    return idSteps(this.#ids, memTable)
   }
 
   /** Steps that copy the memtable's segments to their tables and search them for blobs, which leaves little for `finish`. */

@@ -15,7 +15,7 @@ import { forwardingApi } from '../../api/common/forwarding-api.js'
 import { ConnectionLostError, NotRunningError, SilentError } from '../../api/control/connection.js'
 import { type ControlApi, controlApi } from '../../api/control/control-api.js'
 import { findControl } from '../../api/control/socket-path.js'
-import { mintCommandId } from '../../util/command-id.js'
+import { mintLastingId } from '../../util/command-id.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../input/cluster-flags.js'
 
@@ -165,7 +165,7 @@ export async function withCommandId<Result>(
   given: string | undefined,
   work: (id: string) => Promise<Result>,
 ): Promise<Result> {
-  const id = given ?? mintCommandId()
+  const id = given ?? mintLastingId()
   try {
     return await work(id)
   } catch (error) {

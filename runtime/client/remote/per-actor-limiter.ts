@@ -1,13 +1,13 @@
 /**
  * Limits how many commands of this client to one actor are in flight, and keeps their order.
  *
- * An actor recognizes a repeated command only by its last `recentCommandsMax` ids. So at most half as many are in flight, and while one has
- * to be repeated because its response was lost, no newer one is sent. That way fewer commands than the actor remembers lie between a command
- * and its repetition.
+ * Before format 6, or with `recentCommandsMax`, an actor may remember only the ids in its record. So at most half as many are in flight, and
+ * while one has to be repeated because its response was lost, no newer one is sent. That way this client's own commands never push out the id
+ * of one that it repeats.
  */
 
 import { OverloadedError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
+import { type Limits, recordIdsMax } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import { Wakeup } from '../../../actors/util/wakeup.js'
 
@@ -53,9 +53,9 @@ export class PerActorLimiter {
   readonly #idle = new Wakeup()
   #waiting = 0
 
-  constructor({ recentCommandsMax, remoteRequestsMax }: Limits) {
-    this.#inFlightMax = Math.max(1, Math.floor(recentCommandsMax / 2))
-    this.#waitingMax = remoteRequestsMax
+  constructor(limits: Limits) {
+    this.#inFlightMax = Math.max(1, Math.floor(recordIdsMax(limits) / 2))
+    this.#waitingMax = limits.remoteRequestsMax
   }
 
   /**

@@ -25,6 +25,7 @@ import { OverloadedError, PerdureError, UnavailableError } from '../../../actors
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
+import { assertMayResend } from '../../../actors/model/command-id.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { positionOf } from '../../../actors/model/list.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
@@ -183,6 +184,7 @@ export class RemoteService implements ActorService {
   #submitFrom(slot: Slot, command: Command, until: SubmitUntil | undefined): Promise<RemoteApplied> {
     // If other commands to the actor are in flight, the reply must not wait for a state that only they may bring about.
     const condition = slot.isAlone || until === STORED ? until : undefined
+    const sentAt = this.clock.elapsed()
     const first = this.#submitOnce(command, condition)
     return first.then(
       applied => {
@@ -191,7 +193,7 @@ export class RemoteService implements ActorService {
       },
       () => {
         slot.doubt()
-        return this.#submitAgain(first, slot, command, until === STORED ? until : undefined)
+        return this.#submitAgain(first, sentAt, slot, command, until === STORED ? until : undefined)
       },
     )
   }
@@ -199,6 +201,7 @@ export class RemoteService implements ActorService {
   /** Waits for no particular state: commands that bring it about may be waiting behind this one. @param first the first attempt. */
   async #submitAgain(
     first: Promise<RemoteApplied>,
+    sentAt: number,
     slot: Slot,
     command: Command,
     until: typeof STORED | undefined,
@@ -207,6 +210,8 @@ export class RemoteService implements ActorService {
     /** The runtime's own statement that the command may have been applied. A later failure to reach it does not change that. */
     let unknown: PerdureError | undefined
     const request = () => {
+      if (tried === undefined)
+        assertMayResend(command.target, command.commandId, this.clock.elapsed() - sentAt)
       const asked = tried ?? this.#submitOnce(command, until)
       tried = undefined
       return asked
@@ -221,6 +226,7 @@ export class RemoteService implements ActorService {
           if (error.details?.outcome === 'unknown') unknown = error
           // The runtime is there but has not stepped the command yet. Short requests are repeated, so that a runtime that hangs is noticed.
           if (this.#deps.api.storesCommands === true) throw error
+          assertMayResend(command.target, command.commandId, this.clock.elapsed() - sentAt)
         }
       }
     } finally {
@@ -258,11 +264,14 @@ export class RemoteService implements ActorService {
   ): Promise<RemoteApplied> {
     await this.#blobGate.passed(address)
     await this.#passed(address)
-    const request = () =>
-      ask(id).catch((error: unknown) => {
+    const sentAt = this.clock.elapsed()
+    const request = () => {
+      assertMayResend(address, id, this.clock.elapsed() - sentAt)
+      return ask(id).catch((error: unknown) => {
         const isUnknown = error instanceof PerdureError && error.details?.outcome === 'unknown'
         throw isUnknown ? new UnavailableError(error.message) : error
       })
+    }
     return appliedIn(await this.#reconnecting.retry(request), this.#deps.bindings)
   }
 

@@ -9,6 +9,7 @@ import type { ActorView, AskReply, CallReply } from '../../../actors/contract/vi
 import { PerdureError, TimeoutError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { parentOf, typeOf } from '../../../actors/model/address.js'
+import { assertMayResend } from '../../../actors/model/command-id.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { defined } from '../../../actors/util/defined.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
@@ -62,11 +63,12 @@ function request<Result>(
   name: VerbName,
   input: object,
   deps: RetryingDeps,
-  onFailed?: () => void,
+  resending?: { onFailed(): void; assertMaySend(): void },
 ): Promise<Result> {
   const { isRead, isCommand } = verbOf(name)
   const mayRepeat = isRead || isCommand || IDEMPOTENT.has(name)
   return deps.reconnecting.retry(async () => {
+    resending?.assertMaySend()
     try {
       return await call<Promise<Result>>(deps.api, name, input)
     } catch (error) {
@@ -75,7 +77,7 @@ function request<Result>(
       if (mayRepeat || !isAway(error) || deps.api.mayHaveArrived?.(error) === false) throw error
       throw new UnavailableError(`${error.message}; '${name}' may have been applied`, undefined, false)
     }
-  }, onFailed)
+  }, resending?.onFailed)
 }
 
 /** The wait for `until`, or for the reply to a call, is a request of its own: by its end, the actor may have forgotten the command's id. */
@@ -98,7 +100,12 @@ async function command(
   const slot = await deps.limiter.enter(address)
   const isCall = name === 'call'
   const sent = { ...rest, id, ...(isCall && { isCall }) }
-  const reply = await request<AskReply>(isCall ? 'ask' : name, sent, deps, () => slot.doubt()).finally(() =>
+  const sentAt = clock.elapsed()
+  const resending = {
+    onFailed: () => slot.doubt(),
+    assertMaySend: () => assertMayResend(address, id, clock.elapsed() - sentAt),
+  }
+  const reply = await request<AskReply>(isCall ? 'ask' : name, sent, deps, resending).finally(() =>
     slot.leave(),
   )
   if (isCall) return replyToCall(reply, { signal, timeoutMs, endsAt }, api, replies, clock)

@@ -120,7 +120,7 @@ export function notRemovedBy(
   return commands.filter(({ target }) => !removals.roots.includes(rootOf(target)))
 }
 
-type BaseState = Pick<BatchDeps, 'cache' | 'position' | 'pending' | 'letter' | 'record'>
+type BaseState = Pick<BatchDeps, 'cache' | 'position' | 'pending' | 'letter' | 'record' | 'indexedId'>
 
 /** The state that a batch is stepped on: the durable state, overlaid with the commit being written. */
 export function baseStateOf(
@@ -133,6 +133,7 @@ export function baseStateOf(
       cache: instances,
       record: address => journal.read(address)?.record,
       letter: id => journal.deadLetter(id),
+      indexedId: (address, id) => journal.indexedId(address, id),
       ...base,
     }
   const baseState = baseStateAfter(inFlightCommit, instances, journal)
@@ -147,6 +148,7 @@ function without(roots: ReadonlySet<Address>, baseState: BaseState): BaseState {
     ...baseState,
     cache: { get: (address, now) => (stays(address) ? baseState.cache.get(address, now) : undefined) },
     record: address => (stays(address) ? baseState.record?.(address) : undefined),
+    indexedId: (address, id) => (stays(address) ? baseState.indexedId?.(address, id) : undefined),
     letter: id => {
       const letter = baseState.letter(id)
       return letter !== undefined && stays(letter.command.target) ? letter : undefined
@@ -160,11 +162,12 @@ function baseStateAfter(
   instances: ActorInstances,
   journal: Journal,
 ): BaseState {
-  const { instances: changed, settled } = batch
+  const { instances: changed, settled, ids } = batch
   return {
     cache: { get: (address, now) => changed.get(address) ?? instances.get(address, now) },
     record: address => (changed.get(address) ?? journal.read(address))?.record,
     letter: id => (settled.has(id) ? undefined : journal.deadLetter(id)),
+    indexedId: (address, id) => ids.get(address, id) ?? journal.indexedId(address, id),
     ...base,
   }
 }

@@ -10,6 +10,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import type { AuditRecord } from '../../../actors/model/audit.js'
 import type { Command } from '../../../actors/model/command.js'
+import type { IdIndex } from '../../../actors/model/command-id.js'
 import type {
   Commit,
   InboxPosition,
@@ -17,6 +18,7 @@ import type {
   PublishedEvent,
   RecordChange,
 } from '../../../actors/model/commit.js'
+import { IdMap } from '../../../actors/model/id-map.js'
 import { areLong, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { isRevision } from '../../../actors/model/revision.js'
@@ -25,13 +27,14 @@ import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { BatchObserver } from '../shared/observer.js'
 import type { Deploy } from '../shared/shard-host-options.js'
 import { type ActorInstance, addedBytes, isSnapshotDue } from '../step/actor-instance.js'
-import type { Application, Applied, StepDeps } from '../step/application.js'
+import type { Application, Applied, OlderIds, StepDeps } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
 import type { Bindings } from '../step/bindings.js'
 import { droppingBaggage } from '../step/carried-trace.js'
 import { callerVersionFor, implicitStartFor, NotStarted } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
+import { indexedIdsOf, olderIdsIn, repetition } from '../step/recent-commands.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
 import { AUDIT_FORMAT, auditRecordOf, isSameRetry, withoutCaller } from './audit-records.js'
 import { unmetCondition, withoutCondition } from './conditions.js'
@@ -95,6 +98,9 @@ export class Batch {
   readonly instances = new Map<Address, ActorInstance>()
   /** For actors with long lists: the instance before the batch, so that only their changes are written and dispatched. */
   readonly predecessors = new Map<Address, ActorInstance>()
+  /** The ids that its steps have moved out of records. */
+  readonly ids = new IdMap()
+  readonly #olderId: OlderIds
   readonly #letters: DeadLetterChanges
   readonly #audit: AuditRecord[] = []
   readonly #snapshots = new Set<Address>()
@@ -114,6 +120,7 @@ export class Batch {
   constructor(deps: BatchDeps) {
     this.#deps = deps
     this.#letters = new DeadLetterChanges(id => deps.letter(id))
+    this.#olderId = olderIdsIn((of, id) => this.ids.get(of, id) ?? deps.indexedId?.(of, id), deps.now)
     this.pending = new PendingCommands(deps.pending)
     this.sizeMax = Math.max(deps.limits.batchCommandsMax, Math.floor(this.pending.size / PENDING_RATIO))
   }
@@ -201,7 +208,8 @@ export class Batch {
 
   /** @param version on which it starts its actor; default: the newest */
   #apply(given: Command, delivery?: Delivery, version?: string): void {
-    const refusal = delivery?.refusal ?? this.#refusedWait(delivery)
+    if (delivery?.refusal !== undefined) return this.#refuseUnlessRepeated(given, delivery.refusal, delivery)
+    const refusal = this.#refusedWait(delivery)
     if (refusal !== undefined) return this.#refuse(given, refusal, delivery, true)
     const unmet = given.onlyIf && this.#unmetCondition(given)
     if (unmet !== undefined) return this.#refuse(given, unmet, delivery, false)
@@ -228,6 +236,7 @@ export class Batch {
         this.instances.get(command.target) ?? cache.get(command.target, now),
         command,
         limits,
+        this.#olderId,
       )
     } catch (error) {
       return refusedBy(error, command.target).error
@@ -260,7 +269,15 @@ export class Batch {
   /** Refuses a command that failed validation, without stepping it. */
   reject(delivery: Delivery, refusal: PerdureError): void {
     if (this.#takesHeld(delivery.command))
-      this.#refuse(withoutDeployFields(this.#inFormat(delivery.command)), refusal, delivery, true)
+      this.#refuseUnlessRepeated(withoutDeployFields(this.#inFormat(delivery.command)), refusal, delivery)
+  }
+
+  /** A schema may refuse today what it has accepted before. */
+  #refuseUnlessRepeated(command: Command, error: PerdureError, delivery: Delivery | undefined): void {
+    const before = this.#before(command.target)
+    const repeated = before && repetition(before, command, this.#olderId)
+    if (repeated?.kind === 'repeated') this.#take(repeated, command, delivery)
+    else this.#refuse(command, error, delivery, true)
   }
 
   /** Records the delivery's inbox offset as consumed by this commit. */
@@ -413,6 +430,7 @@ export class Batch {
       limits,
       bindings,
       format,
+      olderId: this.#olderId,
       isJustStarted: started !== undefined,
       sendsMax: limits.pendingCommandsMax - this.pending.size - (started?.sends.length ?? 0),
       sendsBytesMax: limits.pendingBytesMax - this.pending.bytes - (started?.outgoingBytes ?? 0),
@@ -444,7 +462,7 @@ export class Batch {
       case 'repeated': {
         const { seq, position, handled, error } = application.recent
         if (delivery === undefined) return
-        const created = wasCreatedBy(application.recent, this.#before(command.target))
+        const created = wasCreatedBy(application.recent, this.#before(command.target), this.#olderId)
         const outcome: CommandOutcome =
           error === undefined
             ? {
@@ -498,6 +516,8 @@ export class Batch {
     for (const send of sends) this.#send(send)
     for (const event of published) this.published.push(event)
     for (const act of acts) this.acts.push(act)
+    if (application.movedIds.length > 0)
+      for (const id of indexedIdsOf(application, this.#deps.now)) this.ids.add(id)
     if (deadLetter !== undefined) this.#letters.dead.push(deadLetter)
     if (isSnapshotDue(instance)) this.#snapshots.add(entry.address)
   }
@@ -565,6 +585,7 @@ export class Batch {
       deadLetters: this.#letters.dead,
       settledLetters: this.#letters.settled,
       ...(this.#audit.length === 0 ? {} : { audit: this.#audit }),
+      ...(this.ids.isEmpty ? {} : { ids: this.ids.all() }),
       ...(this.#sent.length === 0 ? {} : { sent: this.#sent }),
       ...(this.#taken.size === 0 ? {} : { taken: [...this.#taken.values()].map(plainPosition) }),
     }
@@ -605,6 +626,8 @@ export interface BatchDeps {
   letter(id: string): StoredDeadLetter | undefined
   /** The committed record of an actor that `cache` cannot load. */
   record?(address: Address): ActorRecord | undefined
+  /** The committed index of ids. Default: it is empty. */
+  readonly indexedId?: IdIndex
   /** Whether an actor belongs to this shard. Default: all do. */
   readonly isHere?: ((address: Address) => boolean) | undefined
   /** Lost attempts, which an actor must count before its next command. Default: none. */

@@ -8,6 +8,7 @@ import { partsOf } from '../../../actors/model/large-record.js'
 import { listedActor, matches } from '../../../journal/index.js'
 import { runDeterministically, withoutRecordedSteps } from '../../../machines/index.js'
 import type { ActorInstance } from '../step/actor-instance.js'
+import type { OlderIds } from '../step/application.js'
 import { repetition } from '../step/recent-commands.js'
 import { indexOf } from './record-index.js'
 
@@ -25,11 +26,12 @@ export function unmetCondition(
   actor: ActorInstance | undefined,
   command: Command,
   limits: Limits,
+  olderId?: OlderIds,
 ): PerdureError | undefined {
   const { onlyIf, target } = command
   if (onlyIf === undefined) return undefined
   if (actor === undefined) return new NotStartedError(target)
-  if (repetition(actor, command) !== undefined) return undefined
+  if (repetition(actor, command, olderId) !== undefined) return undefined
   const listed = listedActor(actor.record, indexOf(actor))
   const current = onlyIf.where === undefined ? listed : { ...listed, attributes: attributesOf(actor, limits) }
   return matches(onlyIf, current) ? undefined : new ConditionNotMetError(target)

@@ -15,14 +15,15 @@ import {
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, Operation, ResultCommand } from '../../../actors/model/command.js'
+import { implicitStartIdOf } from '../../../actors/model/command-id.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import { type ActorInstance, NO_STATE, snapshotOf, withState } from '../step/actor-instance.js'
-import type { Application, Applied, StepDeps } from '../step/application.js'
+import type { Application, Applied, OlderIds, StepDeps } from '../step/application.js'
 import { holdCommand } from '../step/apply-command.js'
 import { carried } from '../step/carried-trace.js'
-import { implicitStartIdOf } from '../step/create-actor.js'
 import { shouldHold } from '../step/held-commands.js'
+import { findId } from '../step/recent-commands.js'
 
 /** A refusal, not a failed step: the actor's definition or record is unavailable. */
 export function refusedBy(error: unknown, address: Address): Extract<Application, { kind: 'refused' }> {
@@ -63,10 +64,11 @@ export function outcomeOf(application: Applied, isCreated = false): CommandOutco
 export function wasCreatedBy(
   { commandId, position, created }: RecentCommand,
   instance: ActorInstance | undefined,
+  olderId: OlderIds,
 ): boolean {
   if (created !== undefined) return created
-  const implicitStart = instance?.record.recent.find(one => one.position === position - 1)
-  return implicitStart?.created === true && implicitStart.commandId === implicitStartIdOf(commandId)
+  const implicitStart = instance && findId(instance.record, implicitStartIdOf(commandId), olderId)
+  return implicitStart?.created === true && implicitStart.position === position - 1
 }
 
 /** The reply to a command that changed nothing: the actor's current state. */

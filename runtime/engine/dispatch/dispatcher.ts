@@ -7,7 +7,7 @@
 import { types } from 'node:util'
 import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
 import { errorOf } from '../../../actors/errors/wire-error.js'
-import type { Limits } from '../../../actors/limits/limits.js'
+import { type Limits, recordIdsMax } from '../../../actors/limits/limits.js'
 import { type Address, identityOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { LogLine } from '../../../actors/model/logic.js'
@@ -190,7 +190,7 @@ export class HeldReplies {
       else if (
         snapshot.status !== 'active' ||
         entry.outcome === 'failed' ||
-        seq - applied.seq >= limits.recentCommandsMax / 2
+        seq - applied.seq >= recordIdsMax(limits) / 2
       )
         giveUp()
     }

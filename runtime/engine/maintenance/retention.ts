@@ -11,6 +11,7 @@ import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import type { Commit, Removals } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { warnOnce } from '../../../actors/options/option-names.js'
 import type { ActorCache } from '../commit/actor-cache.js'
 import { AUDIT_FORMAT, erasureRecord } from '../commit/audit-records.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
@@ -57,7 +58,7 @@ export class Retention {
   #waiting: Erasure[] = []
   #inFlight: Erasure[] = []
 
-  /** The longest retention among a type's versions applies. In event time nothing is deleted. */
+  /** The longest retention among a type's versions applies, and `rememberIdsMs` extends it. In event time nothing is deleted. */
   constructor(deps: ShardHostOptions, cache: ActorCache, wake: () => void) {
     this.#deps = deps
     this.#cache = cache
@@ -65,8 +66,9 @@ export class Retention {
     this.pruner = new HistoryPruner(deps, wake, () => this.#mayRemove)
     const longest = new Map<string, number>()
     const behaviors = deps.time === 'event' ? [] : deps.bindings.all
-    for (const { type, retainMs = Number.POSITIVE_INFINITY } of behaviors)
-      longest.set(type, Math.max(longest.get(type) ?? 0, retainMs))
+    for (const { type, retainMs = Number.POSITIVE_INFINITY, rememberIdsMs = 0 } of behaviors)
+      longest.set(type, Math.max(longest.get(type) ?? 0, retainMs, rememberIdsMs))
+    for (const [type, retainMs] of longest) warnOfForgottenIds(type, retainMs, deps)
     this.#retainMs = new Map([...longest].filter(([, retainMs]) => Number.isFinite(retainMs)))
     this.#nextAt = this.#retainMs.size === 0 ? Number.POSITIVE_INFINITY : deps.clock.now()
   }
@@ -199,4 +201,17 @@ export class Retention {
       return ended.filter(one => one.position < unread && !one.hasActiveChild).map(({ address }) => address)
     })
   }
+}
+
+/** Ids go with their actor, so a short retention also shortens the time in which a repeat is recognized. */
+function warnOfForgottenIds(
+  type: string,
+  retainMs: number,
+  { bindings, limits, logger }: ShardHostOptions,
+): void {
+  if (retainMs >= limits.recentCommandAgeMsMax || bindings.current(type).rememberIdsMs !== undefined) return
+  const message =
+    `'retainMs' deletes ended actors of type '${type}' with their command ids, so a request that is repeated after that is applied ` +
+    "again. Set 'rememberIdsMs' to the time in which callers may repeat one: an ended actor is then kept at least that long"
+  warnOnce(`rememberIdsMs.${type}`, message, { type, retainMs }, logger)
 }

@@ -2,6 +2,7 @@
 
 import type { PerdureError, TracedErrorValue } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { DeadLetter, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
 import type { Capacity } from '../../../actors/model/formats.js'
@@ -9,7 +10,9 @@ import type { Policies } from '../../../actors/model/logic.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
-import type { Act, FailedAttempt } from './draft.js'
+import type { Act, FailedAttempt, MovedId } from './draft.js'
+
+export type OlderIds = (address: Address, commandId: string) => RecentCommand | undefined
 
 /** The context in which a command is applied. */
 export interface StepDeps {
@@ -24,6 +27,8 @@ export interface StepDeps {
   readonly sendsMax: number
   /** How many bytes those commands may have. */
   readonly sendsBytesMax: number
+  /** Finds a command in the journal's index of ids. Absent: only the record is searched. */
+  readonly olderId?: OlderIds
   /** Whether the entry gets a digest; when absent, sampling decides. */
   readonly digest?: boolean
   /** Whether the actor was started for this very message. */
@@ -52,6 +57,7 @@ export interface Applied {
   readonly outgoingBytes: number
   /** Commands that were held in quarantine, to be applied before any other command. */
   readonly released: readonly Command[]
+  readonly movedIds: readonly MovedId[]
   readonly deadLetter?: DeadLetter
   /** For a failed step: the error with its stack. */
   readonly thrown?: TracedErrorValue

@@ -40,7 +40,7 @@ import { type Creation, DELAYED, Draft, type Writable } from './draft.js'
 import { failed } from './failed-step.js'
 import { duringQuarantine, hold, isForSuccessor } from './held-commands.js'
 import { parseCommand } from './parse-command.js'
-import { commandHash, remember, repetition, withoutId, withSentHash } from './recent-commands.js'
+import { commandHash, inheritIds, remember, repetition, withoutId, withSentHash } from './recent-commands.js'
 import { isOwnTimer } from './timer-command.js'
 
 export function applyCommand(
@@ -48,7 +48,7 @@ export function applyCommand(
   command: Command,
   deps: StepDeps,
 ): Application {
-  const repeated = before === undefined ? undefined : repetition(before, command)
+  const repeated = before === undefined ? undefined : repetition(before, command, deps.olderId)
   if (repeated !== undefined) return repeated
   if (isRevision(command)) return applyRevision(before, command, deps)
   if (before !== undefined && deps.format >= 5 && isForSuccessor(before.record, command))
@@ -67,8 +67,7 @@ export function applyCommand(
     policies,
     capacity,
   })
-  // The ids of an ended actor's commands stay known, so that a repeated start does not begin yet another one.
-  if (command.kind === 'start' && before !== undefined && draft.mayUse(4)) draft.recent = before.record.recent
+  if (before !== undefined && draft.isStartEntry) inheritIds(draft, before.record)
   let parsed = command
   try {
     if (deps.isReplay !== true && draft.status === 'active')
@@ -172,7 +171,7 @@ export function failCommand(
   deps: StepDeps,
   error: ErrorValue,
 ): Application {
-  const repeated = before === undefined ? undefined : repetition(before, command)
+  const repeated = before === undefined ? undefined : repetition(before, command, deps.olderId)
   if (repeated !== undefined) return repeated
   const of = subject(before, command, deps)
   if (!('kind' in of)) return failed(of, command, stamp(of, command, deps), deps, error)
@@ -407,6 +406,7 @@ function applied(
     acts: draft.acts,
     outgoingBytes: draft.outgoingBytes,
     released: draft.released,
+    movedIds: draft.movedIds,
     endedIn,
     failedAttempt: draft.failedAttempt,
   }

@@ -7,17 +7,13 @@ import { decode, encodePayload } from '../../../actors/codec/codec.js'
 import { NotStartedError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
 import type { Command, OperatorCommand, StartCommand } from '../../../actors/model/command.js'
+import { implicitStartIdOf } from '../../../actors/model/command-id.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
 import { isExternalOperation } from './apply-operation.js'
 import type { Bindings } from './bindings.js'
 import type { Creation } from './draft.js'
-
-/** Id of the start command that is applied before a message to a new actor. */
-export function implicitStartIdOf(commandId: string): string {
-  return `${commandId}.start`
-}
 
 /**
  * The start command to apply before this one, whose target does not exist. Undefined when the command must be

@@ -62,6 +62,12 @@ export interface FailedAttempt {
   readonly retry: boolean
 }
 
+export interface MovedId {
+  readonly command: RecentCommand
+  /** How much longer it must be remembered. */
+  readonly leftMs: number
+}
+
 const NO_BYTES = new Uint8Array()
 const NONE: readonly never[] = []
 
@@ -89,6 +95,9 @@ export class Draft implements FormatGate {
   epoch = 0
   timer = 0
   recent: readonly RecentCommand[] = NONE
+  hasOlderIds: true | undefined
+  /** What the step moves from `recent` to the journal's index. */
+  movedIds: readonly MovedId[] = NONE
   watchers: readonly InvocationToken[] = NONE
   terminated: string | undefined
   cancelled: string | undefined
@@ -164,6 +173,7 @@ export class Draft implements FormatGate {
       this.epoch = record.epoch
       this.timer = record.timer
       this.recent = record.recent
+      this.hasOlderIds = record.hasOlderIds
       this.watchers = record.watchers ?? NONE
       this.terminated = record.terminated
       this.cancelled = record.cancelled
@@ -458,6 +468,7 @@ export class Draft implements FormatGate {
     if (this.#attributes !== undefined) record.attributes = this.#attributes
     if (this.watchers.length > 0) record.watchers = this.watchers
     if (this.successor !== undefined) record.successor = this.successor
+    if (this.hasOlderIds) record.hasOlderIds = true
     return { record, state: this.state, binding: this.binding, weight: this.#weight }
   }
 

@@ -57,6 +57,7 @@ export function failed(
     acts: [],
     outgoingBytes: 0,
     released: [],
+    movedIds: draft.movedIds,
     deadLetter,
     thrown,
   }

@@ -92,6 +92,7 @@ export function hold(before: ActorInstance, command: Command, at: number, deps: 
     acts: [],
     outgoingBytes: 0,
     released: [],
+    movedIds: [],
   }
 }
 

@@ -2,17 +2,25 @@
  * The command ids that an actor remembers, so that a repeated command gets the first outcome. Only commands from
  * outside the engine are remembered, including results reported by external workers. Internal commands are identified
  * by their token or commit.
+ *
+ * The record holds the newest ones. Older ones move to the journal's index, in the same commit, for as long as they may be repeated.
  */
 
 import { payloadHash } from '../../../actors/codec/digest.js'
 import { type ErrorValue, IdConflictError } from '../../../actors/errors/errors.js'
-import { limits } from '../../../actors/limits/limits.js'
+import { type Limits, limits, limitsIdsByCount, recordIdsMax } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent, Command, MessageCommand } from '../../../actors/model/command.js'
-import type { RecentCommand } from '../../../actors/model/record.js'
+import { type IdIndex, type IndexedId, originOf, RESENT_ID_MS } from '../../../actors/model/command-id.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
+import type { ActorRecord, RecentCommand } from '../../../actors/model/record.js'
 import { requestOf } from '../../../actors/model/revision.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { appended } from '../../../actors/util/appended.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import type { ActorInstance } from './actor-instance.js'
-import type { Application } from './application.js'
+import type { Application, Applied, OlderIds } from './application.js'
 import { isExternalOperation } from './apply-operation.js'
 import type { Draft } from './draft.js'
 import { parseCommand } from './parse-command.js'
@@ -20,20 +28,97 @@ import { parseCommand } from './parse-command.js'
 /** Cached hashes of events that have only a type, and the length of such a type. */
 const CACHED_HASHES_MAX = 1_024
 const CACHED_TYPE_CHARS_MAX = 64
+/** No copy of a command is expected any more after this time. */
+const OUTAGE_MS_MAX = 24 * 3600_000
 
-/** Remembers a command and forgets the oldest ones. */
+/** Remembers a command, and takes the oldest ones out of the record. */
 export function remember(draft: Draft, command: Command, error: ErrorValue | undefined): void {
   if (command.sender !== undefined || !isFromOutside(command)) return
-  const { recentCommandsMax, recentCommandAgeMsMax } = draft.limits
   // A redriven command, or a further result of an attempt, replaces its earlier outcome. Any other id is new.
   const isAgain = command.redriven !== undefined || command.kind === 'result'
   const others = isAgain ? draft.recent.filter(one => one.commandId !== command.commandId) : draft.recent
-  const since = draft.at - recentCommandAgeMsMax
-  let expired = Math.max(0, others.length + 1 - recentCommandsMax)
+  const since = draft.at - recordAgeMsOf(draft)
+  let expired = Math.max(0, others.length + 1 - recordIdsMax(draft.limits))
   while (expired < others.length && others[expired]!.at < since) expired++
+  for (let index = 0; index < expired; index++) moveToIndex(draft, others[index]!)
   const kept = others.slice(expired)
   kept.push(recentOf(draft, command, error))
   draft.recent = kept
+}
+
+/** In event time, ids do not expire by the time of entries (`eventTimeLimits`). */
+function isAgeless({ recentCommandAgeMsMax }: Limits): boolean {
+  return recentCommandAgeMsMax === Number.MAX_SAFE_INTEGER
+}
+
+function recordAgeMsOf({ binding, limits }: Draft): number {
+  const { rememberIdsMs } = binding.behavior
+  return rememberIdsMs === undefined || isAgeless(limits) ? limits.recentCommandAgeMsMax : rememberIdsMs
+}
+
+function moveToIndex(draft: Draft, command: RecentCommand): void {
+  const leftMs = leftMsOf(draft, command)
+  if (leftMs <= 0 || !draft.mayUse(FORMAT_OF.idIndex)) return
+  draft.hasOlderIds = true
+  draft.movedIds = appended(draft.movedIds, { command, leftMs })
+}
+
+function leftMsOf(draft: Draft, { commandId, at }: RecentCommand): number {
+  const origin = originOf(commandId)
+  if (origin === 'local') return 0
+  // Counted from now, since a copy of the command may have waited in a stream during an outage.
+  if (origin === 'resent') return draft.at - at < OUTAGE_MS_MAX || isAgeless(draft.limits) ? RESENT_ID_MS : 0
+  const { rememberIdsMs } = draft.binding.behavior
+  if (rememberIdsMs === undefined && limitsIdsByCount(draft.limits)) return 0
+  if (isAgeless(draft.limits)) return rememberIdsMs ?? limits.recentCommandAgeMsMax
+  return at + recordAgeMsOf(draft) + 1 - draft.at
+}
+
+/** The ids of an ended actor stay known to the next one at its address, so that a repeated start does not begin yet another. */
+export function inheritIds(draft: Draft, { recent, hasOlderIds }: ActorRecord): void {
+  const isKept =
+    draft.child === undefined ? draft.mayUse(4) : recent.length > 0 && draft.mayUse(FORMAT_OF.idIndex)
+  if (!isKept) return
+  draft.recent = recent
+  draft.hasOlderIds = hasOlderIds
+}
+
+/** The ids that a step has moved, as its commit holds them. @param now the time of the commit */
+export function indexedIdsOf({ entry: { address }, movedIds }: Applied, now: number): IndexedId[] {
+  return movedIds.map(({ command, leftMs }) => ({
+    address,
+    command,
+    expiresAt: Math.min(Math.ceil(now + leftMs), Number.MAX_SAFE_INTEGER),
+  }))
+}
+
+/** The commands in an index that count at a time. A generated id is never used for another command, so it counts until it is deleted. */
+export function olderIdsIn(index: IdIndex, now: number): OlderIds {
+  return (address, commandId) => {
+    const found = index(address, commandId)
+    return found && (now < found.expiresAt || originOf(commandId) !== 'caller') ? found.command : undefined
+  }
+}
+
+export function findId(
+  record: ActorRecord,
+  commandId: string,
+  olderId?: OlderIds,
+): RecentCommand | undefined {
+  const recent = record.recent.find(one => one.commandId === commandId)
+  if (recent !== undefined || record.hasOlderIds !== true || originOf(commandId) === 'local') return recent
+  return olderId?.(record.address, commandId)
+}
+
+/** For code outside of steps: the committed command that an actor remembers under an id. */
+export function rememberedCommand(
+  { journal, clock }: { readonly journal: Journal; readonly clock: Clock },
+  address: Address,
+  commandId: string | undefined,
+): RecentCommand | undefined {
+  if (commandId === undefined) return undefined
+  const record = journal.read(address)?.record
+  return record && findId(record, commandId, olderIdsIn(journal.indexedId.bind(journal), clock.now()))
 }
 
 function recentOf(draft: Draft, command: Command, error: ErrorValue | undefined): RecentCommand {
@@ -109,10 +194,14 @@ export function withoutId(before: ActorInstance, { commandId, sender }: Command)
 }
 
 /** The remembered outcome of this command id. @returns undefined when the actor does not remember it */
-export function repetition(before: ActorInstance, command: Command): Application | undefined {
+export function repetition(
+  before: ActorInstance,
+  command: Command,
+  olderId?: OlderIds,
+): Application | undefined {
   if (command.sender !== undefined || command.redriven !== undefined || !isFromOutside(command))
     return undefined
-  const recent = before.record.recent.find(one => one.commandId === command.commandId)
+  const recent = findId(before.record, command.commandId, olderId)
   if (recent === undefined) return undefined
   if (recent.payload === commandHash(command) || isParsedAs(recent, command, before))
     return { kind: 'repeated', recent }

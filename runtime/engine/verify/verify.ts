@@ -242,8 +242,8 @@ function difference(was: JournalEntry, is: JournalEntry): string | undefined {
 }
 
 function recordDigest({ record, state, binding }: ActorInstance, idsMax: number): string {
-  // Attributes depend on the definition at the time of the step, so they are not compared.
-  const { state: _, recent, attributes: __, ...rest } = record
+  // Attributes and `hasOlderIds` depend on the definition and limits at the time of the step, so they are not compared.
+  const { state: _, recent, attributes: __, hasOlderIds: ___, ...rest } = record
   const newest = recent.slice(recent.length - idsMax)
   return digest({ ...rest, recent: newest, state: binding.logic.canonical(state) })
 }

@@ -10,6 +10,7 @@ import type { Caller } from '../../../actors/model/caller.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { kindOfProblem, type Occurrence } from '../../../actors/model/problem.js'
 import { messageCommand, type Recipient } from '../../client/handle/sending.js'
+import { rememberedCommand } from '../../engine/step/recent-commands.js'
 import type { ShardService } from '../../shard/shard-service.js'
 
 const PAGE_LETTERS = 100
@@ -84,7 +85,7 @@ async function resetBeforeFailure(
   to: Recipient,
 ): Promise<BatchOutcome> {
   const entryAt = (seq: number) => service.journal.entries(address, seq - 1, 1).find(one => one.seq === seq)
-  const done = service.journal.read(address)?.record.recent.find(({ commandId }) => commandId === id)
+  const done = rememberedCommand(service, address, id)
   const reset = done && entryAt(done.seq)?.command
   const seq = reset?.kind === 'operator' && reset.order.type === 'reset' ? reset.order.toSeq + 1 : member?.seq
   if (seq === undefined) return 'missing'

@@ -5,12 +5,19 @@
  *
  * Invariant: the shard's own journal is replaced only by one that has all of its history and that the log continues.
  */
+
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
-import { journalFiles, manifestFile, syncDirectory, syncFile } from '../../../journal/index.js'
+import {
+  journalFiles,
+  manifestFile,
+  SCHEMA_WITHOUT_IDS,
+  syncDirectory,
+  syncFile,
+} from '../../../journal/index.js'
 import { openDataDirectory } from '../../shard/data-directory.js'
 import { type FetchDeps, fetchJournal } from '../api/journal-transfer.js'
 import type { ShardStreams } from '../shards/member-shard.js'
@@ -80,7 +87,9 @@ export class FetchedJournals {
   async #catchUp(shard: number, path: string, signal: AbortSignal) {
     const streams = this.#deps.streamsOf(shard)
     const log = { stream: streams.log, shard }
-    const journal = openDataDirectory({ ...this.#deps, path, durability: 'normal' })
+    // Whether its migration is final is decided when it has become the shard's journal.
+    const downgradeTo = () => SCHEMA_WITHOUT_IDS
+    const journal = openDataDirectory({ ...this.#deps, path, durability: 'normal', downgradeTo })
     const follower = streams.follow(journal.logPosition, async ({ commit, at }) => {
       if (commit === undefined) return
       assertNext(commit, journal, log)

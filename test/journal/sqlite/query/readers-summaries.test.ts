@@ -105,7 +105,7 @@ test('each view reads about as many pages of 10,000 actors as of 1,000', async t
 test('a journal of the previous release gives the same answers at rest, and before and after it is indexed', async t => {
   const path = directory(t)
   const model = new MemoryJournal()
-  const old = openForTest(path, { allowsDowngrade: () => true })
+  const old = openForTest(path, { downgradeTo: () => 11 })
   await fill([old, model], 0, 200)
   old.close()
   const reader = openJournal({ path, readOnly: true })
@@ -126,7 +126,7 @@ test('a journal of the previous release gives the same answers at rest, and befo
 test('a journal that the previous release may have written after a kill is indexed again', async t => {
   const path = directory(t)
   const model = new MemoryJournal()
-  const killed = openForTest(join(path, 'a'), { allowsDowngrade: () => true })
+  const killed = openForTest(join(path, 'a'), { downgradeTo: () => 11 })
   await fill([killed, model], 0, 20)
   killed.materialize()
   copyJournal(join(path, 'a'), join(path, 'b'))

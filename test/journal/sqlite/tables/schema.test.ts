@@ -131,7 +131,7 @@ describe('a journal that the previous release may get back', () => {
 
   it('has the previous schema when it is closed, until the upgrade is final', async () => {
     let isAllowed = true
-    const open = () => openForTest(directory.path, { allowsDowngrade: () => isAllowed })
+    const open = () => openForTest(directory.path, { downgradeTo: () => (isAllowed ? 11 : undefined) })
     const first = open()
     await first.append(new CommitMaker(0).make([{ address: 'order/1' }]))
     assertSchema(11, 3)
@@ -176,7 +176,7 @@ const WITHOUT_LISTS = `
   DROP TRIGGER actor_summaries_removed; DROP TRIGGER dead_letter_problem_removed;
   DROP TABLE actor_time; DROP TABLE problem_member; DROP TABLE problem; DROP TABLE summary_backfill;
   DROP TRIGGER dead_letter_blobs_released; DROP TABLE blob_hold; DROP TABLE blob_chunk; DROP TABLE blob;
-  DROP TABLE new_segment; DROP TABLE audit;
+  DROP TABLE new_segment; DROP TABLE audit; DROP TABLE command_id;
   DROP TRIGGER dead_letter_removed; DROP TABLE removed_entry; DROP TABLE segment_to_check; DROP TABLE history_base;
   ALTER TABLE segment DROP COLUMN kept_hash;
   DROP VIEW actors;

@@ -84,7 +84,7 @@ test('a damaged patch, or one without its base, is refused with its positions', 
 for (const allowsDowngrade of [false, true])
   test(`entries and ended records are compressed ${allowsDowngrade ? 'only once the previous release cannot get the journal back' : 'and read back'}`, async t => {
     const path = directory(t)
-    const open = () => openForTest(path, { allowsDowngrade: () => allowsDowngrade })
+    const open = () => openForTest(path, { downgradeTo: () => (allowsDowngrade ? 11 : 12) })
     const text = 'again and '.repeat(500)
     const [event, state] = [{ type: 'GO', text }, new Uint8Array(Buffer.from(text))]
     const first = open()

@@ -1,0 +1,124 @@
+/**
+ * The index of ids: commands that have moved out of their actors' records, each until it expires or its actor is removed.
+ *
+ * A journal that a previous release may get back lacks the table (schema.ts). It gets it with its first id, which only a commit of
+ * format 6 can hold.
+ */
+
+import { decode, encode } from '../../../actors/codec/codec.js'
+import { digest } from '../../../actors/codec/digest.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { IndexedId } from '../../../actors/model/command-id.js'
+import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import { recentRow } from '../../segment/rows.js'
+import { inFamilies } from './actor-table.js'
+import { addIdTable, hasIdTable } from './schema.js'
+
+/** A shorter id is its own key, so that ids which count upwards share pages. */
+const KEY_CHARS_MAX = 40
+/** Rows that one call deletes. */
+export const DELETED_IDS_MAX = 256
+
+/**
+ * Rows are deleted only if they had expired at a commit that is at least this old. So after an outage, the commands that have waited
+ * meanwhile still find the ids that were valid before it.
+ */
+const GRACE_MS = 10 * 60_000
+/** Names of facts: the times of the last two commits that were that far apart. */
+const CUTOFF_FACT = 'ids_cutoff'
+const NEXT_CUTOFF_FACT = 'ids_next_cutoff'
+
+export interface IdRow {
+  readonly address: Address
+  readonly id: string | Buffer
+  readonly expiresAt: number
+  readonly outcome: Uint8Array
+}
+
+export class IdTable {
+  readonly #db: Connection
+  readonly #prepare: (sql: string) => Statement
+  #isKnownToExist = false
+
+  constructor(db: Connection) {
+    this.#db = db
+    this.#prepare = statementCache(db)
+  }
+
+  find(address: Address, commandId: string): IndexedId | undefined {
+    this.#isKnownToExist ||= hasIdTable(this.#db)
+    if (!this.#isKnownToExist) return undefined
+    const select = this.#prepare(
+      'SELECT expires_at AS expiresAt, outcome FROM command_id WHERE address = ? AND id = ?',
+    )
+    const row = select.get(address, keyOf(commandId)) as IdRow | undefined
+    if (row === undefined) return undefined
+    const command = recentRow.unpack([commandId, ...(decode(row.outcome) as unknown[])])
+    return { address, command, expiresAt: row.expiresAt }
+  }
+
+  all(): Iterable<IdRow> {
+    const sql = 'SELECT address, id, expires_at AS expiresAt, outcome FROM command_id'
+    return this.#db.prepare(sql).iterate() as Iterable<IdRow>
+  }
+
+  /** This and the following methods work within the caller's transaction. */
+  add(ids: readonly IndexedId[]): void {
+    addIdTable(this.#db)
+    for (const { address, command, expiresAt } of ids) {
+      const outcome = encode(recentRow.pack(command).slice(1))
+      this.insert({ address, id: keyOf(command.commandId), expiresAt, outcome })
+    }
+  }
+
+  insert({ address, id, expiresAt, outcome }: IdRow): void {
+    this.#prepare('INSERT OR REPLACE INTO command_id VALUES (?, ?, ?, ?)').run(
+      address,
+      id,
+      expiresAt,
+      outcome,
+    )
+  }
+
+  /** Deletes some ids of these roots and their children, and returns their number. */
+  deleteFamilies(roots: readonly Address[]): number {
+    return this.#delete(inFamilies('command_id'), JSON.stringify(roots))
+  }
+
+  /** Whether an id has expired by then. */
+  mayExpire(at: number): boolean {
+    const sql = 'SELECT 1 FROM command_id WHERE expires_at <= ? LIMIT 1'
+    return hasIdTable(this.#db) && this.#prepare(sql).get(at) !== undefined
+  }
+
+  /** Deletes some expired ids, and returns their number. @param at time of the newest commit */
+  deleteExpired(at: number): number {
+    return this.#delete('command_id WHERE expires_at <= ?', this.#cutoff(at))
+  }
+
+  #cutoff(at: number): number {
+    const read = this.#prepare('SELECT value FROM fact WHERE name = ?').pluck()
+    const next = (read.get(NEXT_CUTOFF_FACT) as number | undefined) ?? 0
+    if (at >= next && at < next + GRACE_MS) return (read.get(CUTOFF_FACT) as number | undefined) ?? 0
+    // The clock may have been set back.
+    const cutoff = Math.min(next, at)
+    const write = this.#prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
+    write.run(CUTOFF_FACT, cutoff)
+    write.run(NEXT_CUTOFF_FACT, at)
+    return cutoff
+  }
+
+  #delete(rows: string, value: unknown): number {
+    if (!hasIdTable(this.#db)) return 0
+    return this.#prepare(
+      `DELETE FROM command_id WHERE (address, id) IN
+         (SELECT address, command_id.id FROM ${rows} LIMIT ${DELETED_IDS_MAX})`,
+    ).run(value).changes
+  }
+}
+
+/** A hash is a BLOB, which equals no TEXT. */
+function keyOf(commandId: string): string | Buffer {
+  const isShort = commandId.length <= KEY_CHARS_MAX && commandId.isWellFormed()
+  return isShort ? commandId : Buffer.from(digest(commandId), 'hex')
+}
