@@ -37,6 +37,7 @@ export {
   awaitedEventsIn,
   callsIn,
   endingIn,
+  relocateWorkflow,
   stepNamesIn,
   withoutRecordedSteps,
 } from './workflow/stored-workflow.js'

@@ -81,10 +81,10 @@ export const FORMAT_OF = {
   /** Idempotency keys that are stored with their invocations. */
   storedKeys: 6,
 
-  /** Hashes of the inputs of a workflow's steps. */
+  /** The rules 6 of a workflow's rows: hashes of the inputs of its steps, the key of a fork's original, and no step that is yielded twice. */
   inputHashes: 6,
 
-  /** Events that a workflow leaves unreceived. */
+  /** `JournalEntry.unreceived`. */
   unreceivedEvents: 6,
 
   /** Upgrades of workflows by replay, and at `continueAsNew`. */

@@ -55,6 +55,8 @@ export interface LogLine {
   readonly level: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal'
   readonly fields: object
   readonly message: string
+  /** Written only if this process has not written the message for the actor lately. */
+  readonly isOnce?: true
 }
 
 export interface Step<State> {

@@ -124,6 +124,8 @@ function asWorkflow(settings: Settings): AnyDefinition {
     ...Object.fromEntries(shared),
     type: settings.type,
     context: { waiting: [], usage: noUsage() },
+    // The inputs of the model's calls depend on settings that may change within a version.
+    changedInput: 'warn',
     actors: {
       model: activity<unknown, unknown, ActorEvent>(model, modelOptions(settings)),
       tool: activity(call => format3.callTool(settings, call), format3ToolOptions(settings)),

@@ -29,6 +29,7 @@ interface Options {
   readonly events?: unknown
   readonly replies?: unknown
   readonly unhandled?: unknown
+  readonly changedInput?: unknown
   readonly cancelEvent?: unknown
   readonly snapshotEvery?: unknown
   readonly retainMs?: unknown
@@ -71,6 +72,7 @@ export function checkOptions(type: string, options: Options, kind?: 'workflow'):
   if (cancelEvent !== undefined && typeof (cancelEvent as { type?: unknown } | null)?.type !== 'string')
     problems.add('cancelEvent', `expected an event with a type, found ${formatted(cancelEvent)}`)
   checkChoice('unhandled', options.unhandled, ['ignore', 'refuse'], problems)
+  checkChoice('changedInput', options.changedInput, ['stop', 'warn'], problems)
   checkChoice('executor', options.executor, ['compiled', 'reference'], problems)
   checkNumber('snapshotEvery', options.snapshotEvery, 1, problems)
   checkDuration('retainMs', options.retainMs, problems)

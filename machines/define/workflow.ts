@@ -103,6 +103,11 @@ export type WorkflowOptions<
     readonly actors?: Actors & { readonly [Name in keyof Actors & ToolName]: 'the name of a tool of run' }
     /** Names under `actors` that the fingerprint leaves out. Not needed to add an activity within a version. */
     readonly addedActors?: readonly (keyof NoInfer<Actors> & string)[]
+    /**
+     * What happens when changed code gives a recorded step another input. `'stop'`, the default: the workflow waits until the code
+     * is corrected. `'warn'`: it logs a warning and continues with the recorded result.
+     */
+    readonly changedInput?: 'stop' | 'warn'
     /** Named functions of its state, for `select` and `asks`. */
     readonly selectors?: Named &
       Record<string, (snapshot: { readonly context: Context }, nowMs: number, argument: never) => unknown>
@@ -151,6 +156,7 @@ export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
     ...DEFINITION_NAMES,
     migrate: true,
     addedActors: true,
+    changedInput: true,
     accepts: true,
     replies: true,
     selectors: true,
@@ -211,14 +217,17 @@ export function workflow<
 
 function workflowDefinition(options: UncheckedOptions): AnyDefinition {
   WORKFLOW_OPTIONS.assertForSetup(options)
-  const { type, actors = {}, addedActors = [], context = {}, accepts, replies, run } = options
+  const { type, actors = {}, addedActors = [], context = {}, accepts, replies, changedInput, run } = options
   checkOptions(type, options, 'workflow')
   checkWorkflow(options)
   const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
   const sourceNames = [...sources.keys()]
-  const logic = Object.assign(new WorkflowActorLogic({ run, sources, context, accepts, replies }), {
-    sourceNames,
-  }) as ActorLogic
+  const logic = Object.assign(
+    new WorkflowActorLogic({ run, sources, context, accepts, replies, changedInput }),
+    {
+      sourceNames,
+    },
+  ) as ActorLogic
   rememberMachine(logic, diagramOf(type, sourceNames), 'workflow')
   const parser = workflowParser(options)
   const structure = {
@@ -253,6 +262,7 @@ type UncheckedOptions = DefinitionOptions<never, EventObject> &
     readonly addedActors?: readonly string[]
     readonly context?: object
     readonly accepts?: WorkflowDefinition['accepts']
+    readonly changedInput?: WorkflowDefinition['changedInput']
     readonly replies?: AnySchemas
     readonly selectors?: AnyDefinition['selectors']
     readonly attributes?: AnyDefinition['attributes']

@@ -12,7 +12,7 @@ import { setOwn } from '../../actors/codec/special.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import type { Capacity } from '../../actors/model/formats.js'
+import { type Capacity, FORMAT_OF } from '../../actors/model/formats.js'
 import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { Reference } from '../../actors/model/reference.js'
 import { appended } from '../../actors/util/appended.js'
@@ -23,6 +23,7 @@ import { parseNow, schemaFor } from '../common/schemas.js'
 import { Join, type JoinRequest } from './join.js'
 import type { Claim, Mailbox } from './mailbox.js'
 import { PendingWaits, type Wait } from './pending-waits.js'
+import { type InputRun, type RecordedInputs, withInput } from './recorded-inputs.js'
 import type { Outcome, Recorded, Rules } from './recorded-steps.js'
 import { type CallKind, CHILD, INVOCATION, type QueuedTimer, StepQueue } from './step-queue.js'
 import { Awaitable, type Request, StepMaker, WorkflowMistake } from './steps.js'
@@ -68,6 +69,8 @@ class Branch {
   result: Settled | undefined = undefined
   /** The events within the result of its last step, until code of the workflow gets that result. */
   claims: readonly Claim[] = NONE
+  /** Whether it has had a turn. */
+  hasBegun = false
   /** Set when the branch is stopped: a turn scheduled before that is skipped. */
   isStopping = false
   /** Set by `continueAsNew`: the branch ends like a stopped one, but none of its code runs anymore. */
@@ -161,7 +164,7 @@ export class Body {
   readonly mailbox: Mailbox
   readonly #actors: BodyDefinition['actors']
   readonly #replies: BodyDefinition['replies']
-  readonly #maker = new StepMaker()
+  readonly #maker = new StepMaker(this.#warnOfRepeat.bind(this))
   /** Queued calls are not among them. */
   readonly #waiting = new PendingWaits<Waiting>()
   readonly #queue = new StepQueue<Waiting, BodyTimer>()
@@ -183,6 +186,10 @@ export class Body {
   #at = 0
   /** Set during a replay, whose effects were carried out before and whose events have left the mailbox already. */
   #replayed: Recorded | undefined
+  /** Set during a replay. */
+  #recordedInputs: RecordedInputs | undefined
+  #changedStep: string | undefined
+  #inputs: InputRun[] | undefined
   #effects: readonly Effect[] = NONE
   #outcomes: readonly Outcome[] = NONE
   #result: Settled | undefined
@@ -214,6 +221,8 @@ export class Body {
       if (result.ok && this.#deferred !== undefined && !this.#isCancelled) this.#next = this.#deferred
       else this.#result = result.ok && this.#deferred !== undefined ? ENDED : result
     })
+    // No code has a reference to this generator, so it needs no mark.
+    this.#main.hasBegun = true
   }
 
   /** The result of the body; undefined while it runs. */
@@ -224,6 +233,11 @@ export class Body {
   /** The input of the next run, when the body has called `continueAsNew`. */
   get next(): { readonly input: unknown } | undefined {
     return this.#result === undefined ? this.#next : undefined
+  }
+
+  /** The id of the first step that a replay has yielded with another input than was recorded. */
+  get changedStep(): string | undefined {
+    return this.#changedStep
   }
 
   get waits(): Omit<PendingWaits<Waiting>, 'add' | 'delete'> {
@@ -264,8 +278,9 @@ export class Body {
     this.#queue.open(capacity)
     this.#at = at
     this.#turnsTaken = 0
-    const isChange = rules !== this.#rules
+    const isChange = rules > 1 !== this.#rules > 1
     this.#rules = rules
+    this.#maker.allowsRepeats = !this.#comparesInputs
     if (isChange) for (const branch of [...(this.#stopping ?? [])]) this.#stopIfEscaped(branch)
     this.#run()
   }
@@ -312,9 +327,10 @@ export class Body {
   }
 
   /** Repeats an entry. Returns the id of the first outcome that no step waits for, if any. */
-  replay(recorded: Recorded): string | undefined {
+  replay(recorded: Recorded, inputs: RecordedInputs): string | undefined {
     const { at, rules, outcomes, capacity } = recorded
     this.#replayed = recorded
+    this.#recordedInputs = inputs
     this.#maker.isReplay = true
     this.open(at, rules, capacity)
     // Under the rules of format 1, a `receive` takes one of the further outcomes when it begins.
@@ -322,6 +338,7 @@ export class Body {
       if (outcome.id !== BEGINNING && !this.#settle(outcome, 'nothing')) return outcome.id
     this.close()
     this.#replayed = undefined
+    this.#recordedInputs = undefined
     this.#maker.isReplay = false
     return undefined
   }
@@ -347,6 +364,17 @@ export class Body {
     return outcomes
   }
 
+  /** The hashes of the calls that were yielded since the last call. */
+  takeInputs(): readonly InputRun[] | undefined {
+    const inputs = this.#inputs
+    this.#inputs = undefined
+    return inputs
+  }
+
+  get #comparesInputs(): boolean {
+    return this.#rules >= FORMAT_OF.inputHashes
+  }
+
   /** Returns whether something waited for the outcome. */
   #settle(outcome: Outcome, by: EndedBy): boolean {
     const waiting = this.#waiting.get(outcome.id)
@@ -363,11 +391,13 @@ export class Body {
 
   #pass(outcome: Outcome, { id, branch, types, isEnding }: Waiting): void {
     if (isEnding === true) {
-      if ('error' in outcome && this.#rules > 1) branch.cleanUpFailure = failureOf(outcome.error)
+      if ('error' in outcome && this.#rules > 1) branch.cleanUpFailure = this.#failureOf(outcome.error)
       return this.#turn(branch, 'stop')
     }
-    if ('error' in outcome) return this.#turn(branch, failureOf(outcome.error))
+    if ('error' in outcome) return this.#turn(branch, this.#failureOf(outcome.error))
     const event = types && (outcome.output as ActorEvent | undefined)
+    // The input of a `receive` is its types. They may change, as long as they include that of the recorded event.
+    if (event !== undefined && this.#comparesInputs && !types!.includes(event.type)) this.#changedStep ??= id
     if (event !== undefined) branch.claims = [{ id, event }]
     if (this.#rules === 1) this.#consume(branch.claims)
     // A copy, since the body may change the value. In a replay no other code has a reference to a result.
@@ -375,6 +405,11 @@ export class Body {
     if (event !== undefined)
       this.#received = (this.#received ?? new WeakMap()).set(value as object, outcome.call)
     this.#turn(branch, { ok: true, value })
+  }
+
+  /** From a copy, since the code may change the error's `details` before the outcome is recorded. */
+  #failureOf(error: ErrorValue): Settled {
+    return failureOf(this.#comparesInputs ? copyKnown(error) : error)
   }
 
   #run(): void {
@@ -397,6 +432,8 @@ export class Body {
   }
 
   #proceed(branch: Branch, how: Settled | 'stop'): void {
+    if (!branch.hasBegun) this.#maker.start(branch.steps, branch.isPlain)
+    branch.hasBegun = true
     if (how !== 'stop' && !how.ok) branch.cleanUpFailure = undefined
     if (!branch.isPlain && !branch.isAbandoned) {
       if (this.#rules > 1) this.#consume(branch.claims)
@@ -536,6 +573,8 @@ export class Body {
         return this.#awaitTask(branch, request.task as Task, request.wantsResult)
       case 'continueAsNew':
         return this.#continueAsNew(branch, request.input)
+      case 'mistake':
+        throw request.mistake
       default:
         throw new WorkflowMistake(
           'the workflow yielded a value that is not a step: write yield* (with the asterisk) before each step',
@@ -546,6 +585,7 @@ export class Body {
   #call(branch: Branch, name: string, input: unknown): void {
     const id = this.#idOf(name)
     const copy = stored(`the input of '${id}'`, input)
+    this.#noteInput(id, name, copy)
     const kind = this.#actors.get(name)
     const waiting = new Waiting(id, branch)
     waiting.kind = kind
@@ -556,6 +596,14 @@ export class Body {
     waiting.endsLate = endsLate(kind, input)
     branch.waits = waiting
     if (this.#queue.addCall(waiting, callKindOf(kind))) this.#start(waiting)
+  }
+
+  /** Records the hash of a call's input, or in a replay compares it. */
+  #noteInput(id: string, name: string, input: unknown): void {
+    const use = this.#uses.get(name)!
+    if (this.#recordedInputs?.differs(name, use, input) === true) this.#changedStep ??= id
+    if (this.#replayed === undefined && this.#comparesInputs)
+      this.#inputs = withInput(this.#inputs, name, use, input)
   }
 
   #start(call: Waiting): void {
@@ -727,6 +775,11 @@ export class Body {
 
   #log(line: LogLine): void {
     if (this.#replayed === undefined) this.#logs = appended(this.#logs, line)
+  }
+
+  #warnOfRepeat(problem: string): void {
+    const message = `${problem}. This run has done so before, and the step ends at once with undefined as it did then`
+    this.#log({ level: 'warn', fields: {}, message, isOnce: true })
   }
 
   /** Only the first reply counts, and only if the event is a call. */

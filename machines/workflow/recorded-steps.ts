@@ -11,6 +11,7 @@ import { GrowingBytes } from '../../actors/codec/split-bytes.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Capacity } from '../../actors/model/formats.js'
 import type { WindowContext } from '../common/deterministic-window.js'
+import type { InputRun } from './recorded-inputs.js'
 
 /** The outcome of a step. A received event, or a time-out while waiting for one, is an output too. */
 export type Outcome =
@@ -25,14 +26,19 @@ export interface Recorded extends WindowContext {
   readonly rules: Rules
   /** Only if the body had queued steps. */
   readonly capacity?: Capacity | undefined
+  /** Of the calls that the body yielded here. */
+  readonly inputs?: readonly InputRun[] | undefined
+  /** In a fork: the key of the workflow that recorded it, if that was another one. */
+  readonly key?: string | undefined
 }
 
 /**
  * The rules by which a body runs, named by the format that introduced them. A row is replayed by the rules that it was
  * recorded with. Those of format 1 lose the events of stopped branches and the errors of their `finally` blocks, and stop
- * only the innermost generator that has a step in such a block.
+ * only the innermost generator that has a step in such a block. Before those of format 6, inputs have no hashes, and a step
+ * that is yielded a second time ends at once with `undefined`.
  */
-export type Rules = 1 | 5
+export type Rules = 1 | 5 | 6
 
 type Row = [
   at: number,
@@ -40,8 +46,12 @@ type Row = [
   outcomes: [id: string, output: unknown, error?: ErrorValue | null, call?: string][],
   patches?: readonly string[],
   rules?: Rules,
-  capacity?: Capacity,
+  capacity?: Capacity | null,
+  inputs?: readonly InputRun[],
 ]
+
+/** In place of a row: the rows since the last of these were recorded under that key. */
+type ForkRow = string
 
 const LENGTH_BYTES = 4
 const writer = plainWriter()
@@ -69,19 +79,22 @@ export class RecordedSteps {
     return this.head.bytes.subarray(MARK.length)
   }
 
-  with({ at, seed, outcomes, patches, rules, capacity }: Recorded): RecordedSteps {
+  with({ at, seed, outcomes, patches, rules, capacity, inputs }: Recorded): RecordedSteps {
     const rows: Row[2] = outcomes.map(one => {
       if ('error' in one) return [one.id, null, one.error]
       return one.call === undefined ? [one.id, one.output] : [one.id, one.output, null, one.call]
     })
     const row: Row = rules > 1 ? [at, seed, rows, patches, rules] : [at, seed, rows]
     if (rules === 1 && patches.length > 0) row.push(patches)
-    if (capacity !== undefined) row.push(capacity)
-    writer.truncate(0)
-    writer.reserve(LENGTH_BYTES)
-    writeKnown(writer, row)
-    writer.setUint32(0, writer.length - LENGTH_BYTES)
-    return new RecordedSteps(this.head.withWritten(writer))
+    if (inputs !== undefined) row.push(capacity ?? null, inputs)
+    else if (capacity !== undefined) row.push(capacity)
+    return new RecordedSteps(withRow(this.head, row))
+  }
+
+  /** The same steps for a fork of the workflow with that key. Their inputs may contain the key, which is another one in the fork. */
+  forkedFrom(key: string): RecordedSteps {
+    const hasOwnInputs = this.read().some(one => one.inputs !== undefined && one.key === undefined)
+    return hasOwnInputs ? new RecordedSteps(withRow(this.head, key)) : this
   }
 
   read(): Recorded[] {
@@ -89,16 +102,27 @@ export class RecordedSteps {
     const all: Recorded[] = []
     for (let start = 0; start < bytes.length; ) {
       const end = start + LENGTH_BYTES + bytes.readUInt32LE(start)
-      const [at, seed, rows, patches = [], rules = 1, capacity] = decode(
-        bytes.subarray(start + LENGTH_BYTES, end),
-      ) as Row
+      const row = decode(bytes.subarray(start + LENGTH_BYTES, end)) as Row | ForkRow
+      start = end
+      if (typeof row === 'string') {
+        for (const [index, one] of all.entries()) if (one.key === undefined) all[index] = { ...one, key: row }
+        continue
+      }
+      const [at, seed, rows, patches = [], rules = 1, capacity, inputs] = row
       const outcomes = rows.map(([id, output, error, call]): Outcome => {
         if (call !== undefined) return { id, output, call }
         return error ? { id, error } : { id, output }
       })
-      all.push({ at, seed, outcomes, patches, rules, capacity })
-      start = end
+      all.push({ at, seed, outcomes, patches, rules, capacity: capacity ?? undefined, inputs })
     }
     return all
   }
+}
+
+function withRow(head: GrowingBytes, row: Row | ForkRow): GrowingBytes {
+  writer.truncate(0)
+  writer.reserve(LENGTH_BYTES)
+  writeKnown(writer, row)
+  writer.setUint32(0, writer.length - LENGTH_BYTES)
+  return head.withWritten(writer)
 }

@@ -1,6 +1,7 @@
 /**
  * The functions that a workflow's body calls, and the requests that they make. A step is a generator that `yield*` starts.
- * A step without `yield*` would silently do nothing, so every step is recorded until it is started.
+ * A step without `yield*` would silently do nothing, so every step is recorded until it is started. One that is started a
+ * second time would silently end with `undefined`, so every step is marked when it starts.
  */
 import { inspect, types } from 'node:util'
 import type { ErrorValue } from '../../actors/errors/errors.js'
@@ -26,6 +27,8 @@ export type Request =
   | { readonly kind: 'begin'; readonly step: Step<unknown> }
   /** Waits for the end of what `begin` has begun. `wantsResult`: it is an error if that was stopped. */
   | { readonly kind: 'await'; readonly task: object; readonly wantsResult: boolean }
+  /** In place of a step that was started before. The body throws the mistake, so that the workflow's code cannot catch it. */
+  | { readonly kind: 'mistake'; readonly mistake: WorkflowMistake }
 
 /** Makes a new step for each `yield*`. Unlike a step, it may be awaited several times, or never. */
 export class Awaitable {
@@ -62,8 +65,16 @@ const JOIN_OPTIONS = {
 interface Made {
   readonly what: string
   stack?: string
-  step: Step<never> | undefined
+  step: Step<unknown> | undefined
+  readonly maker: StepMaker
+  /** Whether it was started again under rules that allowed that. */
+  isRepeatable?: true
 }
+
+const STARTED = Symbol('started')
+type Marked = Step<unknown> & { [STARTED]?: Made }
+/** In place of a name, for the call of a generator function of the workflow's own. */
+const OWN = ''
 
 /** The steps that are not started yet, oldest first. Most are started before the next is made, and need no map. */
 class UntakenSteps {
@@ -100,14 +111,55 @@ export class StepMaker {
   readonly #untaken = new UntakenSteps()
   /** A replay takes no stacks: its steps were checked when they were first made. */
   isReplay = false
+  /** Set under the rules before format 6. */
+  allowsRepeats = false
+  readonly #onRepeat: (message: string) => void
+
+  /** @param onRepeat is told of each repetition that would be a mistake in a new run */
+  constructor(onRepeat: (message: string) => void) {
+    this.#onRepeat = onRepeat
+  }
 
   make(what: string, request: Request): Step<never> {
-    const made: Made = { what, step: undefined }
-    made.step = requesting(request, made, this.#untaken)
+    const made: Made = { what, step: undefined, maker: this }
+    const step = requesting(request, made, this.#untaken)
+    made.step = step
     if (takesStacks && !this.isReplay && this.#untaken.size < STACKS_MAX)
       Error.captureStackTrace(made, this.make)
     this.#untaken.add(made)
-    return made.step
+    return step
+  }
+
+  /** For the first turn of a branch, which runs its step without `yield*`. @throws WorkflowMistake if that was started before */
+  start(step: Marked, isPlain: boolean): void {
+    const made = step[STARTED]
+    const mistake = made && this.repeated(made)
+    if (mistake !== undefined) throw mistake
+    if (made !== undefined || isPlain || !types.isGeneratorObject(step)) return
+    // The steps that were made here mark themselves.
+    if (Object.getPrototypeOf(step) === requesting.prototype) return
+    Reflect.set(step, STARTED, { what: OWN, step, maker: this } satisfies Made)
+    Reflect.set(step, Symbol.iterator, iteratorOfStep)
+  }
+
+  /**
+   * The mistake of starting a step again. A run that has repeated this very step under older rules may go on doing so: its
+   * recorded steps depend on that, so corrected code could not replay them.
+   */
+  repeated(made: Made): WorkflowMistake | undefined {
+    if (this.allowsRepeats) {
+      made.isRepeatable = true
+      return undefined
+    }
+    const { what, isRepeatable } = made
+    const [step, call] =
+      what === OWN ? ['the call of a generator function', 'work(…)'] : [`the step '${what}'`, `${what}(…)`]
+    const message =
+      `${step} was yielded a second time, but a step runs only once: call ${call} again to repeat it, ` +
+      `or write const task = yield* begin(${call}) to wait for one result several times`
+    if (isRepeatable !== true) return new WorkflowMistake(message)
+    this.#onRepeat(message)
+    return undefined
   }
 
   join(kind: 'all' | 'allSettled', steps: readonly Step<unknown>[], options: JoinOptions = {}): Step<never> {
@@ -198,8 +250,25 @@ export class StepMaker {
 }
 
 function* requesting(request: Request, made: Made, untaken: UntakenSteps): Generator<StepRequest, never> {
-  untaken.delete(made.step)
+  const step: Marked = made.step!
+  untaken.delete(step)
+  step[STARTED] = made
   return (yield request) as never
+}
+
+requesting.prototype[Symbol.iterator] = iteratorOfStep
+
+/** Called by each `yield*` of a step. */
+function iteratorOfStep(this: Marked): Step<unknown> {
+  const made = this[STARTED]
+  const mistake = made?.maker.repeated(made)
+  if (mistake === undefined) return this
+  Error.captureStackTrace(mistake, iteratorOfStep)
+  return reporting({ kind: 'mistake', mistake })
+}
+
+function* reporting(request: Request): Step<unknown> {
+  return yield request
 }
 
 /** The mistakes that name a step without `yield*`. */

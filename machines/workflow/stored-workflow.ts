@@ -7,6 +7,7 @@
 import { decode, encodedLength, plainWriter, writeEncoded } from '../../actors/codec/codec.js'
 import { GrowingBytes, NO_HEAD, SplitBytes, type StateBytes } from '../../actors/codec/split-bytes.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
+import { type Address, decodeToken } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
 import type { StoredCall } from './calls.js'
@@ -143,6 +144,19 @@ export function readWorkflowState(bytes: Uint8Array): {
       ...(error && { error }),
     },
   }
+}
+
+/** The `key` that the code of the workflow at that address gets. */
+export function keyOf(address: Address): string {
+  return decodeToken(address.slice(address.lastIndexOf('/') + 1))
+}
+
+/** The state of the workflow at `from`, for the one at `to`. Other states stay as they are. */
+export function relocateWorkflow(state: Uint8Array, from: Address, to: Address): Uint8Array {
+  if (from === to || !isWorkflowState(state)) return state
+  const { recorded, data } = readWorkflowState(state)
+  const forked = recorded.forkedFrom(keyOf(from))
+  return forked === recorded ? state : writeWorkflowState(forked.head, data)
 }
 
 /** Ids of the children and invocations that a workflow has asked to end and still waits for. None for other states. */

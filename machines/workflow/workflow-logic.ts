@@ -4,7 +4,7 @@
  * body is restored by replaying the outcomes.
  *
  * Invariant: a workflow whose code asks for other steps than those recorded does not continue. The step fails with an error
- * that names both.
+ * that names both. So does one that gives a step another input, unless its definition asks for a warning.
  */
 
 import { inspect, types } from 'node:util'
@@ -15,9 +15,8 @@ import {
   NotAcceptedError,
   type PerdureError,
 } from '../../actors/errors/errors.js'
-import { decodeToken } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { type Capacity, type FormatGate, mayUse } from '../../actors/model/formats.js'
+import { type Capacity, FORMAT_OF, type FormatGate, mayUse } from '../../actors/model/formats.js'
 import {
   type ActorLogic,
   type ActorSnapshot,
@@ -41,9 +40,11 @@ import type { StoredCall } from './calls.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { idBytes } from './pending-waits.js'
-import { type Outcome, RecordedSteps, type Rules } from './recorded-steps.js'
+import { RecordedInputs } from './recorded-inputs.js'
+import { type Outcome, type Recorded, RecordedSteps, type Rules } from './recorded-steps.js'
 import { locatingForgotten, WorkflowMistake } from './steps.js'
 import {
+  keyOf,
   LONG_RECORDED_BYTES_MIN,
   namesIn,
   readWorkflowState,
@@ -65,6 +66,7 @@ export interface WorkflowDefinition extends Pick<BodyDefinition, 'run' | 'replie
   /** The initial context. */
   readonly context: unknown
   readonly accepts?: Readonly<Record<string, ((event: ActorEvent, context: unknown) => unknown) | undefined>>
+  readonly changedInput?: 'stop' | 'warn' | undefined
 }
 
 /** Maximum number of events kept until the body receives them. */
@@ -100,6 +102,8 @@ class Running {
   readonly definition: BodyDefinition
   /** Set only during a step or a replay. */
   adopter: Adopter | undefined
+  /** A step that its replay has yielded with another input, until that is logged. */
+  changedStep: string | undefined
   #decided: Map<string, boolean> | undefined
   #patches: readonly string[] = NONE
 
@@ -226,9 +230,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   replayProblem(state: WorkflowState, self: string): ReplayProblem | undefined {
     if (state.data.status !== 'active') return undefined
     try {
-      const { body } = this.#runAgain(state, { self })
+      const { body, changedStep } = this.#runAgain(state, { self })
       const dropped = state.data.receives.find(type => !body.isReceiving(type))
-      return dropped === undefined ? undefined : changed(`receive ${dropped}`, body)
+      if (dropped !== undefined) return changed(`receive ${dropped}`, body)
+      if (changedStep === undefined) return undefined
+      return Object.assign(new WorkflowMistake(inputDiffers(changedStep)), { isWarning: true })
     } catch (error) {
       return error instanceof Error ? error : new WorkflowMistake(codec.toErrorValue(error).message)
     }
@@ -239,6 +245,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     running.adopter = context.formats
     const { body } = running
     const progress = firstProgress(context)
+    if (running.changedStep !== undefined) progress.logs = [inputWarning(running.changedStep)]
+    running.changedStep = undefined
     body.mailbox.calls?.trim()
     let step: Step<WorkflowState> | undefined
     const outer = openWindow(context)
@@ -313,7 +321,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       // In a replay, the random numbers of each restart begin with the first.
       if (progress.beginning > 1) own = { ...own, seed: seedAfter(own.seed, progress.beginning - 1) }
       const step = runDeterministically(own, () => {
-        const running = this.#newBody(input, mailbox, own, own.formats)
+        const running = this.#newBody(input, mailbox, keyOf(own.self), own.formats)
         const { body } = running
         body.open(own.at, progress.rules, progress.capacity)
         const finished = this.#finish(running, NOT_BEGUN, [{ id: BEGINNING, output: input }], own, progress)
@@ -345,7 +353,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     if (body.next !== undefined) return undefined
     const outcomes = first.length === 0 ? body.takeOutcomes() : [...first, ...body.takeOutcomes()]
     const patches = running.takePatches()
-    const recorded = before.recorded.with({ at, seed, outcomes, patches, rules, capacity })
+    const inputs = body.takeInputs()
+    const recorded = before.recorded.with({ at, seed, outcomes, patches, rules, capacity, inputs })
     const state = new State(recorded, dataOf(body))
     running.adopter = undefined
     if (body.result === undefined) State.keep(state, running)
@@ -359,43 +368,64 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     }
   }
 
-  #newBody(
-    input: unknown,
-    mailbox: Mailbox,
-    { self }: Pick<StepContext, 'self'>,
-    adopter: Adopter | undefined,
-  ): Running {
+  #newBody(input: unknown, mailbox: Mailbox, key: string, adopter: Adopter | undefined): Running {
     const start = {
       input: codec.normalize(input),
       mailbox,
-      key: decodeToken(self.slice(self.lastIndexOf('/') + 1)),
+      key,
       context: codec.normalize(this.#definition.context),
     }
     return new Running(this.#body, start, adopter)
   }
 
-  /** Restores the body by a replay. @throws WorkflowMistake when the code asks for other steps than those recorded */
+  /** Restores the body by a replay. @throws WorkflowMistake when the code does not match the recorded steps */
   #runAgain({ recorded, data }: WorkflowState, context: Pick<StepContext, 'self'>): Running {
     const groups = recorded.read()
-    const patches = new Set(groups.flatMap(one => one.patches))
-    const { output: input } = groups[0]!.outcomes[0] as { readonly output: unknown }
-    const running = this.#newBody(input, new Mailbox(data), context, {
-      adoptsChange: change => patches.has(change),
-    })
+    const running = this.#replay(groups, data, keyOf(context.self), undefined)
     const { body } = running
-    for (const group of groups) {
-      const unexpected = runDeterministically(group, () => body.replay(group))
-      if (unexpected !== undefined) throw changed(unexpected, body)
-    }
     const waits = body.waits.ids
     const missing = data.waits.find((id, index) => id !== waits[index])
     if (missing !== undefined || waits.length > data.waits.length)
       throw changed(missing ?? 'nothing more', body)
+    // What a fork has from its original is compared under the original's key. The rows are read again, since code changes them.
+    for (const key of new Set(groups.map(one => one.key))) {
+      if (key === undefined) continue
+      const inherited = recorded.read().slice(0, groups.findLastIndex(one => one.key === key) + 1)
+      const { changedStep } = this.#replay(inherited, data, key, key)
+      running.changedStep ??= changedStep
+    }
     // Effects of a `run` that is a plain function and returns a generator.
     body.takeEffects()
     body.takeLogs()
     running.takePatches()
     return running
+  }
+
+  /** @param recordedBy the `key` of the rows whose inputs are compared */
+  #replay(
+    groups: readonly Recorded[],
+    mailbox: MailboxData,
+    key: string,
+    recordedBy: string | undefined,
+  ): Running {
+    const patches = new Set(groups.flatMap(one => one.patches))
+    const adopter: Adopter = { adoptsChange: change => patches.has(change) }
+    const inputs = new RecordedInputs(groups.flatMap(one => (one.key === recordedBy && one.inputs) || NONE))
+    const { output: input } = groups[0]!.outcomes[0] as { readonly output: unknown }
+    let running: Running | undefined
+    for (const group of groups)
+      runDeterministically(group, () => {
+        // Within the first window, as in the live run: the defaults of `run`'s parameters may read the clock.
+        running ??= this.#newBody(input, new Mailbox(mailbox), key, adopter)
+        const { body } = running
+        const unexpected = body.replay(group, inputs)
+        const { changedStep } = body
+        if (changedStep !== undefined && this.#definition.changedInput !== 'warn')
+          throw changedInput(changedStep)
+        if (unexpected !== undefined) throw changed(unexpected, body)
+        running.changedStep = changedStep
+      })
+    return running!
   }
 
   status({ data }: WorkflowState): ActorStatus {
@@ -475,7 +505,7 @@ function pass(body: Body, input: BodyInput): void {
 }
 
 function firstProgress(context: StepContext): Progress {
-  const rules = mayUse(context, 5) ? 5 : 1
+  const rules = mayUse(context, FORMAT_OF.inputHashes) ? FORMAT_OF.inputHashes : mayUse(context, 5) ? 5 : 1
   return {
     rules,
     capacity: rules > 1 ? context.formats?.capacity?.() : undefined,
@@ -605,4 +635,20 @@ function changed(recorded: string, body: Body): WorkflowMistake {
       "Guard the change with patched('…'), or give the new code a new version and list the old one under 'previous'",
     body.result?.ok === false ? { cause: body.result.error } : {},
   )
+}
+
+function changedInput(id: string): WorkflowMistake {
+  return new WorkflowMistake(
+    `${inputDiffers(id)}. Guard the change with patched('…'), or give the new code a new version and list the old one under ` +
+      "'previous'. If the change is harmless, set changedInput: 'warn'",
+  )
+}
+
+function inputDiffers(id: string): string {
+  return `the code of this workflow changed while it was running: it gives the step '${id}' another input than its history has`
+}
+
+function inputWarning(id: string): LogLine {
+  const message = `${inputDiffers(id)}. It continues, because its definition has changedInput: 'warn'`
+  return { level: 'warn', fields: { step: id }, message, isOnce: true }
 }

@@ -14,6 +14,7 @@ import type { LogLine } from '../../../actors/model/logic.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { ListenerList } from '../../../actors/util/listener-list.js'
 import { childLogger } from '../../../actors/util/logger.js'
 import type { Batch, DueReply } from '../commit/batch.js'
@@ -35,6 +36,9 @@ import { ActivityRunner, type RunnerDeps } from './activity-runner.js'
 /** Entries folded to give a duplicate command its original reply; with more, it gets the current state. */
 const DUPLICATE_FOLD_ENTRIES_MAX = 1_000
 
+/** Log lines with `isOnce` that are remembered. */
+const ONCE_LINES_MAX = 10_000
+
 export interface DispatcherDeps {
   readonly journal: Journal
   readonly bindings: Bindings
@@ -50,6 +54,7 @@ export interface DispatcherDeps {
 export class Dispatcher {
   readonly #deps: DispatcherDeps
   readonly #held: HeldReplies
+  readonly #logged = new BoundedMap<string, true>(ONCE_LINES_MAX)
 
   constructor(deps: DispatcherDeps) {
     this.#deps = deps
@@ -105,8 +110,17 @@ export class Dispatcher {
   /** Runs a custom action, or writes a workflow's log line. Best effort: an error is reported and has no other effect. */
   #act(act: Act): void {
     const { address } = act
-    const { name, run } = 'line' in act ? { name: 'log', run: () => this.#deps.log(address, act.line) } : act
+    const { name, run } = 'line' in act ? { name: 'log', run: () => this.#log(address, act.line) } : act
     callSafely(run, thrown => this.#report(actionFailure(address, name, toTracedError(thrown))))
+  }
+
+  #log(address: Address, line: LogLine): void {
+    if (line.isOnce) {
+      const key = `${address} ${line.message}`
+      if (this.#logged.get(key)) return
+      this.#logged.keep(key, true)
+    }
+    this.#deps.log(address, line)
   }
 
   #report({ message, fields, address, error, ...about }: FailureReport): void {

@@ -22,7 +22,7 @@ import {
   type RevisionCommand,
   WorkInProgressError,
 } from '../../../actors/model/revision.js'
-import { endingIn, type Relocated, relocateMachine } from '../../../machines/index.js'
+import { endingIn, type Relocated, relocateMachine, relocateWorkflow } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
 import { applyEffects, beginTask, startState, stop } from './apply-effects.js'
@@ -149,7 +149,7 @@ function restore(
   const { state, relocate }: Relocated =
     binding.behavior.kind === 'machine'
       ? relocateMachine(point.state, { from: point.address, to: now.address, instances })
-      : { state: point.state, relocate: value => value }
+      : { state: relocateWorkflow(point.state, point.address, now.address), relocate: value => value }
   const { attributes: _, ...rest } = now
   const draft = new Draft(
     revive({ ...rest, version: point.version, status: point.status, state }, binding),

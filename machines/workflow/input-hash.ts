@@ -1,0 +1,78 @@
+/**
+ * A 32-bit hash of a step's input, by which a replay notices that the code now passes another one. It leaves out what may differ
+ * without a change of meaning: the order of an object's keys, properties that are undefined, and stack frames.
+ *
+ * Invariant: hashes are stored, so a value must have the same hash in every release.
+ */
+import { dismantle } from '../../actors/codec/special.js'
+import { prototypeHere } from '../../actors/util/realm.js'
+import { withoutStackFrames } from './stack-frames.js'
+
+/** Each kind of value begins with another number. */
+const [STRING, INTEGER, OTHER, LIST, FIELDS, BYTES, SPECIAL] = [1, 2, 3, 4, 5, 6, 7]
+
+/** @param input a value that can be stored */
+export function inputHash(input: unknown): number {
+  return hashOf(input) >>> 0
+}
+
+function hashOf(value: unknown): number {
+  if (typeof value === 'string') return ofText(STRING, withoutStackFrames(value))
+  if (typeof value === 'number' && (value | 0) === value) return mixed(mixed(0, INTEGER), value)
+  if (typeof value !== 'object' || value === null) return ofText(OTHER, `${typeof value} ${value}`)
+  if (Array.isArray(value)) return ofItems(value)
+  return prototypeHere(value) === Object.prototype ? ofFields(value) : ofSpecial(value)
+}
+
+function ofSpecial(value: object): number {
+  const { kind, parts } = dismantle(value)!
+  if (kind === 'bare') return ofFields(Object.fromEntries(parts as [string, unknown][]))
+  const start = ofText(SPECIAL, kind)
+  if (Buffer.isBuffer(parts)) return mixed(start, ofBytes(parts))
+  if (kind !== 'error') return mixed(start, hashOf(parts))
+  const { fields } = parts as { readonly fields: [string, unknown][] }
+  return mixed(start, ofFields({ ...(parts as object), fields: Object.fromEntries(fields) }))
+}
+
+function ofItems(items: readonly unknown[]): number {
+  let hash = mixed(0, LIST)
+  for (const item of items) if (!isStackFrame(item)) hash = mixed(hash, hashOf(item))
+  return hash
+}
+
+/** A stack that was split into lines may have more of them in a replay. */
+function isStackFrame(item: unknown): boolean {
+  if (typeof item !== 'string') return false
+  const rest = withoutStackFrames(item)
+  return rest.length < item.length && rest.trim() === ''
+}
+
+/** A sum does not depend on the order. */
+function ofFields(object: object): number {
+  let sum = 0
+  for (const key of Object.keys(object)) {
+    const value = (object as Record<string, unknown>)[key]
+    if (value !== undefined) sum = (sum + mixed(ofText(STRING, key), hashOf(value))) | 0
+  }
+  return mixed(mixed(0, FIELDS), sum)
+}
+
+function ofText(kind: number, text: string): number {
+  let hash = mixed(0, kind)
+  for (let index = 0; index < text.length; index++) hash = mixed(hash, text.charCodeAt(index))
+  return hash
+}
+
+function ofBytes(bytes: Uint8Array): number {
+  let hash = mixed(0, BYTES)
+  for (let index = 0; index < bytes.length; index++) hash = mixed(hash, bytes[index]!)
+  return hash
+}
+
+/** Every bit of both arguments affects every bit of the result, and their order counts. */
+function mixed(hash: number, word: number): number {
+  let bits = (Math.imul(hash, 0x9e3779b1) + word + 0x7f4a7c15) | 0
+  bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b)
+  bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35)
+  return bits ^ (bits >>> 16)
+}

@@ -1,0 +1,42 @@
+/**
+ * The hashes of the inputs of a workflow's calls. Each is recorded in the row of the entry in which the call was yielded, so
+ * pending and queued calls have one too, and no later step writes it again.
+ */
+import { inputHash } from './input-hash.js'
+
+/** Successive calls of one actor: its name, which use of that name the first call is, and a hash for each call. */
+export type InputRun = [name: string, firstUse: number, ...hashes: number[]]
+
+/** Adds a call to those of an entry. */
+export function withInput(
+  runs: InputRun[] | undefined,
+  name: string,
+  use: number,
+  input: unknown,
+): InputRun[] {
+  const hash = inputHash(input)
+  if (runs === undefined) return [[name, use, hash]]
+  const last = runs.at(-1)!
+  if (last[0] === name) last.push(hash)
+  else runs.push([name, use, hash])
+  return runs
+}
+
+/** For a replay. A call is found by its name and use, since changed code may yield it in another entry. */
+export class RecordedInputs {
+  readonly #hashes = new Map<string, number[]>()
+
+  constructor(runs: readonly InputRun[]) {
+    for (const [name, firstUse, ...hashes] of runs) {
+      const byUse = this.#hashes.get(name) ?? []
+      for (const [index, hash] of hashes.entries()) byUse[firstUse + index] = hash
+      this.#hashes.set(name, byUse)
+    }
+  }
+
+  /** False for a call that has no hash. */
+  differs(name: string, use: number, input: unknown): boolean {
+    const recorded = this.#hashes.get(name)?.[use]
+    return recorded !== undefined && recorded !== inputHash(input)
+  }
+}
