@@ -3,7 +3,7 @@
  */
 
 export type { ActorDefinition, AnyDefinition, Searchable, Selectors } from './common/definition-types.js'
-export { runDeterministically, type WindowContext } from './common/deterministic-window.js'
+export { isInWindow, runDeterministically, type WindowContext } from './common/deterministic-window.js'
 export { seedWithActor } from './common/random.js'
 export { isReservedType } from './common/reserved-events.js'
 export {

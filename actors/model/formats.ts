@@ -93,7 +93,7 @@ export const FORMAT_OF = {
   /** A hash of the effects in every entry. */
   effectHashes: 6,
 
-  /** `ref.send()` in the action of a machine. */
+  /** `ref.send()` within the step of a machine, as in `assign`. A custom action sends plain messages, in any format. */
   sendsOfActions: 6,
 
   /** Erasure of the dead letters of consumer groups. */

@@ -64,6 +64,11 @@ export function runDeterministically<Result>(
   }
 }
 
+/** Whether code runs that a replay may run again. */
+export function isInWindow(): boolean {
+  return current !== undefined
+}
+
 /** The state before a window was opened, to be restored. */
 export interface WindowFrame {
   readonly context: WindowContext | undefined

@@ -156,7 +156,6 @@ export function ref<Event extends EventObject = AnyEventObject>(
   type: string,
   key: string,
 ): ActorRef<Snapshot<unknown>, Event> {
-  // For XState's types a reference is a live actor. A machine may only use it with `sendTo`, which needs no more than its
-  // data.
+  // For XState's types a reference is a live actor. A machine may only send to it.
   return new Reference(addressOf(type, key)) as unknown as ActorRef<Snapshot<unknown>, Event>
 }

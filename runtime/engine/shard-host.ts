@@ -44,6 +44,7 @@ import {
   REFUSALS,
   refuse,
 } from './commit/refusals.js'
+import { outsideActions } from './dispatch/action-sends.js'
 import type { ActivityRunner } from './dispatch/activity-runner.js'
 import { createDispatch, type Dispatcher } from './dispatch/dispatcher.js'
 import { CommandSources } from './inbox/command-sources.js'
@@ -248,6 +249,7 @@ export class ShardHost {
     this.retention.stop()
     this.heldForCode.stop()
     this.#deadLetterLimiter.stop()
+    this.#dispatcher.actionSends.end()
     refuse(this.#sources.remainingExternal(), 'the runtime ended before the command was applied')
     failWithUnknownOutcome(this.#poisonDetector.waiting, ENDED)
     this.#poisonDetector.end()
@@ -301,7 +303,7 @@ export class ShardHost {
     if (this.isOver) return
     this.#turning = true
     try {
-      work()
+      outsideActions(work)
     } catch (error) {
       this.#fail(error)
     }
@@ -456,7 +458,8 @@ export class ShardHost {
     this.cache.sweep(now)
   }
 
-  #dispatch({ batch, commit }: InFlightCommit): void {
+  #dispatch({ batch, commit, taken }: InFlightCommit): void {
+    this.#dispatcher.actionSends.committed(taken)
     this.#dispatcher.dispatch(batch, this.#options.clock.now())
     this.#sampler?.note(commit)
     this.#deadLetterLimiter.committed(commit)

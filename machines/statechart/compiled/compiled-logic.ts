@@ -176,8 +176,17 @@ export class CompiledLogic implements ActorLogic<MachineState> {
       return { state: next, effects: none, handled, isUntouched: !taken.isExposed, encoded }
     const children = before === undefined ? noChildren : (manyChildrenOf(before)?.byId ?? before.children)
     const machineId = this.#compiled.machine.id
-    const effects = effectsOf({ machineId, self, system, children, epochs, isTask: this.#isTask, release })
-    return { state: next, effects, handled, encoded }
+    const effects = effectsOf({
+      machineId,
+      self,
+      system,
+      before,
+      children,
+      epochs,
+      isTask: this.#isTask,
+      release,
+    })
+    return { state: next, effects, handled, encoded, logs: system.logs }
   }
 }
 

@@ -8,7 +8,7 @@ import type { ActorEvent } from '../../../actors/model/command.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import type { SelfReference } from '../interpreter/references.js'
 import { type AnyChildren, manyChildrenOf } from '../interpreter/stored-children.js'
-import type { StepSystem } from '../interpreter/system.js'
+import { type StepSystem, sendToSpawned } from '../interpreter/system.js'
 import type { OpenSnapshot, SpawnedActor } from '../interpreter/types.js'
 import type { ActiveStates, HistoryValue } from './state-tree.js'
 
@@ -158,6 +158,7 @@ export class SpawnedChild implements SpawnedActor {
   readonly logic: object
   readonly options: SpawnedChildOptions
   readonly _syncSnapshot: boolean
+  reference: SpawnedActor['reference']
 
   constructor(id: string, src: unknown, logic: object, options: SpawnedChildOptions) {
     this.id = id
@@ -167,8 +168,9 @@ export class SpawnedChild implements SpawnedActor {
     this._syncSnapshot = options.syncSnapshot ?? false
   }
 
-  /** Does nothing: within a step, only `sendTo` sends events. */
-  send(): void {}
+  send(event: unknown): void {
+    sendToSpawned(this, event)
+  }
 
   getSnapshot(): unknown {
     return initialSnapshot

@@ -3,23 +3,17 @@
  * sent to it, although XState lists entry actions before invocations. A child that is started and stopped within one
  * macrostep is left out, since XState would not have started it either.
  *
- * Runs no user code. Custom actions run after the commit, with copies of their arguments, so they cannot change the state.
+ * Runs no user code. Custom actions run after the commit (custom-action.ts).
  */
 
-import { ownCopy } from '../../../actors/codec/own-copy.js'
 import type { Address, InstanceId } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Effect } from '../../../actors/model/logic.js'
 import { Reference } from '../../../actors/model/reference.js'
 import { isReservedType } from '../../common/reserved-events.js'
-import {
-  ChildReference,
-  childAddressOf,
-  childIdUnder,
-  replaceReferences,
-  SelfReference,
-} from './references.js'
-import type { Release, SpawnEpochs } from './spawned-children.js'
+import { runAction } from './custom-action.js'
+import { ChildReference, childAddressOf, childIdUnder, SelfReference } from './references.js'
+import type { SpawnEpochs } from './spawned-children.js'
 import { type AnyChildren, childIn, hasChildIn } from './stored-children.js'
 import type { StepSystem } from './system.js'
 import type { ListedAction, SpawnedActor } from './types.js'
@@ -29,6 +23,8 @@ export interface EffectContext {
   readonly machineId: string
   readonly self: Address
   readonly system: StepSystem
+  /** The state before the step. */
+  readonly before: unknown
   /** The children before the step, by id. */
   readonly children: AnyChildren
   /** Epochs of the children that the step starts, when references name a specific instance. */
@@ -352,11 +348,12 @@ function timer(
   return { type: 'timer', id: id ?? context.system.nextId(), delayMs: Math.max(0, delay), event }
 }
 
-function custom(context: EffectContext, { type, info, params, exec }: ListedAction): Draft {
+function custom(context: EffectContext, action: ListedAction): Draft {
+  const { type, exec } = action
   if (exec === undefined)
     throw new Error(`machine '${context.machineId}' runs the action '${type}', which has no implementation`)
-  const { release } = context
-  const run = () => exec(ownInfo(info, release), ownParts(release(params), [info.context, info.event]))
+  const { release, before } = context
+  const run = () => runAction(action, release, before)
   return { effect: { type: 'act', name: type, run } }
 }
 
@@ -368,36 +365,4 @@ function checkEvent({ machineId, release }: EffectContext, action: string, event
       `machine '${machineId}': ${action} expects an event object with a type, found ${typeof event}`,
     )
   return release(event as ActorEvent)
-}
-
-/** Context and event are copied on first access, since most actions use little of them. */
-function ownInfo(info: ListedAction['info'], release: Release): ListedAction['info'] {
-  let context: { readonly own: unknown } | undefined
-  let event: { readonly own: ListedAction['info']['event'] } | undefined
-  return {
-    ...info,
-    get context() {
-      context ??= { own: ownCopy(release(info.context)) }
-      return context.own
-    },
-    get event() {
-      event ??= { own: ownCopy(info.event) }
-      return event.own
-    },
-  }
-}
-
-/**
- * Copies the parts of `params` that belong to the actor's state. Other values are passed on unchanged, since the action may
- * be meant to change them.
- */
-function ownParts(params: unknown, actors: readonly unknown[]): unknown {
-  if (typeof params !== 'object' || params === null) return params
-  const known = new Set<object>()
-  for (const value of actors)
-    replaceReferences(value, part => {
-      known.add(part)
-      return undefined
-    })
-  return replaceReferences(params, part => (known.has(part) ? ownCopy(part) : undefined))
 }

@@ -30,6 +30,7 @@ export class SelfReference extends Reference {
   /** The context of the step, until the instance id is known. */
   #context: StepContext | undefined
   #own: InstanceId | undefined
+  #parent: Reference | undefined
 
   constructor(context: StepContext, system: StepSystem) {
     super(context.self)
@@ -45,24 +46,32 @@ export class SelfReference extends Reference {
       this.#context = undefined
       const { parent, incarnation } = context
       if (parent !== undefined) this.#own = instanceOf(context, incarnation)
+      this.#parent = parentReference(context)
     }
     return this.#own
   }
 
   /** Used by XState's `sendParent`. */
   get _parent(): Reference {
-    const context = this.#context
-    const parent = context?.parent
-    if (context === undefined || parent === undefined)
+    const parent = this.#context === undefined ? this.#parent : parentReference(this.#context)
+    if (parent === undefined)
       throw new Error(`${this.address} has no parent: sendParent works in an invoked or spawned machine only`)
-    const isRoot = parentOf(parent) === undefined
-    return new Reference(parent, isRoot ? undefined : instanceOf(context, context.parentIncarnation))
+    return parent
   }
 
   /** The state before the step, as in XState during a transition. */
   getSnapshot(): unknown {
     return this.system.before(this)
   }
+}
+
+function parentReference(context: StepContext): Reference | undefined {
+  const { parent, parentIncarnation } = context
+  if (parent === undefined) return undefined
+  return new Reference(
+    parent,
+    parentOf(parent) === undefined ? undefined : instanceOf(context, parentIncarnation),
+  )
 }
 
 function instanceOf(context: StepContext, incarnation: number | undefined): InstanceId | undefined {

@@ -124,6 +124,7 @@ function spawnedChildrenOf(
   const references = actors.map(
     actor => new ChildReference(self, actor.id, String(actor.src), instanceOf(actor)),
   )
+  for (let at = 0; at < actors.length; at++) actors[at]!.reference = references[at]
   return { spawns: new SpawnList(actors), references }
 }
 

@@ -1,8 +1,10 @@
 /**
- * Replaces XState's actor system while it computes a step. It starts and delivers nothing: it records created children and
- * taken transitions, derives ids from the step's number, and refuses operations that need a live system.
+ * Replaces XState's actor system while it computes a step. It starts and delivers nothing: it records created children,
+ * taken transitions and calls of `ref.send()`, derives ids from the step's number, and refuses operations that need a live system.
  */
-import type { StepContext } from '../../../actors/model/logic.js'
+import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
+import type { LogLine, StepContext } from '../../../actors/model/logic.js'
+import { cannotSend, Reference, type Sender, senders } from '../../../actors/model/reference.js'
 import { isStandIn } from './inert-machine.js'
 import type { InspectionEvent, ListedAction, SpawnedActor } from './types.js'
 
@@ -11,10 +13,13 @@ export type Recorded =
   | { readonly kind: 'spawn'; readonly actor: SpawnedActor }
   | { readonly kind: 'action'; readonly action: ListedAction }
 
-export class StepSystem {
+export class StepSystem implements Sender {
   recorded: Recorded[] = []
   /** Whether a transition with a target or actions was taken. */
   handled = false
+  logs: LogLine[] | undefined
+  #context: StepContext | undefined
+  #outerSender: Sender | undefined
   #spawns: SpawnList | undefined
   #seq = 0
   #generatedIds = 0
@@ -35,11 +40,32 @@ export class StepSystem {
     this.#generatedIds = 0
     this.#self = self
     this.#before = before
+    this.logs = undefined
+    this.#context = context
+    this.#outerSender = senders.ofStep
+    senders.ofStep = this
   }
 
   end(): void {
     this.#self = undefined
     this.#before = undefined
+    this.#context = undefined
+    senders.ofStep = this.#outerSender
+  }
+
+  /** `ref.send()` within the step has the effect of `sendTo`. In older formats a reference throws, and a new child gets nothing. */
+  send(to: Reference | SpawnedActor, event: unknown): void {
+    if (mayUse(this.#context!, FORMAT_OF.sendsOfActions)) {
+      const info = { context: undefined, event: { type: '' } }
+      const action = { type: 'xstate.sendTo', info, params: { to, event }, exec: undefined }
+      this.recorded.push({ kind: 'action', action })
+    } else if (to instanceof Reference) throw cannotSend(to)
+    else {
+      const message =
+        'an event to a new child was not sent: use sendTo until all members of the cluster are upgraded'
+      this.logs ??= []
+      this.logs.push({ level: 'error', fields: { child: to.id }, message })
+    }
   }
 
   /** Whether the step started that child. Valid after all its actions have run. */
@@ -95,7 +121,14 @@ export class StepSystem {
   _logger = (): void => {}
   _register = (): void => {}
   _unregister = (): void => {}
-  _relay = (): void => {}
+  _relay = (_from: unknown, to: SpawnedActor, event: unknown): void => sendToSpawned(to, event)
+}
+
+/** `send` of the object that `spawn` returns. */
+export function sendToSpawned(child: SpawnedActor, event: unknown): void {
+  if (child.reference !== undefined) child.reference.send(event)
+  else if (senders.ofStep instanceof StepSystem) senders.ofStep.send(child, event)
+  else throw new Error(`cannot send to the child '${child.id}': the step that spawned it has failed`)
 }
 
 const SEARCHED_MAX = 16

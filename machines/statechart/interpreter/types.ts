@@ -4,6 +4,7 @@
  */
 import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import type { Reference } from '../../../actors/model/reference.js'
 
 export type { AnyStateMachine, AnyStateNode }
 
@@ -24,12 +25,14 @@ export interface SpawnedActor {
   readonly logic: object
   readonly options: { readonly input?: unknown; readonly systemId?: string | undefined }
   readonly _syncSnapshot?: boolean
+  /** Set at the end of its step, for code that has kept this object. */
+  reference?: Reference | undefined
 }
 
 /** The argument of XState's `actionExecutor`. */
 export interface ListedAction {
   readonly type: string
-  readonly info: { readonly context: unknown; readonly event: ActorEvent }
+  readonly info: { readonly context: unknown; readonly event: ActorEvent; readonly self?: unknown }
   readonly params: unknown
   readonly exec: ((info: unknown, params: unknown) => unknown) | undefined
 }

@@ -129,12 +129,13 @@ export class ReferenceLogic implements ActorLogic<OpenSnapshot> {
       machineId: this.#machine.id,
       self,
       system,
+      before,
       children,
       epochs,
       isTask,
       release,
     })
-    return { state: next, effects, handled }
+    return { state: next, effects, handled, logs: system.logs }
   }
 }
 

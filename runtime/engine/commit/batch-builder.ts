@@ -13,6 +13,7 @@ import type { Journal } from '../../../actors/ports/journal.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
 import type { BatchObserver } from '../shared/observer.js'
 import type { ActorInstances, Batch, BatchDeps } from './batch.js'
+import { isOfAction } from './failure-report.js'
 
 /**
  * Messages between actors that are stepped after each command before the next is taken. Without this bound, actors that
@@ -68,7 +69,8 @@ export class BatchBuilder implements FilledBatch {
       const one = this.#take(sources, isLast)
       if (one === undefined) break
       this.taken.push(one)
-      batch.apply(one.command, one.delivery)
+      if (one.delivery === undefined && isOfAction(one.command)) batch.forward(one.command)
+      else batch.apply(one.command, one.delivery)
       batch.cascade(Math.min(batch.size + CASCADE_AT_ONCE_MAX, isLast ? end : threeQuarters))
     }
     batch.cascade(end)

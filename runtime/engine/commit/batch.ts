@@ -3,7 +3,7 @@
  * the batch is discarded without any effect.
  */
 
-import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
+import { encodedLength, toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
 import { DeadLetterNotFoundError, type ErrorValue, type PerdureError } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
@@ -283,6 +283,14 @@ export class Batch {
   /** Records the delivery's inbox offset as consumed by this commit. */
   consumeOffset({ place }: Delivery): void {
     if (place !== undefined) this.#taken.set(place.inbox, place)
+  }
+
+  /** Takes the event of a custom action: it follows the messages that steps have sent, and its target may be in any shard. */
+  forward(command: Command): void {
+    this.size++
+    this.#bytes += encodedLength(command)
+    this.changesPending = true
+    this.#send(command)
   }
 
   #send(command: Command): void {

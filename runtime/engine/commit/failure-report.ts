@@ -7,7 +7,7 @@ import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { ActorErrorReport } from '../shared/hooks.js'
 import type { Application, Applied } from '../step/application.js'
-import type { FailedAttempt } from '../step/draft.js'
+import type { CustomAction, FailedAttempt } from '../step/draft.js'
 import { policyOf } from '../step/lost-attempts.js'
 
 export interface FailureReport extends Omit<ActorErrorReport, 'actor' | 'error'> {
@@ -27,6 +27,7 @@ export function failuresIn(command: Command, application: Application): readonly
     const message = 'an actor could not be started: its code failed'
     return [{ ...report, message, fields: { event: report.event } }]
   }
+  if (application.kind === 'dropped' && isOfAction(command)) return [undelivered(command)]
   if (application.kind !== 'applied') return NONE
   const { entry, thrown, endedIn } = application
   // A command held in quarantine is reported when it is stepped.
@@ -55,6 +56,25 @@ export function deadLetterFailure(command: Command, error: ErrorValue): FailureR
 
 export function actionFailure(address: Address, action: string, error: TracedErrorValue): FailureReport {
   return { kind: 'action', address, action, error, message: 'a custom action failed', fields: { action } }
+}
+
+/** The id of an event that a custom action sends. */
+export function actionCommandId(
+  { address, incarnation, seq }: Omit<CustomAction, 'run'>,
+  count: number,
+): string {
+  return `${address}.${incarnation}.${seq}.a${count}`
+}
+
+export function isOfAction({ kind, sender, commandId }: Command): boolean {
+  return kind === 'message' && sender !== undefined && /\.a\d+$/.test(commandId)
+}
+
+function undelivered(command: Command): FailureReport {
+  const event = commandAsEvent(command).type
+  const message = `'${event}' was not delivered: the child ${command.target} no longer exists`
+  const error = { name: 'Error', message }
+  return { kind: 'action', address: command.sender!, event, error, message: 'a custom action failed' }
 }
 
 function activityFailure(command: ResultCommand, applied: Applied): FailureReport | undefined {

@@ -1,6 +1,7 @@
 /**
  * Publishes the effects of a durable commit, in the order that `Commit` defines: replies, notifications to subscribers,
- * custom actions, attempts. Replies that wait for a later state are held here. `createDispatch` connects the dispatcher
+ * custom actions, attempts. Replies that wait for a later state are held here, and those of actors with custom actions
+ * in action-sends.ts. `createDispatch` connects the dispatcher
  * with the activity runner and the scan for pending work.
  */
 
@@ -31,6 +32,7 @@ import type { Bindings } from '../step/bindings.js'
 import type { Act } from '../step/draft.js'
 import { instanceAt } from '../step/history.js'
 import { matchesUntil } from '../step/until.js'
+import { ActionSends } from './action-sends.js'
 import { ActivityRunner, type RunnerDeps } from './activity-runner.js'
 
 /** Entries folded to give a duplicate command its original reply; with more, it gets the current state. */
@@ -39,7 +41,7 @@ const DUPLICATE_FOLD_ENTRIES_MAX = 1_000
 /** Log lines with `isOnce` that are remembered. */
 const ONCE_LINES_MAX = 10_000
 
-export interface DispatcherDeps {
+export interface DispatcherDeps extends Pick<ShardHostOptions, 'time'> {
   readonly journal: Journal
   readonly bindings: Bindings
   readonly clock: Clock
@@ -47,11 +49,13 @@ export interface DispatcherDeps {
   readonly followers: Followers
   readonly runner: ActivityRunner
   readonly onActorError: Hooks['onActorError']
+  submit(command: Command): void
   warn(fields: object, message: string): void
   log(actor: Address, line: LogLine): void
 }
 
 export class Dispatcher {
+  readonly actionSends: ActionSends
   readonly #deps: DispatcherDeps
   readonly #held: HeldReplies
   readonly #logged = new BoundedMap<string, true>(ONCE_LINES_MAX)
@@ -59,20 +63,24 @@ export class Dispatcher {
   constructor(deps: DispatcherDeps) {
     this.#deps = deps
     this.#held = new HeldReplies(deps)
+    this.actionSends = new ActionSends({ ...deps, report: failure => this.#report(failure) })
   }
 
   dispatch(batch: Batch, now: number): void {
     const { followers, runner } = this.#deps
+    this.actionSends.begin(batch.acts)
     for (const due of batch.replies) this.#reply(due)
     followers.notifySteps(batch.entries, batch.stepped)
     followers.notifyPublished(batch.published)
     for (const failure of batch.failures) this.#report(failure)
     for (const act of batch.acts) this.#act(act)
+    this.actionSends.finish()
     for (const instance of batch.instances.values())
       runner.reconcile(instance, now, batch.predecessors.get(instance.record.address))
   }
 
-  #reply({ delivery, outcome, repeatOf }: DueReply): void {
+  #reply({ delivery: given, outcome, repeatOf }: DueReply): void {
+    const delivery = this.actionSends.delayed(given)
     if (!('applied' in outcome)) return delivery.settle(outcome)
     if (repeatOf === undefined) return this.#held.reply(delivery, outcome.applied)
     try {
@@ -110,7 +118,8 @@ export class Dispatcher {
   /** Runs a custom action, or writes a workflow's log line. Best effort: an error is reported and has no other effect. */
   #act(act: Act): void {
     const { address } = act
-    const { name, run } = 'line' in act ? { name: 'log', run: () => this.#log(address, act.line) } : act
+    const name = 'line' in act ? 'log' : act.name
+    const run = () => ('line' in act ? this.#log(address, act.line) : this.actionSends.run(act))
     callSafely(run, thrown => this.#report(actionFailure(address, name, toTracedError(thrown))))
   }
 
@@ -267,6 +276,8 @@ export function createDispatch(
     limits,
     followers,
     runner,
+    time,
+    submit,
     warn,
     log: (actor, { level, fields, message }) => childLogger(logger, { actor })[level](fields, message),
     onActorError: hooks?.onActorError,

@@ -75,12 +75,13 @@ export class CommandSources {
 
   /**
    * Internal commands that will not be taken any more, for the next owner of the shard. Operations about attempts that continue
-   * here are left out: applied late, they would affect attempts that the next owner has begun.
+   * here are left out: applied late, they would affect attempts that the next owner has begun. So are the events of custom actions,
+   * whose targets may be in other shards; they are reported as lost.
    */
   remainingInternal(): readonly Command[] {
     const left = this.#internal.toArray()
     this.#internal.replace([])
-    return left.filter(one => one.kind !== 'operator' || one.order.type !== 'away')
+    return left.filter(one => (one.kind === 'operator' ? one.order.type !== 'away' : one.kind !== 'message'))
   }
 
   /** Deliveries of the inbox that will not be taken any more. */

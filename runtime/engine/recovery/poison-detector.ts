@@ -24,6 +24,7 @@ import type { Delivery } from '../../../actors/ports/inbox.js'
 import { Queue } from '../../util/queue.js'
 import { Batch, type BatchDeps } from '../commit/batch.js'
 import { poisonError } from '../commit/dead-letters.js'
+import { isOfAction } from '../commit/failure-report.js'
 import { PendingCommands } from '../commit/pending-commands.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
 import { PoisonLock } from '../shared/poison-lock.js'
@@ -154,7 +155,7 @@ export class PoisonDetector {
     const batch = changingPending(deps, [])
     for (const { delivery } of taken) if (delivery !== undefined) batch.consumeOffset(delivery)
     // A command that is held for its actor's code is not stepped, so it cannot crash.
-    const admitted = taken.filter(({ command, delivery }) => !batch.holds(command, delivery))
+    const admitted = taken.filter(one => !isForwarded(one, batch) && !batch.holds(one.command, one.delivery))
     const stepped = admitted.filter(one => one.delivery?.refusal === undefined)
     const commands = [...deps.pending, ...stepped.map(toPending)].map(marked)
     const [head] = commands
@@ -233,6 +234,13 @@ export class PoisonDetector {
   #isExhausted(command: Command): boolean {
     return (command.attempts ?? 0) >= this.#limits.poisonAttemptsMax
   }
+}
+
+/** The event of a custom action becomes pending, and is admitted with the next batch. */
+function isForwarded({ command, delivery }: Taken, batch: Batch): boolean {
+  if (delivery !== undefined || !isOfAction(command)) return false
+  batch.forward(command)
+  return true
 }
 
 function admitting(batch: Batch, taken: readonly Taken[]): Batch {

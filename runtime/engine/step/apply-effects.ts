@@ -90,8 +90,10 @@ function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefin
       )
     case 'publish':
       return draft.publish(draft.outgoing('an event it emits', effect.event) as ActorEvent)
-    case 'act':
-      return draft.act({ address: draft.address, name: effect.name, run: effect.run })
+    case 'act': {
+      const { address, incarnation, seq, at, trace } = draft
+      return draft.act({ address, incarnation, seq, at, trace, name: effect.name, run: effect.run })
+    }
     case 'log':
       return
   }

@@ -52,9 +52,13 @@ import { type ActorInstance, type Binding, keptState, recordBytesOf } from './ac
 import { pickValues, taskSource, withValues } from './policies.js'
 
 /** A custom action or a log line of a workflow, to be run or written once after the commit. */
-export type Act =
-  | { readonly address: Address; readonly name: string; readonly run: () => void }
-  | { readonly address: Address; readonly line: LogLine }
+export type Act = CustomAction | { readonly address: Address; readonly line: LogLine }
+
+/** With the fields of its step that the events need which it sends. */
+export interface CustomAction extends Pick<Draft, 'address' | 'incarnation' | 'seq' | 'at' | 'trace'> {
+  readonly name: string
+  readonly run: () => void
+}
 
 export interface FailedAttempt {
   readonly activity: string

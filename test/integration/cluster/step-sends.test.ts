@@ -1,8 +1,9 @@
-/** A step that sends more than one atomic batch of the log can hold fails, and its shard continues. */
+/** What steps and their custom actions send reaches other shards. A step that sends more than one atomic batch of the log can hold fails. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { runningMember } from '../../support/running-member.js'
+import { senderWith } from '../../support/sending-actions.js'
 import { talker } from '../../support/talker.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 
@@ -32,4 +33,18 @@ test('a step that sends or emits more than 64 MiB fails', async t => {
       .actor(talker, `t-${to}`)
       .waitFor(({ context }) => context.heard === 1, { timeoutMs: TIMEOUT_MS })
   assert.deepEqual([...member.broken], [])
+})
+
+test('a custom action sends to actors of other shards', async t => {
+  const sender = senderWith()
+  const own = await startNatsServer()
+  const member = await runningMember(t, [sender], { servers: own.url, shards: SHARDS })
+  t.after(() => own.stop())
+  const keys = [...'abcdefgh']
+  for (const key of keys) await member.actor(sender, key).start(undefined)
+  await member.actor(sender, 'a').ask({ type: 'OTHERS', keys }, { timeoutMs: TIMEOUT_MS })
+  for (const key of keys)
+    await member
+      .actor(sender, key)
+      .waitFor(({ context }) => context.heard.join() === 'other', { timeoutMs: TIMEOUT_MS })
 })

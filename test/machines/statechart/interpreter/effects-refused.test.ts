@@ -71,9 +71,9 @@ const refused: readonly [what: string, actions: unknown, message: RegExp][] = [
     /'nobody', which has no implementation/,
   ],
   [
-    'self.send in a step',
-    during(({ self }) => self.send({ type: 'X' })),
-    /thing\/one is a reference: use sendTo/,
+    'self.send of no event',
+    during(({ self }) => self.send('X' as never)),
+    /expects an event object with a type, found string/,
   ],
 ]
 

@@ -1,0 +1,136 @@
+/**
+ * Runs a custom action after the commit. It gets copies of its arguments, so it cannot change the state. The references in them keep
+ * the action's sender, so that they can also send from a listener that the action has registered.
+ */
+
+import { ownCopy } from '../../../actors/codec/own-copy.js'
+import { Reference, type Sender, senders } from '../../../actors/model/reference.js'
+import { replaceReferences, type SelfReference } from './references.js'
+import type { Release } from './spawned-children.js'
+import type { ListedAction, OpenSnapshot } from './types.js'
+
+/** @param before the state before the step */
+export function runAction({ info, params, exec }: ListedAction, release: Release, before: unknown): unknown {
+  const given = new ActionArguments(release, before as OpenSnapshot | undefined)
+  try {
+    return exec!(given.info(info), given.params(params, info))
+  } finally {
+    given.end()
+  }
+}
+
+class ActionArguments {
+  readonly #sender = senders.ofAction()
+  readonly #release: Release
+  #before: OpenSnapshot | undefined
+  #isOver = false
+  /** Keeps equal references identical. */
+  #bound: Map<Reference, Reference> | undefined
+
+  constructor(release: Release, before: OpenSnapshot | undefined) {
+    this.#release = release
+    this.#before = before
+  }
+
+  /** Context and event are copied on first access, since most actions use little of them. */
+  info(info: ListedAction['info']): object {
+    const context = once(() => this.#own(this.#release(info.context)))
+    const event = once(() => this.#own(this.#release(info.event)))
+    const self = once(() => this.#self(info.self as SelfReference))
+    return {
+      ...info,
+      get context() {
+        return context()
+      },
+      get event() {
+        return event()
+      },
+      get self() {
+        return self()
+      },
+    }
+  }
+
+  /** Copies the parts that belong to the actor's state. Other values are passed on unchanged, since the action may be meant to change them. */
+  params(params: unknown, { context, event }: ListedAction['info']): unknown {
+    if (typeof params !== 'object' || params === null) return params
+    const known = new Set<object>()
+    for (const value of [context, event])
+      replaceReferences(value, part => {
+        known.add(part)
+        return undefined
+      })
+    return replaceReferences(this.#release(params), part =>
+      known.has(part) || part instanceof Reference ? this.#own(part) : undefined,
+    )
+  }
+
+  end(): void {
+    this.#isOver = true
+    this.#before = undefined
+  }
+
+  #own<Value>(value: Value): Value {
+    if (value instanceof Reference) return this.#bind(value) as Value
+    return replaceReferences(ownCopy(value), part =>
+      part instanceof Reference ? this.#bind(part) : undefined,
+    )
+  }
+
+  #bind(reference: Reference): Reference {
+    this.#bound ??= new Map()
+    const bound = this.#bound.get(reference) ?? new ActionReference(reference, this.#sender)
+    this.#bound.set(reference, bound)
+    return bound
+  }
+
+  #self(self: SelfReference): Reference {
+    const property = (get: () => unknown) => ({ get })
+    return Object.defineProperties(this.#bind(self), {
+      system: { value: self.system },
+      sessionId: { value: self.sessionId },
+      _parent: property(() => this.#bind(self._parent)),
+      getSnapshot: { value: () => this.#snapshot() },
+    })
+  }
+
+  /** Later the actor may have another state. */
+  #snapshot(): unknown {
+    if (this.#isOver) throw new Error('self.getSnapshot() has no answer once the action has returned')
+    const before = this.#before
+    if (before === undefined) return undefined
+    const children = Object.entries(before.children).map(([id, child]) => [id, this.#own(child)])
+    return Object.create(before, {
+      context: { value: this.#own(before.context) },
+      children: { value: Object.fromEntries(children) },
+    })
+  }
+}
+
+class ActionReference extends Reference {
+  readonly #id: string
+  readonly #sender: Sender | undefined
+
+  constructor({ address, instance, id }: Reference, sender: Sender | undefined) {
+    super(address, instance)
+    this.#id = id
+    this.#sender = sender
+  }
+
+  override get id(): string {
+    return this.#id
+  }
+
+  override send(event: unknown): void {
+    if (senders.ofStep !== undefined || this.#sender === undefined) super.send(event)
+    else this.#sender.send(this, event)
+  }
+}
+
+function once<Value>(make: () => Value): () => Value {
+  let made: { readonly value: Value } | undefined
+  return () => {
+    made ??= { value: make() }
+    return made.value
+  }
+}
