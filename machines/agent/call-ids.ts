@@ -1,9 +1,12 @@
 /**
  * Ids of tool calls. Providers repeat theirs, so the agent uses ids derived from the model call's idempotency key, and only
  * the provider sees its own. An actor that works on a tool call is a child with the call's id.
+ *
+ * After a restore a model call may run again under its key and ask for something else, so an id also depends on the tool and its input.
+ * A streamed call needs its id before its input is known. It depends on the prompt and on the provider's ids of response and call instead.
  */
-import { createHash } from 'node:crypto'
 import { gateway, type LanguageModel, wrapLanguageModel } from 'ai'
+import { digest } from '../../actors/codec/digest.js'
 import { type Address, childIdOf, parentOf } from '../../actors/model/address.js'
 
 export function resolveModel(model: LanguageModel): Exclude<LanguageModel, string> {
@@ -19,9 +22,11 @@ export function withOwnIds(
   providerIds: Map<string, string>,
 ): LanguageModel {
   let count = 0
-  const nextId = (providerId: string) => {
+  let sentPrompt: unknown
+  let responseId = ''
+  const nextId = (providerId: string, content: readonly unknown[]) => {
     // 37 characters: some providers take at most 40.
-    const own = `call_${createHash('sha256').update(`${idempotencyKey}/${count++}`).digest('hex').slice(0, 32)}`
+    const own = `call_${digest([idempotencyKey, count++, content])}`
     providerIds.set(own, providerId)
     return own
   }
@@ -32,12 +37,22 @@ export function withOwnIds(
       id = '',
       toolCallId = '',
       providerExecuted,
-    } = part as { id?: string; toolCallId?: string; providerExecuted?: boolean }
+      toolName,
+      input,
+    } = part as {
+      id?: string
+      toolCallId?: string
+      providerExecuted?: boolean
+      toolName?: string
+      input?: string
+    }
+    if (part.type === 'response-metadata') responseId ||= id
     if (providerExecuted === true) return part
-    if (part.type === 'tool-input-start') streaming.set(id, nextId(id))
+    if (part.type === 'tool-input-start')
+      streaming.set(id, nextId(id, [toolName, responseId, id, JSON.stringify(sentPrompt, withoutBytes)]))
     if (part.type.startsWith('tool-input-')) return { ...part, id: streaming.get(id) ?? id }
     if (part.type !== 'tool-call') return part
-    const own = streaming.get(toolCallId) ?? nextId(toolCallId)
+    const own = streaming.get(toolCallId) ?? nextId(toolCallId, [toolName, parsed(input)])
     streaming.delete(toolCallId)
     return { ...part, toolCallId: own }
   }
@@ -52,6 +67,7 @@ export function withOwnIds(
         const prompt = params.prompt.map(one =>
           one.role === 'system' ? one : { ...one, content: one.content.map(restored) },
         )
+        sentPrompt = prompt
         return { ...params, prompt: prompt as typeof params.prompt }
       },
       async wrapGenerate({ doGenerate }) {
@@ -65,6 +81,21 @@ export function withOwnIds(
       },
     },
   })
+}
+
+/** So that the order of keys does not count. A model may write invalid JSON. */
+function parsed(input = ''): unknown {
+  try {
+    return JSON.parse(input)
+  } catch {
+    return input
+  }
+}
+
+/** Replaces files by their lengths, also a Buffer before its `toJSON` spells out every byte. */
+function withoutBytes(_: string, value: unknown): unknown {
+  const { data } = Object(value) as { data?: unknown }
+  return data instanceof Uint8Array ? { ...(value as object), data: data.length } : value
 }
 
 export function isOwnId(id: string): boolean {
