@@ -4,6 +4,7 @@
  * `fromPromise` logic runs as an activity with the default policy.
  */
 
+import { randomUUID } from 'node:crypto'
 import {
   type AnyActorRef,
   type EventObject,
@@ -88,7 +89,8 @@ export function callOutsideRuntime(
     { info: write, warn: write, error: write },
     { actor: actor.id, activity, attempt: 1 },
   )
-  const token = `${self.sessionId}/${self.id}${item === undefined ? '' : `/${item}`}`
+  // XState counts its session ids from 0 in every process.
+  const token = `${randomUUID()}/${self.id}${item === undefined ? '' : `/${item}`}`
   return {
     actor,
     activity,

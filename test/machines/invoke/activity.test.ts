@@ -1,6 +1,7 @@
 /** activity, asks, each and ref: what they declare to the runtime, and how they run without a runtime. */
 
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { createActor, fromPromise, fromTransition, setup, toPromise } from 'xstate'
 import { SetupError } from '../../../actors/errors/errors.js'
@@ -274,6 +275,15 @@ test('under plain createActor each settles all items in order, with limited conc
   )
   assert.equal(most, 2)
   assert.deepEqual(await toPromise(createActor(each(work), { input: [] }).start()), [])
+})
+
+test('under plain createActor another process gives an activity another idempotency key', () => {
+  const program = `
+    import { createActor } from 'xstate'
+    import { activity } from '${new URL('../../../machines/index.js', import.meta.url)}'
+    createActor(activity(async ({ idempotencyKey }) => console.log(idempotencyKey))).start()`
+  const keyOfProcess = () => String(execFileSync(process.execPath, ['--input-type=module', '-e', program]))
+  assert.notEqual(keyOfProcess(), keyOfProcess())
 })
 
 test('ref addresses an actor that need not exist', () => {
