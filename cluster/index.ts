@@ -41,8 +41,10 @@ export { verifyPosition } from './log/verify-position.js'
 export { ClusterNotes } from './members/buckets.js'
 export {
   agreeOnIdentity,
+  agreeOnStoreId,
   identityFromLog,
   readStoredCluster,
+  readStoreId,
   type StoredCluster,
 } from './members/cluster-identity.js'
 export type { MemberView } from './members/membership.js'

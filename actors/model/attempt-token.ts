@@ -1,15 +1,33 @@
 /**
  * The token of an attempt as a string, for completing it from outside the runtime. It is safe in URLs and NATS subjects. It only names the
  * attempt and is not a secret: authentication is up to the transport.
+ *
+ * A token also names the idempotency key of its call, since after a restore another call may have the same position. Workers of earlier
+ * releases derive that key from the token's incarnation, epoch and task. So those fields hold the numbers of the key, and if the
+ * position has other numbers, they are appended to the id.
  */
 
 import { InvalidKeyError } from '../errors/errors.js'
 import { rootOf } from './address.js'
 import type { InvocationToken } from './command.js'
 
-export function attemptToken(token: InvocationToken): string {
+const POSITION_MARK = '~at~'
+const ID_WITH_POSITION = new RegExp(`^(.*)${POSITION_MARK}(\\d+)\\.(\\d+)\\.(\\d+)$`, 's')
+
+/** What follows the address in an idempotency key: three numbers. */
+export function numbersOfKey(idempotencyKey: string): string {
+  return idempotencyKey.slice(idempotencyKey.lastIndexOf(':') + 1)
+}
+
+/** @param idempotencyKey of the attempt; default: the one that the token names */
+export function attemptToken(token: InvocationToken, idempotencyKey?: string): string {
   const { actor, incarnation, id, epoch, task, attempt } = token
-  return Buffer.from(JSON.stringify([actor, incarnation, id, epoch, task, attempt])).toString('base64url')
+  const position = `${incarnation}.${epoch}.${task}`
+  const key = idempotencyKey === undefined ? (token.key ?? position) : numbersOfKey(idempotencyKey)
+  if (key === position && !ID_WITH_POSITION.test(id))
+    return textOf([actor, incarnation, id, epoch, task, attempt])
+  const [first, second, third] = key.split('.').map(Number)
+  return textOf([actor, first, id + POSITION_MARK + position, second, third, attempt])
 }
 
 /** @throws InvalidKeyError for an invalid token. */
@@ -17,15 +35,33 @@ export function readAttemptToken(text: string): InvocationToken {
   const [actor, incarnation, id, epoch, task, attempt] = listIn(text)
   const numbers = [incarnation, epoch, task, attempt]
   const isToken = typeof actor === 'string' && typeof id === 'string' && numbers.every(Number.isSafeInteger)
-  const token = { actor, incarnation, id, epoch, task, attempt } as InvocationToken
+  const token = isToken && withPosition({ actor, incarnation, id, epoch, task, attempt } as InvocationToken)
   // There is only one way to write a token, so a misspelled one is refused.
-  if (!isToken || !rootOf(token.actor).includes('/') || attemptToken(token) !== text)
+  if (!token || !rootOf(token.actor).includes('/') || attemptToken(token) !== text)
     throw new InvalidKeyError(
       'attempt token',
       'the token that the activity received',
       `'${text.slice(0, 64)}'`,
     )
   return token
+}
+
+function withPosition(written: InvocationToken): InvocationToken {
+  const [, id, incarnation, epoch, task] = ID_WITH_POSITION.exec(written.id) ?? []
+  if (id === undefined) return written
+  return {
+    actor: written.actor,
+    incarnation: Number(incarnation),
+    id,
+    epoch: Number(epoch),
+    task: Number(task),
+    attempt: written.attempt,
+    key: `${written.incarnation}.${written.epoch}.${written.task}`,
+  }
+}
+
+function textOf(list: readonly unknown[]): string {
+  return Buffer.from(JSON.stringify(list)).toString('base64url')
 }
 
 function listIn(text: string): readonly unknown[] {

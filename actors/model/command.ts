@@ -241,6 +241,8 @@ export interface InvocationToken {
   readonly task: number
   /** From 1. */
   readonly attempt: number
+  /** In a report from outside: the numbers of the idempotency key that the attempt had, unless they are the above (attempt-token.ts). */
+  readonly key?: string
 }
 
 /** The error of something that was invoked. */

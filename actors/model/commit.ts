@@ -93,6 +93,8 @@ export interface JournalEntry {
   readonly generation?: string
   /** The limits that made a workflow queue steps in this step. */
   readonly capacity?: Capacity
+  /** Those of the invocations that the step started, in their order. */
+  readonly keyHashes?: string
 }
 
 export interface RecordChange {

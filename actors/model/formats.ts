@@ -78,7 +78,10 @@ export const FORMAT_OF = {
   /** `Commit.ids` and `ActorRecord.hasOlderIds`; a child keeps the ids of the one before it at its address. */
   idIndex: 6,
 
-  /** Idempotency keys that are stored with their invocations. */
+  /**
+   * Idempotency keys that are stored: `keyHashes` of entries and invocations, `Task.key`, and `key` of a token. The identity of a store
+   * is written at once, since older members ignore it: a row of the table `fingerprint`, the key `store` of the bucket of shards.
+   */
   storedKeys: 6,
 
   /** The rules 6 of a workflow's rows: hashes of the inputs of its steps, the key of a fork's original, and no step that is yielded twice. */

@@ -125,6 +125,8 @@ export interface Invocation {
   readonly isStopping?: true
   /** Trace context of the step that has started it, for its attempts. */
   readonly trace?: string
+  /** What the idempotency keys of its tasks contain (runtime/engine/step/key-hashes.ts). Absent: their indexes. */
+  readonly keyHashes?: string
 }
 
 export interface Task {

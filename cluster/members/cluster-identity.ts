@@ -32,6 +32,7 @@ interface IdentityNote {
 }
 
 const KEY = 'cluster'
+const STORE_KEY = 'store'
 
 export async function readStoredCluster(
   connection: ClusterConnection,
@@ -84,4 +85,20 @@ export async function agreeOnIdentity(
     known === undefined && proposed !== undefined ? { id: proposed } : undefined,
   )
   return note?.id
+}
+
+/**
+ * Stores `proposed` as the identity in the cluster's idempotency keys, unless there is one. Returns the one that it has afterwards.
+ * It differs from the cluster's own identity only in a restored cluster, which has that of its backup.
+ */
+export async function agreeOnStoreId(notes: ClusterNotes, proposed: string): Promise<string> {
+  const note = await notes.update<IdentityNote>(STORE_KEY, known =>
+    known === undefined ? { id: proposed } : undefined,
+  )
+  return note!.id
+}
+
+/** For a cluster that only earlier releases have run, the one that its members will agree on, if that is known. */
+export async function readStoreId(notes: ClusterNotes): Promise<string | undefined> {
+  return ((await notes.get<IdentityNote>(STORE_KEY)) ?? (await notes.get<IdentityNote>(KEY)))?.id
 }

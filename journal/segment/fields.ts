@@ -102,6 +102,7 @@ export const entryFields = fields<JournalEntry>()(
   'policies',
   'generation',
   'capacity',
+  'keyHashes',
 )
 export const publishedFields = fields<PublishedEvent>()(
   'address',
@@ -170,9 +171,18 @@ export const invocationFields = fields<Invocation>()(
   'tasks',
   'trace',
   'isStopping',
+  'keyHashes',
 )
-/** `actor` is last so that it can be omitted: it is usually the command's target. */
-export const tokenFields = fields<InvocationToken>()('incarnation', 'id', 'epoch', 'task', 'attempt', 'actor')
+/** `actor` comes late so that it can be omitted: it is usually the command's target. */
+export const tokenFields = fields<InvocationToken>()(
+  'incarnation',
+  'id',
+  'epoch',
+  'task',
+  'attempt',
+  'actor',
+  'key',
+)
 export const recordFields = fields<ActorRecord>()(
   'address',
   'incarnation',

@@ -140,6 +140,7 @@ const VALUE_AT = entryFields.indexOf('value')
 const RECENT_AT = recordFields.indexOf('recent')
 const TASKS_AT = invocationFields.indexOf('tasks')
 const STATE_OF_TASK_AT = taskFields.indexOf('state')
+const ACTOR_AT = tokenFields.indexOf('actor')
 const HANDLED_AT = recentFields.indexOf('handled')
 
 export function writePlainEntry(to: PlainWriter, entry: JournalEntry): boolean {
@@ -159,7 +160,8 @@ export function writePlainEntry(to: PlainWriter, entry: JournalEntry): boolean {
     (length <= VALUE_AT + 4 || to.item(entry.patches)) &&
     (length <= VALUE_AT + 5 || to.item(entry.policies)) &&
     (length <= VALUE_AT + 6 || to.item(entry.generation)) &&
-    (length <= VALUE_AT + 7 || to.item(entry.capacity))
+    (length <= VALUE_AT + 7 || to.item(entry.capacity)) &&
+    (length <= VALUE_AT + 8 || to.item(entry.keyHashes))
   )
 }
 
@@ -183,6 +185,7 @@ function writePlainCommand(to: PlainWriter, entry: JournalEntry): boolean {
 /** Equivalent to `lengthOf`, without lookups by name. */
 function entryLength(entry: JournalEntry): number {
   const { value, error, digest, format, patches, policies, generation, capacity } = entry
+  if (entry.keyHashes !== undefined) return VALUE_AT + 9
   if (capacity !== undefined) return VALUE_AT + 8
   if (generation !== undefined) return VALUE_AT + 7
   if (policies !== undefined) return VALUE_AT + 6
@@ -203,14 +206,16 @@ function resultLength(command: ResultCommand): number {
 
 function writeToken(to: PlainWriter, token: InvocationToken, target: string): boolean {
   const isOfTarget = token.actor === target
-  to.list(isOfTarget ? tokenFields.length - 1 : tokenFields.length)
+  const { key } = token
+  to.list(key === undefined ? ACTOR_AT + Number(!isOfTarget) : tokenFields.length)
   return (
     to.number(token.incarnation) &&
     to.text(token.id) &&
     to.number(token.epoch) &&
     to.number(token.task) &&
     to.number(token.attempt) &&
-    (isOfTarget || to.text(token.actor))
+    (isOfTarget ? key === undefined || to.item(undefined) : to.text(token.actor)) &&
+    (key === undefined || to.text(key))
   )
 }
 
@@ -256,7 +261,7 @@ export function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean 
 function writeInvocations(to: PlainWriter, invocations: readonly Invocation[]): boolean {
   to.list(invocations.length)
   for (const invocation of invocations) {
-    const isUsual = invocation.trace === undefined && invocation.isStopping === undefined
+    const isUsual = (invocation.trace ?? invocation.isStopping ?? invocation.keyHashes) === undefined
     const length = isUsual ? TASKS_AT + 1 : lengthOf(invocationFields, invocation)
     to.list(length)
     const isWritten =

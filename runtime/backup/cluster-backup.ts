@@ -26,6 +26,7 @@ import {
   followCommits,
   LostTails,
   Reservation,
+  readStoreId,
   readTail,
   verifyPosition,
 } from '../../cluster/index.js'
@@ -47,6 +48,7 @@ import type { LocalShard } from '../member/api/member-views.js'
 import { ColdStart } from '../member/repair/cold-start.js'
 import { assertNext } from '../member/shards/replicated-log.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
+import { ensureStoreId } from '../shard/store-id.js'
 import type { ClusterManifest, OnProgress, SavedCommand } from './backup-format.js'
 import { BlobFiles } from './blob-files.js'
 import { type FileSummary, readValues, writeValues } from './value-file.js'
@@ -105,6 +107,7 @@ class ClusterBackup {
   /** For shards whose copy lacks history: why no better one could be had. */
   readonly #reasons = new Map<number, string>()
   readonly #missingBlobs = new Set<string>()
+  #storeId: string | undefined
 
   constructor(directory: string, deps: BackupDeps) {
     this.#directory = directory
@@ -117,6 +120,7 @@ class ClusterBackup {
     const { connection, layout, clock, signal, onProgress } = this.#deps
     const notes = new ClusterNotes(connection, layout.names)
     await assertRestoreComplete(notes, layout.names.name)
+    this.#storeId = await readStoreId(notes)
     const reservation = await Reservation.take('backup', notes, clock)
     const { cut, at, states, ...files } = await this.#copyUpToCut(reservation).finally(async () => {
       await this.#checkpointFiles.close()
@@ -309,6 +313,8 @@ class ClusterBackup {
       await Promise.race([reader.caughtUp(), ended])
       await reader.stop()
       signal.throwIfAborted()
+      const storeId = this.#storeId
+      if (storeId !== undefined) ensureStoreId(journal, () => storeId)
       // Deletes what was removed or erased, so that the backup does not keep it.
       journal.materialize()
       const { position, historyFrom } = journal

@@ -6,10 +6,11 @@
 import { mkdirSync, mkdtempSync, openAsBlob, rmSync } from 'node:fs'
 import { open, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type ClusterConnection, type ClusterShape, NewCluster } from '../../cluster/index.js'
+import { agreeOnStoreId, type ClusterConnection, type ClusterShape, NewCluster } from '../../cluster/index.js'
 import { atomicDirectory, commitForm, journalFiles, packWithHistory } from '../../journal/index.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
 import { shareRestoredVersions } from '../member/shared-versions.js'
+import { findStoreId } from '../shard/store-id.js'
 import { type BackupContents, withContents } from './backup-contents.js'
 import { readClusterManifest, type SavedCommand } from './backup-format.js'
 import { Rebuild, type RebuildDeps, type RestoreReport, type RestoreTarget } from './rebuild.js'
@@ -108,6 +109,8 @@ async function fill(
     async begin(shard, commit, journal) {
       await cluster.flush()
       await shareRestoredVersions(journal, cluster.notes)
+      const storeId = findStoreId(journal)
+      if (storeId !== undefined) await agreeOnStoreId(cluster.notes, storeId)
       return cluster.begin(shard, commit)
     },
   }

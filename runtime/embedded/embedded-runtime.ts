@@ -33,6 +33,7 @@ import type { EngineMetrics } from '../observe/engine-metrics.js'
 import { EngineObserver } from '../observe/engine-observer.js'
 import type { Tracing } from '../observe/tracing.js'
 import { type Shard, ShardService } from '../shard/shard-service.js'
+import { ensureStoreId } from '../shard/store-id.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { packageVersion } from '../util/package-version.js'
 import { within } from '../util/within.js'
@@ -43,6 +44,8 @@ export interface EmbeddedOptions {
   readonly limits: Limits
   readonly logger: HostLogger
   mintId(): string
+  /** Replaces the identity that the journal has, or gets at its first start, in idempotency keys. */
+  readonly storeId?: string
   /** Opens the journal at the start and after each `restart`. */
   openJournal(): Journal
   /** Whether each definition must state its version. A fingerprint changes with every edit, which leaves running actors behind. */
@@ -157,8 +160,10 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   #begin(): Shard {
     const { clock, limits, logger, time, onCommitted, onAttempt, onFailed, verify } = this.#options
     const journal = this.#options.openJournal()
+    let { storeId } = this.#options
     try {
       admitDefinitions(this.bindings, journal, logger)
+      storeId ??= ensureStoreId(journal, () => this.#options.mintId())
     } catch (error) {
       journal.close()
       throw error
@@ -167,6 +172,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     const host = new ShardHost({
       features: shardFeatures,
       journal,
+      storeId,
       inbox,
       bindings: this.bindings,
       clock,

@@ -365,6 +365,7 @@ export class ShardHost {
       bindings,
       limits,
       format,
+      storeId: this.#options.storeId,
       now,
       stamp,
       observer,

@@ -8,6 +8,7 @@ import { resolve } from 'node:path'
 import { LogMismatchError, SetupError } from '../../actors/errors/errors.js'
 import {
   agreeOnIdentity,
+  agreeOnStoreId,
   assertRestoreComplete,
   type ClusterConnection,
   type ClusterLayout,
@@ -45,6 +46,8 @@ export interface AdmittedDirectory {
   readonly layout: ClusterLayout
   readonly notes: ClusterNotes
   readonly directory: MemberDirectory
+  /** The identity in idempotency keys. */
+  readonly storeId: string
   /** The journals as they were at the start. They are opened at the first call. */
   copies(): readonly ShardCopy[]
 }
@@ -91,10 +94,22 @@ export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirec
   })
   await waitForServers(deps, () => assertRestoreComplete(notes, layout.names.name))
   if (id !== undefined) assertIdentity(found, id)
-  return { layout, notes, copies, directory: directoryOf(found, layout, id) }
+  const proposed = file?.store ?? id ?? identityFromLog(layout)
+  const storeId = await waitForServers(deps, () => agreeOnStoreId(notes, proposed))
+  return {
+    layout,
+    notes,
+    copies,
+    storeId,
+    directory: directoryOf(found, layout, { cluster: id, store: storeId }),
+  }
 }
 
-function directoryOf(found: Found, layout: ClusterLayout, cluster: string | undefined): MemberDirectory {
+function directoryOf(
+  found: Found,
+  layout: ClusterLayout,
+  ids: Pick<MemberFile, 'cluster' | 'store'>,
+): MemberDirectory {
   const { file, stored, path, clock } = found
   const directory = file?.directory ?? found.mintId()
   const isFounder = layout.incarnation === 1 && (stored.log?.isUnused ?? true)
@@ -105,7 +120,7 @@ function directoryOf(found: Found, layout: ClusterLayout, cluster: string | unde
   const defaultMember = found.cluster.member === undefined ? found.member : file?.defaultMember
   return new MemberDirectory(
     path,
-    { cluster, name: names.name, shards, logCreated, directory, defaultMember, copies, roster },
+    { ...ids, name: names.name, shards, logCreated, directory, defaultMember, copies, roster },
     file,
   )
 }

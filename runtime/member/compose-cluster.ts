@@ -209,6 +209,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     shards: layout.shards,
     membership,
     format: () => membership.format,
+    storeId: parts.storeId,
     client,
     log,
     retention: new CommandsRetention({ connection, layout, limits }),

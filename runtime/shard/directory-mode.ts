@@ -22,6 +22,8 @@ export interface Roster {
 export interface MemberFile {
   /** Identity of the cluster; absent while no member has brought it to a recreated log. */
   readonly cluster?: string
+  /** The identity in the cluster's idempotency keys, for the case that the servers lose it. */
+  readonly store?: string
   readonly name: string
   readonly shards: number
   /** When the stream of the log that the member last used was created. */

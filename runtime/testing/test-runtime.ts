@@ -159,6 +159,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       queues: options.queues,
       hooks: hooksOf(options as Hooks),
       mintId: sequentialIds('test'),
+      storeId: 'test',
       openJournal: () =>
         openDataDirectory({
           path: this.directory,

@@ -12,6 +12,7 @@ import type { Command, InvocationToken } from '../../actors/model/command.js'
 import type { Commit, JournalEntry, Loss, PublishedEvent } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { Journal, StoredCommit } from '../../actors/ports/journal.js'
+import { idempotencyKeyOf } from '../../runtime/engine/step/attempt-commands.js'
 
 interface DurableCommit {
   readonly first: number
@@ -25,6 +26,8 @@ export class DurableModel {
   readonly records = new Map<Address, ActorRecord>()
   /** By name, every attempt that a durable record ever called for, with the state of its task. */
   readonly owed = new Map<string, string>()
+  /** Those of the attempts in `owed`. */
+  readonly idempotencyKeys = new Set<string>()
   /** Actors whose records have not been compared with the journal since their last commit. */
   readonly #changed = new Set<Address>()
   readonly #last = new Map<Address, JournalEntry>()
@@ -82,12 +85,14 @@ export class DurableModel {
 
   /** Records the attempts that may start now. Each crash that lost a ready task raises its attempt number by one. */
   #owe({ address: actor, incarnation, invocations }: ActorRecord): void {
-    for (const { id, epoch, position, tasks } of invocations) {
+    for (const invocation of invocations) {
+      const { id, epoch, position, tasks } = invocation
       const lost = this.#losses.filter(({ until, to }) => position <= until && actor <= to).length
       for (const [task, { attempt: last, state, lease }] of tasks.entries()) {
         if (state !== 'ready' && state !== 'started' && lease === undefined) continue
         const attempt = state === 'ready' ? last + lost : last
         this.owed.set(attemptName({ actor, incarnation, id, epoch, task, attempt }), state)
+        this.idempotencyKeys.add(idempotencyKeyOf({ address: actor, incarnation }, invocation, task))
       }
     }
   }

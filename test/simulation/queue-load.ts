@@ -193,14 +193,14 @@ export class QueueLoad {
     }
   }
 
-  #leased({ actor, token, lease }: LeasedTask): void {
+  #leased({ actor, token, lease, idempotencyKey }: LeasedTask): void {
     const { durableModels, record } = this.#deps
     const name = `lease ${lease} of ${actor}`
     const command = durableModels[this.#shardOf(actor)]!.entries[lease - 1]?.command
     const isClaimed =
       command?.kind === 'operator' &&
       command.order.type === 'claim' &&
-      attemptToken(command.order.token) === token
+      attemptToken(command.order.token, idempotencyKey) === token
     if (!isClaimed) record.fail(`a worker got ${name} without a durable claim`)
     if (this.#leases.has(name)) record.fail(`${name} was given out twice`)
     this.#leases.add(name)

@@ -177,24 +177,24 @@ export function checkRuns({ entries, byActor }: History, runs: readonly Run[]): 
   for (const { entry, member } of entries) {
     const { command } = entry
     if (command.kind === 'operator' && command.order.type === 'attempt')
-      begun.set(keyOf(command.order.token), member)
+      begun.set(taskOf(command.order.token), member)
     if (command.kind === 'result' && command.outcome.status === 'done' && entry.outcome === 'applied')
-      ended.set(keyOf(command.token), (ended.get(keyOf(command.token)) ?? 0) + 1)
+      ended.set(taskOf(command.token), (ended.get(taskOf(command.token)) ?? 0) + 1)
   }
   for (const [key, count] of ended) assert.equal(count, 1, `${key}: its result was taken ${count} times`)
   const printed = runs.filter(({ work, what }) => work === 'print' && what === 'begun')
-  assert.deepEqual(twice(printed.map(({ key }) => key)), [], 'prints that ran twice')
-  for (const { key, member } of printed)
-    assert.equal(begun.get(key), member, `print ${key} ran on ${member} without a commit of its own`)
+  assert.deepEqual(twice(printed.map(({ task }) => task)), [], 'prints that ran twice')
+  for (const { key, task, member } of printed)
+    assert.equal(begun.get(task), member, `print ${key} ran on ${member} without a commit of its own`)
   const paid = runs.filter(({ work, what }) => work === 'pay' && what === 'begun')
-  assert.deepEqual(twice(paid.map(({ key }) => key)), [], 'payments made twice')
+  assert.deepEqual(twice(paid.map(({ task }) => task)), [], 'payments made twice')
   for (const { key } of paid) {
     const told = (byActor.get(key.slice(0, key.lastIndexOf(':'))) ?? []).some(
       ({ entry: { command } }) => command.kind === 'message' && command.event.type === 'PAY',
     )
     assert.ok(told, `payment ${key} was made of a till that was never told to pay`)
   }
-  const made = new Set(runs.filter(({ what }) => what === 'begun').map(({ key }) => key))
+  const made = new Set(runs.filter(({ what }) => what === 'begun').map(({ task }) => task))
   for (const key of ended.keys()) assert.ok(made.has(key), `${key}: a result of work that never ran`)
 }
 
@@ -205,8 +205,8 @@ interface Token {
   readonly task: number
 }
 
-/** The same format as `idempotencyKeyOf`. The address ends at the last colon. */
-function keyOf({ actor, incarnation, epoch, task }: Token): string {
+/** The same format as `Run.task`. The address ends at the last colon. */
+function taskOf({ actor, incarnation, epoch, task }: Token): string {
   return `${actor}:${incarnation}.${epoch}.${task}`
 }
 

@@ -37,6 +37,10 @@ const CLUSTER_OPTIONS = {
   workDir: '--work-dir',
 }
 
+const LATER_CALLS =
+  'Calls that began after the backup are not in it. One that is made again gets its former idempotency key only if its position and ' +
+  'input are the same: check those calls with your providers before you start.'
+
 /** Interval between progress lines. */
 const PROGRESS_MS = 1_000
 
@@ -65,8 +69,9 @@ export function restoreCommand(): Command {
     .summary('make a data directory or a new cluster from a backup')
     .description(
       'Check a backup of a runtime or of a cluster, and make from it a data directory, or with --nats a new cluster with any number ' +
-        'of shards. Work continues from the backup: activities that were pending run again, with the same idempotency keys. Never ' +
-        'run the result at the same time as the original.',
+        'of shards. Work continues from the backup: activities that were pending run again, with the same idempotency keys. ' +
+        `${LATER_CALLS} ` +
+        'Never run the result at the same time as the original.',
     )
     .argument('<backup>', "a directory that 'perdure backup' wrote", nonEmpty)
     .argument('[dir]', 'a new or empty data directory; omit it to create a cluster', nonEmpty)
@@ -149,11 +154,17 @@ async function restoreDirectory(from: string, to: string, flags: Flags): Promise
     const whole = dirname(from)
     if (/^shard-\d+$/.test(basename(from)) && readClusterManifest(whole) !== undefined)
       printError(`warning: ${from} is only one shard of a cluster: to get all actors, restore ${whole}`)
-    return printCopied({ to, ...copied }, flags)
+    printCopied({ to, ...copied }, flags)
+    if (!flags.json) printLine(LATER_CALLS)
+    return
   }
   const { restoreToDirectory } = await import('../../backup/restore.js')
   const report = await run('restore', flags, deps => restoreToDirectory(from, to, deps))
-  printReport({ to, ...report }, flags, [`${to} is restored and checked`, ...restoredCounts(report)])
+  printReport({ to, ...report }, flags, [
+    `${to} is restored and checked`,
+    ...restoredCounts(report),
+    LATER_CALLS,
+  ])
 }
 
 async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> {
@@ -175,6 +186,7 @@ async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> 
   printReport({ cluster: name, ...report }, flags, [
     `cluster '${name}' is restored and checked, with ${report.shards} shards: start its members with empty directories`,
     ...restoredCounts(report),
+    LATER_CALLS,
   ])
 }
 

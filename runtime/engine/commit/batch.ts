@@ -439,6 +439,7 @@ export class Batch {
       bindings,
       format,
       olderId: this.#olderId,
+      storeId: this.#deps.storeId,
       isJustStarted: started !== undefined,
       sendsMax: limits.pendingCommandsMax - this.pending.size - (started?.sends.length ?? 0),
       sendsBytesMax: limits.pendingBytesMax - this.pending.bytes - (started?.outgoingBytes ?? 0),
@@ -623,6 +624,7 @@ export interface BatchDeps {
   readonly limits: Limits
   /** The newest format that may be written. */
   readonly format: number
+  readonly storeId?: string | undefined
   /** Position of the last entry committed. */
   readonly position: number
   readonly now: number

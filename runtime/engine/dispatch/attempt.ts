@@ -367,7 +367,7 @@ class Call implements ActivityCall {
 
   /** Computed on each use, since most functions do not need it. */
   get token(): string {
-    return attemptToken(this.#of.request.token)
+    return attemptToken(this.#of.request.token, this.#of.idempotencyKey)
   }
 
   storedState(address: Address): Uint8Array | undefined {

@@ -34,6 +34,8 @@ export interface ShardHostOptions {
   readonly limits: Limits
   /** The newest format that all readers of its commits support. Default: the current one. */
   readonly format?: () => number
+  /** The identity of the data directory or cluster. Absent: idempotency keys consist of positions only. */
+  readonly storeId?: string
   readonly logger: HostLogger
   readonly hooks?: Hooks | undefined
   readonly followers: Followers

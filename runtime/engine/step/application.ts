@@ -44,6 +44,9 @@ export interface StepDeps {
   readonly policies?: Policies
   /** As in the entry that is replayed. */
   readonly capacity?: Capacity | undefined
+  readonly keyHashes?: string | undefined
+  /** The identity of the store, for idempotency keys. Absent in a replay. */
+  readonly storeId?: string | undefined
 }
 
 export interface Applied {

@@ -66,6 +66,8 @@ export function applyCommand(
     patches,
     policies,
     capacity,
+    keyHashes: deps.keyHashes,
+    storeId: deps.storeId,
   })
   if (before !== undefined && draft.isStartEntry) inheritIds(draft, before.record)
   let parsed = command
@@ -222,6 +224,7 @@ export function replay(
     patches: entry.patches ?? [],
     policies: entry.policies ?? {},
     capacity: entry.capacity,
+    keyHashes: entry.keyHashes,
   }
   const version = versionBegunBy(entry)
   if (version !== undefined)

@@ -22,6 +22,7 @@ import { OptionNames } from '../../../actors/options/option-names.js'
 import type { Question } from '../../../machines/index.js'
 import { carried } from './carried-trace.js'
 import type { Draft, Writable } from './draft.js'
+import { withKeyHashes } from './key-hashes.js'
 import { assertNames, cancelLinked, isCancelled, startLinked } from './linked-actors.js'
 import { taskSource } from './policies.js'
 
@@ -162,7 +163,8 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
       : [{ input: stored, attempt: 1, state: startState(of, draft) }]
   const { position, at: startedAt, trace } = draft
   const untraced: Invocation = { id, src, epoch, position, startedAt, deadlineAt, tasks }
-  const invocation = trace === undefined ? untraced : { ...untraced, ...traced(draft) }
+  const started = trace === undefined ? untraced : { ...untraced, ...traced(draft) }
+  const invocation = of.kind === 'activity' ? withKeyHashes(draft, started) : started
   draft.invocationsById = withItem(draft.invocationsById, invocation)
   if (invocation.tasks.length === 0)
     return sendResult(draft, draft.token(id, epoch, 0, 1), { status: 'done', output: [] })

@@ -23,6 +23,7 @@ import { defined } from '../../../actors/util/defined.js'
 import { endingIn, withoutRecordedSteps } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import { beginTask, startState } from './apply-effects.js'
+import { hasKeyOf } from './attempt-commands.js'
 import { type Draft, replaceTask } from './draft.js'
 import { withoutCrashCount } from './lost-attempts.js'
 import { taskSource } from './policies.js'
@@ -49,7 +50,8 @@ export function awaits(
   const { record } = instance
   if (record.status !== 'active' || token.incarnation !== record.incarnation) return false
   const { children, invocations } = partsOf(record)
-  return itemIn(children, token.id)?.epoch === token.epoch || currentTask(invocations, token) !== undefined
+  const isOfChild = token.key === undefined && itemIn(children, token.id)?.epoch === token.epoch
+  return isOfChild || currentTask(invocations, token) !== undefined
 }
 
 /** The task of a token, if the token names its current attempt. */
@@ -58,7 +60,8 @@ export function currentTask(invocations: ById<Invocation>, token: InvocationToke
   if (invocation === undefined) return undefined
   if (taskCount(invocation) === 0) return EMPTY
   const task = taskAt(invocation, token.task)
-  return task !== undefined && task.attempt === token.attempt && AWAITED.has(task.state) ? task : undefined
+  const isAwaited = task !== undefined && task.attempt === token.attempt && AWAITED.has(task.state)
+  return isAwaited && hasKeyOf(token, invocation) ? task : undefined
 }
 
 /** Whether the invocation of a token was stopped, and only waits for the end of its attempts. */

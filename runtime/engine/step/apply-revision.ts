@@ -28,6 +28,7 @@ import type { StepDeps } from './application.js'
 import { applyEffects, beginTask, startState, stop } from './apply-effects.js'
 import { upgrade } from './apply-upgrade.js'
 import { Draft } from './draft.js'
+import { withKeyHashes } from './key-hashes.js'
 import { taskSource } from './policies.js'
 
 type DraftStep = ConstructorParameters<typeof Draft>[1]
@@ -248,9 +249,14 @@ function rerun(draft: Draft, { id, src, epoch, tasks, startedAt, deadlineAt }: I
     startedAt: draft.at,
     deadlineAt: draft.at + (deadlineAt - startedAt),
     tasks: tasks.map(task =>
-      isBegun(task) ? { input: task.input, attempt: 1, state: startState(source, draft) } : task,
+      isBegun(task) ? { input: task.input, attempt: 1, state: startState(source, draft) } : withoutKey(task),
     ),
   }
-  draft.invocations = [...draft.invocations, invocation]
+  const keyed = source.kind === 'activity' ? withKeyHashes(draft, invocation) : invocation
+  draft.invocations = [...draft.invocations, keyed]
   for (const [index, task] of tasks.entries()) if (isBegun(task)) beginTask(draft, invocation, index, source)
+}
+
+function withoutKey({ key: _, ...task }: Task): Task {
+  return task
 }

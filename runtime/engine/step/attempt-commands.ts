@@ -2,6 +2,7 @@
  * Makes the commands by which attempts report to their actors: results, heartbeats, hand-offs and losses.
  */
 import type { Address } from '../../../actors/model/address.js'
+import { numbersOfKey } from '../../../actors/model/attempt-token.js'
 import type {
   InvocationToken,
   MemberSession,
@@ -14,6 +15,7 @@ import { taskAt } from '../../../actors/model/large-record.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import { carried } from './carried-trace.js'
+import { keyNumberOf } from './key-hashes.js'
 
 export interface Suspect {
   readonly token: InvocationToken
@@ -109,14 +111,22 @@ export function taskNameOf(token: Pick<InvocationToken, 'actor' | 'incarnation' 
   return `${token.actor}:${token.incarnation}.${token.epoch}.${token.task}`
 }
 
-/** The idempotency key of an unfinished task. */
+/** The idempotency key of an unfinished task: an address and three numbers, on which tokens rely (actors/model/attempt-token.ts). */
 export function idempotencyKeyOf(
   { address, incarnation }: Pick<ActorRecord, 'address' | 'incarnation'>,
   invocation: Invocation,
   index: number,
 ): string {
   const { key } = taskAt(invocation, index)!
-  return key ?? taskNameOf({ actor: address, incarnation, epoch: invocation.epoch, task: index })
+  return key ?? `${address}:${incarnation}.${invocation.epoch}.${keyNumberOf(invocation, index)}`
+}
+
+/** False for a token that was given to another call at the position of this task: before a restore, or in another store. */
+export function hasKeyOf(token: InvocationToken, invocation: Invocation): boolean {
+  const { actor: address, incarnation, task, key } = token
+  return (
+    key === undefined || key === numbersOfKey(idempotencyKeyOf({ address, incarnation }, invocation, task))
+  )
 }
 
 /** Which attempts a scan of the records looks for. */

@@ -122,6 +122,10 @@ export class Draft implements FormatGate {
   /** Set when the command is a failed attempt of an activity. */
   failedAttempt: FailedAttempt | undefined
   outgoingBytes = 0
+  /** For idempotency keys (key-hashes.ts): a live step has the first, a replay the second. */
+  readonly storeId: string | undefined
+  readonly recordedKeyHashes: string | undefined
+  keyHashes = ''
   readonly #format: number
   #formatUsed = FIRST_FORMAT
   readonly #recordedPatches: readonly string[] | undefined
@@ -146,6 +150,8 @@ export class Draft implements FormatGate {
       patches?: readonly string[] | undefined
       policies?: Policies | undefined
       capacity?: Capacity | undefined
+      keyHashes?: string | undefined
+      storeId?: string | undefined
     },
   ) {
     const before = 'record' in of ? of.record : of
@@ -161,6 +167,8 @@ export class Draft implements FormatGate {
     this.#recordedPatches = step.patches
     this.#recordedPolicies = step.policies
     this.#recordedCapacity = step.capacity
+    this.storeId = step.storeId
+    this.recordedKeyHashes = step.keyHashes
     this.trace = step.trace
     this.#before = 'record' in of ? of : undefined
     if ('record' in of) {
@@ -440,6 +448,7 @@ export class Draft implements FormatGate {
     if (this.#policies !== undefined) entry.policies = this.#policies
     if (this.binding.generation !== undefined) entry.generation = this.binding.generation
     if (this.#capacity !== undefined) entry.capacity = this.#capacity
+    if (this.keyHashes !== '') entry.keyHashes = this.keyHashes
     return entry
   }
 

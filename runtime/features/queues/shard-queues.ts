@@ -350,14 +350,15 @@ function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): Le
   if (task?.state !== 'elsewhere' || task.lease?.id !== lease) return undefined
   const invocation = invocationIn(invocations, token)!
   const policy = policyOf(actor, invocation)!
+  const idempotencyKey = idempotencyKeyOf(actor.record, invocation, token.task)
   const leased: LeasedTask = {
-    token: attemptToken(token),
+    token: attemptToken(token, idempotencyKey),
     lease,
     activity: invocation.src,
     actor: token.actor,
     input: copyKnown(task.input),
     attempt: token.attempt,
-    idempotencyKey: idempotencyKeyOf(actor.record, invocation, token.task),
+    idempotencyKey,
     timeoutMs: Math.max(0, task.endsAt! - actor.record.at),
     leaseMs: heartbeatDueMs(task, policy),
     heartbeatMs: policy.heartbeatMs,

@@ -105,6 +105,7 @@ type HostParts = Pick<
   | 'clock'
   | 'limits'
   | 'format'
+  | 'storeId'
   | 'logger'
   | 'poisonLock'
   | 'suspectsLock'
@@ -367,6 +368,7 @@ export class MemberShard {
       followers,
       wasKilled,
       format,
+      storeId: this.#deps.storeId,
       poisonLock,
       suspectsLock,
       commitScheduler,

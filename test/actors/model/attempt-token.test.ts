@@ -21,6 +21,23 @@ test('an attempt token is a single NATS subject token and round-trips', () => {
   )
 })
 
+test('a token names the key of its call, also for a worker that derives the key from its fields', () => {
+  const numbers = fc.array(fc.maxSafeNat(), { minLength: 3, maxLength: 3 })
+  const ids = fc.oneof(fc.string(), fc.constantFrom('a~at~1.2.3', 'a\nb'))
+  fc.assert(
+    fc.property(ids, numbers, numbers, (id, [incarnation = 0, epoch = 0, task = 0], ofKey) => {
+      const token = { actor: 'order/a:b', incarnation, id, epoch, task, attempt: 2 }
+      const key = `${token.actor}:${ofKey.join('.')}`
+      const text = attemptToken(token, key)
+      const { key: named = `${incarnation}.${epoch}.${task}`, ...position } = readAttemptToken(text)
+      assert.deepEqual([position, named], [token, ofKey.join('.')])
+      const [actor, first, , second, third, attempt] = JSON.parse(Buffer.from(text, 'base64url').toString())
+      assert.deepEqual([`${actor}:${first}.${second}.${third}`, attempt], [key, 2])
+    }),
+    { seed: 1 },
+  )
+})
+
 test('a malformed attempt token is refused', () => {
   const token = { actor: 'order/o', incarnation: 1, id: 'charge', epoch: 1, task: 0, attempt: 1 }
   const text = attemptToken(token)

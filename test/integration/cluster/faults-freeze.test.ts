@@ -69,9 +69,9 @@ test('an owner frozen for longer than its lease has its late results dropped, an
   )
   const history = await world.checked()
   const prints = inHand.filter(({ work }) => work === 'print')
-  for (const { key } of prints) {
+  for (const { key, task } of prints) {
     const of = history.entries.filter(
-      ({ entry: { command } }) => command.kind === 'result' && keyed(command.token) === key,
+      ({ entry: { command } }) => command.kind === 'result' && taskOf(command.token) === task,
     )
     assert.ok(
       of.every(({ member }) => member !== frozen.id),
@@ -95,6 +95,6 @@ test('the log refuses the commits of an owner that wrongly trusts its lease afte
   await world.checked()
 })
 
-function keyed(token: { actor: string; incarnation: number; epoch: number; task: number }): string {
+function taskOf(token: { actor: string; incarnation: number; epoch: number; task: number }): string {
   return `${token.actor}:${token.incarnation}.${token.epoch}.${token.task}`
 }

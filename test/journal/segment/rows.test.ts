@@ -67,6 +67,16 @@ function recordWith(tasks: readonly Task[]): ActorRecord {
     invocations: [
       { id: 'pay', src: 'charge', epoch: 3, startedAt: 1, position: 12, deadlineAt: 99, tasks },
       { id: 'b', src: 's', epoch: 4, startedAt: 1, position: 12, deadlineAt: 9, tasks: [], trace: '00-2' },
+      {
+        id: 'k',
+        src: 's',
+        epoch: 2,
+        startedAt: 1,
+        position: 12,
+        deadlineAt: 9,
+        keyHashes: 'abcdefgh',
+        tasks: [{ input: 1, attempt: 1, state: 'ready', key: 'order/a:7.1.0' }],
+      },
     ],
     children: [{ id: 'c', src: 'child', epoch: 5 }],
     epoch: 5,
@@ -81,6 +91,8 @@ suite('an entry round-trips', () => {
   const results: Record<string, Partial<ResultCommand>> = {
     'a result of its own invocation': {},
     'a token of another actor': { token: child },
+    'a token with a key': { token: { ...token, key: '7.3.123456789012345' } },
+    'a token of another actor with a key': { token: { ...child, key: '7.3.1' } },
     'a sender that is not the target': { sender: 'order/a/pay' },
     'no output': { outcome: { status: 'done', output: undefined } },
     'an output that is a list': { outcome: { status: 'done', output: [1, [2]] } },
@@ -101,6 +113,7 @@ suite('an entry round-trips', () => {
     'that failed': { outcome: 'failed', error },
     'that failed, with a digest': { outcome: 'failed', error, digest: 'd' },
     'with a format': { format: 2 },
+    'with the hashes of keys': { format: 6, keyHashes: 'abcdefgh' },
     'with a format and a digest': { format: 2, digest: 'd' },
   }
   for (const [what, changes] of Object.entries(outcomes))

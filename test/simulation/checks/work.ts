@@ -29,8 +29,7 @@ function taskName(token: InvocationToken): string {
 
 export function checkWork(evidence: Evidence): void {
   const { books, shards, fail } = evidence
-  const names = shards.flatMap(({ durableModel }) => [...durableModel.owed.keys()])
-  const owed = new Set(names.map(name => name.replace(/ attempt \d+$/, '')))
+  const owed = new Set(shards.flatMap(({ durableModel }) => [...durableModel.idempotencyKeys]))
   for (const key of [...books.ledger.keys(), ...books.printed.keys()])
     if (!owed.has(key)) fail(`the world did ${key}, which nothing durable ever owed`)
   for (const [key, times] of books.printed) if (times > 1) fail(`${key} was printed ${times} times`)

@@ -191,6 +191,7 @@ export class Member implements Owner {
       bindings: this.bindings,
       deploy: this.#deploy,
       histories: new Map(),
+      storeId: 'simulation',
       clock: this.#clock,
       limits: plan.limits,
       logger: this.#logger,

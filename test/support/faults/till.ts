@@ -7,6 +7,8 @@ import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, emit, sendTo, setup } from 'xstate'
+import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import { taskNameOf } from '../../../runtime/engine/step/attempt-commands.js'
 import { activity, defineActor, ref } from '../../../runtime/index.js'
 
 /** The duration of each activity. */
@@ -16,6 +18,8 @@ const WORK_MS = 250
 export interface Run {
   readonly work: 'pay' | 'print'
   readonly key: string
+  /** The task, as results and operations name it. */
+  readonly task: string
   readonly attempt: number
   readonly member: string
   /** `again`: the gateway had already made this payment. */
@@ -24,22 +28,24 @@ export interface Run {
 
 /** @param member the member that runs the activities. Clients need only the types and omit both arguments. */
 function works(directory = '', member = '') {
-  const note = (run: Omit<Run, 'member'>) =>
-    appendFileSync(join(directory, 'runs.ndjson'), `${JSON.stringify({ ...run, member })}\n`)
+  const note = (token: string, run: Omit<Run, 'member' | 'task'>) => {
+    const task = taskNameOf(readAttemptToken(token))
+    appendFileSync(join(directory, 'runs.ndjson'), `${JSON.stringify({ ...run, task, member })}\n`)
+  }
   const pay = activity<string>(
-    async ({ idempotencyKey: key, attempt }) => {
-      note({ work: 'pay', key, attempt, what: isNew(directory, key) ? 'begun' : 'again' })
+    async ({ idempotencyKey: key, attempt, token }) => {
+      note(token, { work: 'pay', key, attempt, what: isNew(directory, key) ? 'begun' : 'again' })
       await delay(WORK_MS)
-      note({ work: 'pay', key, attempt, what: 'ended' })
+      note(token, { work: 'pay', key, attempt, what: 'ended' })
       return key
     },
     { retry: { attempts: 20, initialMs: 50 } },
   )
   const print = activity<string>(
-    async ({ idempotencyKey: key, attempt }) => {
-      note({ work: 'print', key, attempt, what: 'begun' })
+    async ({ idempotencyKey: key, attempt, token }) => {
+      note(token, { work: 'print', key, attempt, what: 'begun' })
       await delay(WORK_MS)
-      note({ work: 'print', key, attempt, what: 'ended' })
+      note(token, { work: 'print', key, attempt, what: 'ended' })
       return key
     },
     { once: true },
