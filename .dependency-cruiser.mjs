@@ -144,9 +144,15 @@ const otherRules = [
   },
   {
     name: 'no-self-import',
-    comment: 'Only examples import `perdure`. Inside the project, import the module by its path.',
-    from: { pathNot: [under('examples|test/examples'), '^test/install-programs'] },
+    comment: 'Only examples and the ledger import `perdure`. Elsewhere, import the module by its path.',
+    from: { pathNot: [under('examples|test/examples|test/ledger'), '^test/install-programs'] },
     to: { path: SELF },
+  },
+  {
+    name: 'ledger-stands-outside',
+    comment: 'The ledger judges what users see, so it imports only `perdure` and `perdure/testing`.',
+    from: { path: under('test/ledger') },
+    to: { path: PRODUCT },
   },
   {
     name: 'no-unresolved',

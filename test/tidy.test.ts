@@ -10,7 +10,16 @@ import { child, children, nameOf, readSources, type Source, type SyntaxNode } fr
 
 const PRODUCT = ['actors', 'machines', 'journal', 'cluster', 'runtime']
 /** Folders of `test/` that mirror no source folder. A test without a single subject belongs in one of them. */
-const TEST_KINDS = ['contracts', 'scenarios', 'simulation', 'integration', 'examples', 'bench', 'support']
+const TEST_KINDS = [
+  'contracts',
+  'scenarios',
+  'simulation',
+  'ledger',
+  'integration',
+  'examples',
+  'bench',
+  'support',
+]
 const FUNCTION_LINES_MAX = 70
 
 const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))

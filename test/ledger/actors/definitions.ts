@@ -1,0 +1,68 @@
+/** The definitions of all actor types, in the version that a deploy brings. */
+import { type AnyDefinition, defineActor, each, starts, workflow } from 'perdure'
+import type { Outside } from '../outside.js'
+import { accountMachine, shipmentMachine } from './machines.js'
+import {
+  activities,
+  type Code,
+  emptyBooks,
+  type Input,
+  type Receipts,
+  type Settings,
+  types,
+} from './parts.js'
+import type { RootType } from './programs.js'
+import { follow, type Steps, serve } from './workflows.js'
+
+export type Definitions = Record<RootType | 'job', AnyDefinition>
+
+/** The workflows read `code.changes` whenever they run. */
+export function definitions(outside: Outside, code: Code, settings: Settings): Definitions {
+  const calls = activities(outside, settings)
+  const run = (steps: unknown, input: Input) => follow(steps as Steps, input, code, settings)
+  const shared = { types, context: emptyBooks(), run }
+  const child = workflow({ ...shared, type: 'part', actors: calls })
+  const linked = starts<Receipts, Input>('job')
+  const machine = shipmentMachine({ pay: calls.pay, payEach: calls.payEach, child: child.machine, linked })
+  const kept = settings.hasRetention
+
+  function ofVersion(version: string, old?: Definitions): Definitions {
+    const after = (type: keyof Definitions) => ({ version, ...(old && { previous: [old[type]] }) })
+    const migrate = old && { migrate: ({ context }: { context: unknown }) => ({ context: context as never }) }
+    return {
+      order: workflow({
+        ...shared,
+        ...after('order'),
+        type: 'order',
+        actors: { ...calls, child, children: each(child, { concurrency: 2 }), machine, linked },
+      }),
+      job: workflow({
+        ...shared,
+        ...after('job'),
+        ...(kept && { retainMs: '1d' }),
+        type: 'job',
+        actors: { ...calls, child },
+      }),
+      wallet: workflow({
+        ...shared,
+        ...after('wallet'),
+        ...(old && { upgradeAt: 'continueAsNew' }),
+        type: 'wallet',
+        actors: { pay: calls.pay },
+        run: (steps: unknown, input: Input) => serve(steps as Steps, input),
+      }),
+      shipment: defineActor({ ...after('shipment'), ...migrate, machine }),
+      account: defineActor({
+        ...after('account'),
+        ...migrate,
+        ...(kept && { keep: { entries: 3 } }),
+        machine: accountMachine,
+        create: () => undefined,
+        selectors: { count: ({ context }) => context.booked.length },
+      }),
+    }
+  }
+
+  const first = ofVersion('1')
+  return code.version === 1 ? first : ofVersion('2', first)
+}

@@ -1,0 +1,108 @@
+/** The machines. A shipment follows the program in its input, and an account only books events. */
+import type { AnyDefinition, starts } from 'perdure'
+import { type AnyEventObject, assign, emit, enqueueActions, sendTo, setup } from 'xstate'
+import {
+  account,
+  type activities,
+  type Books,
+  emptyBooks,
+  type Incoming,
+  type Input,
+  itemReceipts,
+  itemsOf,
+  type Receipts,
+  types,
+} from './parts.js'
+import type { Node } from './programs.js'
+
+type Parts = Pick<ReturnType<typeof activities>, 'pay' | 'payEach'> & {
+  child: AnyDefinition['machine']
+  linked: ReturnType<typeof starts<Receipts, Input>>
+}
+
+type Context = Books & { program: readonly Node[]; secret: string | undefined; isClosed: boolean }
+type Arguments = { context: Context }
+
+const nodeOf = ({ context }: Arguments) => context.program[0]!
+const noteOf = (state: Arguments) => ({ type: 'NOTE', name: nodeOf(state).name }) as const
+const bodyOf = (state: Arguments) => ({ program: nodeOf(state).body })
+
+/** The transition that ends a node. */
+function toNext<Output>(receiptsOf: (node: Node, output: Output) => Receipts) {
+  const actions = assign(({ context, event }: Arguments & { event: AnyEventObject }) => ({
+    receipts: { ...context.receipts, ...receiptsOf(context.program[0]!, event.output) },
+    program: context.program.slice(1),
+  }))
+  return { target: 'next', actions: actions as never }
+}
+
+const afterPay = toNext(({ name }, receipt: string) => ({ [name]: receipt }))
+const afterChild = toNext((_, receipts: Receipts) => receipts)
+const afterSend = toNext(({ name }) => ({ [name]: 'sent' }))
+const byKind = ['pay', 'each', 'send', 'sendByRef', 'wait', 'child', 'linked'].map(kind => ({
+  guard: (state: Arguments) => nodeOf(state).kind === kind,
+  target: kind,
+}))
+
+export function shipmentMachine(actors: Parts) {
+  return setup({
+    types: { ...types, context: {} as Context, input: {} as Input, output: {} as Receipts },
+    actors,
+  }).createMachine({
+    id: 'shipment',
+    context: ({ input: { program, secret } }) => ({ ...emptyBooks(), program, secret, isClosed: !secret }),
+    output: ({ context }) => context.receipts,
+    on: {
+      NOTE: {
+        actions: [
+          assign({ booked: ({ context, event }) => [...context.booked, event.name] }),
+          emit(({ context, event }) => ({ type: 'booked', name: event.name, secret: context.secret })),
+        ],
+      },
+      CLOSE: { actions: assign({ isClosed: true }) },
+    },
+    initial: 'next',
+    states: {
+      next: {
+        always: [{ guard: ({ context }) => context.program.length === 0, target: 'ended' }, ...byKind],
+      },
+      pay: { invoke: { src: 'pay', input: state => nodeOf(state).name, onDone: afterPay } },
+      each: {
+        invoke: { src: 'payEach', input: state => itemsOf(nodeOf(state)), onDone: toNext(itemReceipts) },
+      },
+      child: { invoke: { src: 'child', input: bodyOf, onDone: afterChild } },
+      linked: {
+        invoke: {
+          src: 'linked',
+          input: state => ({ key: nodeOf(state).name, input: bodyOf(state) }),
+          onDone: afterChild,
+        },
+      },
+      send: { entry: sendTo(account, noteOf), always: afterSend },
+      sendByRef: { entry: state => account().send(noteOf(state)), always: afterSend },
+      wait: {
+        always: {
+          guard: ({ context }) => context.isClosed || context.booked.length % 2 === 1,
+          ...toNext(() => ({})),
+        },
+      },
+      ended: { type: 'final' },
+    },
+  })
+}
+
+export const accountMachine = setup({
+  types: { ...types, events: {} as Incoming | { type: 'NOISE' } },
+}).createMachine({
+  id: 'account',
+  context: emptyBooks,
+  on: {
+    NOISE: { actions: assign({}) },
+    NOTE: {
+      actions: enqueueActions(({ context, event, enqueue }) => {
+        enqueue.assign({ booked: [...context.booked, event.name] })
+        enqueue.emit({ type: 'booked', name: event.name, secret: undefined })
+      }),
+    },
+  },
+})

@@ -1,0 +1,81 @@
+/** What the workflows and machines share: their activities, their events, and the books that each keeps in its context. */
+import { type ActivityArguments, activity, asks, type Duration, each, ref } from 'perdure'
+import type { Outside } from '../outside.js'
+import { ITEMS, type Node } from './programs.js'
+
+export const ACCOUNT = 'acct'
+
+/** What a deploy can change. */
+export interface Code {
+  version: 1 | 2
+  /** The changes of `payout` nodes, by their names, under the same version. */
+  changes: Record<string, 'list' | 'flag' | 'step'>
+}
+
+export interface Settings {
+  /** Whether only one call of the gateway may run at a time. */
+  readonly hasOneSlot: boolean
+  /** Whether the account's history is pruned, and linked actors are deleted after their end. */
+  readonly hasRetention: boolean
+  readonly sleepMs: Duration
+  readonly attemptMs: Duration
+}
+
+export type Receipts = Record<string, string>
+
+export interface Books {
+  /** The names of the events that it has taken. */
+  booked: string[]
+  /** The result that it got for each business step, with those of its children that have ended. */
+  receipts: Receipts
+}
+
+export interface Input {
+  readonly program: readonly Node[]
+  /** Only for roots: a text and a blob that nothing may show once the actor is erased. */
+  readonly secret?: string
+  readonly file?: Blob
+  /** What a wallet has from its earlier runs. */
+  readonly books?: Books
+}
+
+/** After `CLOSE` an actor waits for no more events. */
+export type Incoming = { type: 'NOTE'; name: string; secret?: string } | { type: 'CLOSE' }
+export type Published = { type: 'booked'; name: string; secret: string | undefined }
+
+export const types = { events: {} as Incoming, emitted: {} as Published, context: {} as Books }
+export const emptyBooks = (): Books => ({ booked: [], receipts: {} })
+export const account = () => ref<Incoming>('account', ACCOUNT)
+
+export function activities(outside: Outside, { hasOneSlot, attemptMs }: Settings) {
+  const call = (attempt: ActivityArguments<string>) =>
+    outside.call(attempt.input, attempt.idempotencyKey, attempt)
+  const options = { retry: { attempts: 2, initialMs: 1 }, attemptMs, overallMs: '1000d' } as const
+  const pay = activity(call, { ...options, ...(hasOneSlot && { concurrency: 1 }) })
+  return {
+    pay,
+    payEach: each(pay, { concurrency: 2 }),
+    stock: activity(call, { ...options, onStop: 'wait' }),
+    payOnce: activity(
+      (attempt: ActivityArguments<string>) =>
+        outside.call(attempt.input, `none-${outside.calls.length}`, attempt),
+      { once: true, attemptMs },
+    ),
+    file: activity(async (attempt: ActivityArguments<{ step: string; file: Blob }>) => {
+      await attempt.input.file.text()
+      return outside.call(attempt.input.step, attempt.idempotencyKey, attempt)
+    }, options),
+    ask: asks<Incoming, number>('account', 'count', { timeoutMs: '30d' }),
+  }
+}
+
+export function fulfilled<Value>(result: PromiseSettledResult<Value>): Value {
+  if (result.status === 'rejected') throw result.reason
+  return result.value
+}
+
+export const itemsOf = ({ name }: Node) => ITEMS.map(item => `${name}.${item}`)
+
+export function itemReceipts(node: Node, results: PromiseSettledResult<string>[]): Receipts {
+  return Object.fromEntries(itemsOf(node).map((step, index) => [step, fulfilled(results[index]!)]))
+}

@@ -1,0 +1,122 @@
+/**
+ * The programs that generated actors follow. Each node has a name such as `a.3`, which says what business step it stands for: the
+ * third of actor `a`. Inputs carry that name, so the outside world can tell calls apart without trusting their keys.
+ */
+import type { Random } from '../../simulation/random.js'
+
+export type RootType = 'order' | 'shipment' | 'wallet' | 'account'
+/** Whose code follows a program: a root's, or that of the workflow that is used as a child and as a linked actor. */
+type Follower = 'order' | 'shipment' | 'part' | 'leaf'
+
+export type Kind = keyof typeof KINDS
+
+export interface Node {
+  readonly kind: Kind
+  readonly name: string
+  /** What it encloses. The nodes of `all` and `children` run side by side, the others in turn. */
+  readonly body: readonly Node[]
+}
+
+interface Use {
+  readonly weight: number
+  readonly by: readonly Follower[]
+  /** Who follows its body, if it has one. */
+  readonly encloses?: Follower | 'same'
+}
+
+const WORKFLOWS = ['order', 'part', 'leaf'] as const
+const ANY = [...WORKFLOWS, 'shipment'] as const
+
+const KINDS = {
+  /** A call of the gateway. */
+  pay: { weight: 10, by: ANY },
+  /** The same by an activity with `once`, without a key. */
+  payOnce: { weight: 1, by: WORKFLOWS },
+  /** A call with a blob in its input. */
+  file: { weight: 0.5, by: ['order'] },
+  /** A call for each of `ITEMS`, by `each`. */
+  each: { weight: 3, by: ANY },
+  /** A call for each of a list in the code, with a wait after each. Deploys change this code. */
+  payout: { weight: 3, by: WORKFLOWS },
+  /** A message to the account. */
+  send: { weight: 2, by: ANY },
+  /** The same by `send` of its reference, in an action. */
+  sendByRef: { weight: 2, by: ['shipment'] },
+  /** The same by `asks`. */
+  ask: { weight: 1, by: WORKFLOWS },
+  /** Waits for a client's event where it can have one, and sleeps elsewhere. */
+  wait: { weight: 6, by: ANY },
+  /** Takes an item from the stock, and gives it back in a `finally` block. */
+  hold: { weight: 3, by: WORKFLOWS, encloses: 'same' },
+  all: { weight: 3, by: WORKFLOWS, encloses: 'same' },
+  /** Runs its first node as a task, beside the others. */
+  task: { weight: 1.5, by: WORKFLOWS, encloses: 'same' },
+  child: { weight: 4, by: ['order', 'shipment', 'part'], encloses: 'leaf' },
+  /** A child for each node, by `each`. */
+  children: { weight: 1.5, by: ['order'], encloses: 'leaf' },
+  /** A child that is a machine. */
+  machine: { weight: 2, by: ['order'], encloses: 'shipment' },
+  /** An independent actor, by `starts`. */
+  linked: { weight: 2, by: ['order', 'shipment'], encloses: 'part' },
+} as const satisfies Record<string, Use>
+
+export const ITEMS = ['x', 'y', 'z']
+export const PARTNERS = ['bob', 'cy']
+const DEPTH_MAX = 3
+
+export function drawProgram(random: Random, type: 'order' | 'shipment', key: string): Node[] {
+  let count = 0
+  function draw(follower: Follower, depth: number, length: number): Node[] {
+    const usable = Object.entries<Use>(KINDS).filter(
+      ([, { by, encloses }]) => by.includes(follower) && (!encloses || depth < DEPTH_MAX),
+    )
+    const weights = Object.fromEntries(usable.map(([kind, { weight }]) => [kind, weight]))
+    return Array.from({ length }, () => {
+      const kind = random.weighted<Kind>(weights)
+      const name = `${key}.${++count}`
+      const { encloses }: Use = KINDS[kind]
+      const inner = encloses === 'same' ? follower : encloses
+      const least = kind === 'all' || kind === 'task' ? 2 : 1
+      return { kind, name, body: inner ? draw(inner, depth + 1, random.between(least, 2)) : [] }
+    })
+  }
+  return draw(type, 1, random.between(2, 4))
+}
+
+export function nodesOf(program: readonly Node[]): Node[] {
+  return program.flatMap(node => [node, ...nodesOf(node.body)])
+}
+
+/** The business steps for which a program calls the outside world. */
+export function stepsOf(program: readonly Node[]): string[] {
+  return nodesOf(program).flatMap(({ kind, name }) => {
+    if (kind === 'each') return ITEMS.map(item => `${name}.${item}`)
+    if (kind === 'payout') return PARTNERS.map(partner => `${name}.${partner}`)
+    if (kind === 'hold') return [`${name}.take`, `${name}.giveBack`]
+    return kind === 'pay' || kind === 'payOnce' || kind === 'file' ? [name] : []
+  })
+}
+
+/** Whether a step is the named one, or belongs to the named node or actor. */
+export function isPartOf(step: string, name: string): boolean {
+  return step === name || step.startsWith(`${name}.`)
+}
+
+export function textOf(program: readonly Node[]): string {
+  return program
+    .map(({ kind, name, body }) =>
+      body.length > 0 ? `${kind} ${name} { ${textOf(body)} }` : `${kind} ${name}`,
+    )
+    .join('; ')
+}
+
+/** The programs that have one node less: it is dropped, or replaced by its body. */
+export function* smallerPrograms(program: readonly Node[], isMachine: boolean): Generator<Node[]> {
+  for (const [index, node] of program.entries()) {
+    yield program.toSpliced(index, 1)
+    // A machine cannot follow all nodes of a workflow.
+    if (node.body.length > 0 && !isMachine) yield program.toSpliced(index, 1, ...node.body)
+    for (const body of smallerPrograms(node.body, node.kind === 'machine'))
+      yield program.with(index, { ...node, body })
+  }
+}

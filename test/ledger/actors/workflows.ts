@@ -1,0 +1,129 @@
+/** The code of the workflows. One follows the program in its input, and a wallet pays for each event. */
+import type { Step, WorkflowSteps } from 'perdure'
+import {
+  ACCOUNT,
+  account,
+  type activities,
+  type Books,
+  type Code,
+  fulfilled,
+  type Incoming,
+  type Input,
+  itemReceipts,
+  itemsOf,
+  type Published,
+  type Receipts,
+  type Settings,
+} from './parts.js'
+import { type Node, PARTNERS } from './programs.js'
+
+type Settled<Value> = Step<PromiseSettledResult<Value>[]>
+
+/** The steps of the workflows. Each definition has those that its programs use. */
+export type Steps = WorkflowSteps<ReturnType<typeof activities>, Input, Incoming, Books, Published> & {
+  child(input: Input): Step<Receipts>
+  children(inputs: Input[]): Settled<Receipts>
+  machine(input: Input): Step<Receipts>
+  linked(start: { key: string; input: Input }): Step<Receipts>
+}
+
+export function* follow(steps: Steps, { program, secret, file }: Input, code: Code, { sleepMs }: Settings) {
+  const { booked, receipts } = steps.context
+  let isClosed = secret === undefined
+
+  function* pay(step: string, by = steps.pay): Step<void> {
+    receipts[step] = yield* by(step)
+  }
+
+  /** Only one branch receives, so that one `CLOSE` ends all waits. */
+  function* wait(mayReceive: boolean): Step<void> {
+    if (isClosed || !mayReceive) return yield* steps.sleep(sleepMs)
+    const event = yield* steps.receive(['NOTE', 'CLOSE'])
+    isClosed = event.type === 'CLOSE'
+    if (event.type === 'CLOSE') return
+    booked.push(event.name)
+    steps.emit({ type: 'booked', name: event.name, secret })
+    steps.reply(event, `booked ${event.name}`)
+  }
+
+  function* payout(name: string, mayReceive: boolean): Step<void> {
+    const change = code.changes[name]
+    if (change === 'step') yield* pay(`${name}.audit`, steps.stock)
+    for (const partner of change === 'list' ? ['ann', ...PARTNERS] : PARTNERS) {
+      yield* pay(change === 'flag' ? `${name}.${partner}.euros` : `${name}.${partner}`)
+      yield* wait(mayReceive)
+    }
+  }
+
+  function* inTurn(nodes: readonly Node[], mayReceive: boolean): Step<void> {
+    for (const node of nodes) Object.assign(receipts, yield* one(node, mayReceive))
+  }
+
+  /** Returns the receipts that are not in the context yet, if there are any. */
+  function* one(node: Node, mayReceive: boolean): Step<unknown> {
+    const { kind, name, body } = node
+    switch (kind) {
+      case 'pay':
+      case 'payOnce':
+        return yield* pay(name, steps[kind])
+      case 'file':
+        return { [name]: yield* steps.file({ step: name, file: file! }) }
+      case 'each':
+        return itemReceipts(node, yield* steps.payEach(itemsOf(node)))
+      case 'payout':
+        return yield* payout(name, mayReceive)
+      case 'send':
+      case 'sendByRef':
+        steps.sendTo(account(), { type: 'NOTE', name })
+        return { [name]: 'sent' }
+      case 'ask':
+        yield* steps.ask({ key: ACCOUNT, event: { type: 'NOTE', name } })
+        return { [name]: 'sent' }
+      case 'wait':
+        return yield* wait(mayReceive)
+      case 'hold':
+        try {
+          yield* pay(`${name}.take`, steps.stock)
+          return yield* inTurn(body, mayReceive)
+        } finally {
+          yield* steps.shield(pay(`${name}.giveBack`, steps.stock))
+        }
+      case 'all':
+        return void (yield* steps.all(
+          body.map((branch, index) => inTurn([branch], mayReceive && index === 0)),
+        ))
+      case 'task': {
+        const task = yield* steps.begin(inTurn(body.slice(0, 1), false))
+        yield* inTurn(body.slice(1), mayReceive)
+        return yield* task
+      }
+      case 'child':
+      case 'machine':
+        return yield* steps[kind]({ program: body })
+      case 'children':
+        return Object.assign(
+          {},
+          ...(yield* steps.children(body.map(one => ({ program: [one] })))).map(fulfilled),
+        )
+      case 'linked':
+        return yield* steps.linked({ key: name, input: { program: body } })
+    }
+  }
+
+  yield* inTurn(program, true)
+  return receipts
+}
+
+export function* serve(steps: Steps, input: Input): Step<Receipts> {
+  const { booked, receipts } = Object.assign(steps.context, structuredClone(input.books))
+  for (let round = 0; round < 2; round++) {
+    const event = yield* steps.receive(['NOTE', 'CLOSE'])
+    if (event.type === 'CLOSE') return receipts
+    booked.push(event.name)
+    steps.emit({ type: 'booked', name: event.name, secret: input.secret })
+    const step = `${steps.key}.${event.name}`
+    receipts[step] = yield* steps.pay(step)
+    steps.reply(event, receipts[step])
+  }
+  return yield* steps.continueAsNew({ ...input, books: { booked, receipts } })
+}

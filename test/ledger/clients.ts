@@ -1,0 +1,70 @@
+/** Clients: they make requests under ids, and note what they are told. */
+import { PerdureError } from 'perdure'
+import type { Input } from './actors/parts.js'
+import { nodesOf } from './actors/programs.js'
+import { type Actor, type Answer, type Request, type Scene, secretOf } from './scene.js'
+
+/** Longer than any run, so a caller that still waits at the end was forgotten. */
+const timeoutMs = '20d'
+
+export const isAcknowledged = ({ answers }: Request): boolean =>
+  answers.some(({ told }) => told === 'acknowledged')
+export const isRefused = ({ answers }: Request): boolean => answers.every(({ told }) => told === 'refused')
+
+export function newRequest(scene: Scene, actor: Actor, verb: Request['verb']): Request {
+  const request = { actor, verb, name: scene.newId('e'), answers: [] }
+  scene.requests.push(request)
+  return request
+}
+
+/**
+ * Makes a request, or repeats it. It waits for the answer, except for the reply of a running workflow, or if the client `isHasty`.
+ * @returns what the client was told so far
+ */
+export async function make(scene: Scene, request: Request, isHasty = false): Promise<string> {
+  const isToFailed = !isHasty && (await scene.stateOf(request.actor))?.status === 'error'
+  const isNew = isRefused(request)
+  if (isNew) Object.assign(request, { isToFailed, isUndone: false })
+  const answer: Answer = { told: 'waiting' }
+  request.answers.push(answer)
+  const answered = submit(scene, request).then(
+    given => Object.assign(answer, given),
+    error => {
+      answer.told = isRefusal(error, request, isToFailed && isNew) ? 'refused' : 'unknown'
+    },
+  )
+  if (!isHasty && (request.verb !== 'call' || isToFailed)) await scene.host.awaited(answered)
+  return answer.told
+}
+
+async function submit(scene: Scene, { actor, verb, name: id }: Request): Promise<Answer> {
+  const handle = scene.handle(actor)
+  const event = { type: 'NOTE', name: id, secret: secretOf(actor) }
+  if (verb === 'call') return { told: 'acknowledged', reply: await handle.call(event, { id, timeoutMs }) }
+  if (verb === 'ask') return { told: (await handle.ask(event, { id })).handled ? 'acknowledged' : 'refused' }
+  await (verb === 'start' ? handle.start(inputOf(actor), { id }) : handle.send(event, { id }))
+  return { told: 'acknowledged' }
+}
+
+function inputOf(actor: Actor): Input {
+  const { program } = actor
+  const secret = secretOf(actor)
+  const hasFile = nodesOf(program).some(({ kind }) => kind === 'file')
+  return { program, secret, ...(hasFile && { file: new Blob([secret]) }) }
+}
+
+/** A call also fails with `NotHandled` if the workflow took its event and ended without a reply. */
+function isRefusal(error: unknown, { verb }: Request, isToFailed: boolean): boolean {
+  if (!(error instanceof PerdureError)) throw error
+  if (error.code === 'NotHandled') return verb !== 'call' || isToFailed
+  return error.code === 'NotFound' || error.details?.quarantined !== undefined
+}
+
+/** More commands than an actor's record remembers, half of them with ids. */
+export async function flood(scene: Scene, account: Actor): Promise<void> {
+  const handle = scene.handle(account)
+  const sends = Array.from({ length: 70 }, (_, index) =>
+    handle.send({ type: 'NOISE' }, index % 2 === 0 ? { id: scene.newId('noise-') } : {}),
+  )
+  await scene.host.awaited(Promise.allSettled(sends))
+}

@@ -1,0 +1,279 @@
+/** Where a plan runs: on the test runtime, on a data directory, or on a cluster. Only the first has virtual time. */
+import { execFile } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { type Client, connect, createRuntime, type Runtime, type RuntimeOptions, SetupError } from 'perdure'
+import { createTestRuntime, type TestRuntime } from 'perdure/testing'
+import { between, type Link } from '../support/faults/link.js'
+import { testLimits } from '../support/timeouts.js'
+import { type Definitions, definitions } from './actors/definitions.js'
+import type { Code, Settings } from './actors/parts.js'
+import type { Outside } from './outside.js'
+
+export type HostKind = 'virtual' | 'directory' | 'cluster'
+
+export interface Setup extends Pick<Settings, 'hasOneSlot' | 'hasRetention'> {
+  readonly host: HostKind
+  readonly limits: NonNullable<RuntimeOptions['limits']>
+}
+
+const logger = { warn() {}, error() {} }
+const COMMAND_LINE = fileURLToPath(new URL('../../runtime/cli/main.js', import.meta.url))
+/** The real clock never reaches a deadline. */
+const REAL_TIMES = { sleepMs: 2, attemptMs: '30d' } as const
+/** The runtime counts as quiet once it has committed nothing for that many pauses. No verdict depends on this. */
+const QUIET_PAUSES = 4
+
+export abstract class Host {
+  client!: Client
+  definitions!: Definitions
+  code: Code = { version: 1, changes: {} }
+  protected readonly setup: Setup
+  protected readonly outside: Outside
+  #scratch: string | undefined
+  #paths = 0
+
+  constructor(setup: Setup, outside: Outside) {
+    this.setup = setup
+    this.outside = outside
+  }
+
+  get kind(): HostKind {
+    return this.setup.host
+  }
+
+  abstract start(): Promise<void>
+  /** Replaces the running code. Resolves with false if that is refused. */
+  abstract deploy(code: Code): Promise<boolean>
+  /** Ends the process that runs the actors, as abruptly as this host can, and goes on in another. */
+  abstract crash(): Promise<void>
+  protected abstract end(): Promise<void>
+
+  /** Lets a duration pass in virtual time, and a moment in real time. */
+  async pass(_ms: number): Promise<void> {
+    await delay(10)
+  }
+
+  async settle(): Promise<void> {
+    for (let quiet = 0, last = -1; quiet < QUIET_PAUSES; await this.pause()) {
+      const { position } = await this.client.stats()
+      quiet = position === last ? quiet + 1 : 0
+      last = position
+    }
+  }
+
+  /** Awaits a request that may need time to pass. */
+  awaited<Result>(request: Promise<Result>): Promise<Result> {
+    return request
+  }
+
+  pause(): Promise<unknown> {
+    return delay(2)
+  }
+
+  newPath(): string {
+    this.#scratch ??= mkdtempSync(join(tmpdir(), 'perdure-ledger-'))
+    return join(this.#scratch, `${++this.#paths}`)
+  }
+
+  async stop(): Promise<void> {
+    try {
+      await this.end()
+    } finally {
+      if (this.#scratch) rmSync(this.#scratch, { recursive: true, force: true, maxRetries: 20 })
+    }
+  }
+
+  protected optionsFor(code: Code) {
+    const defined = definitions(this.outside, code, { ...this.setup, ...REAL_TIMES })
+    const limits = { ...testLimits, onceGraceMs: 1, ...this.setup.limits }
+    return { defined, options: { actors: Object.values(defined), logger, limits } }
+  }
+}
+
+export class VirtualHost extends Host {
+  declare client: TestRuntime
+
+  async start(): Promise<void> {
+    this.definitions = definitions(this.outside, this.code, { ...this.setup, sleepMs: '1m', attemptMs: '1d' })
+    const limits = { retentionSweepMs: '12h', ...this.setup.limits } as const
+    this.client = await createTestRuntime({ actors: Object.values(this.definitions), logger, limits })
+  }
+
+  /** The test runtime keeps its definitions, so only the code behind them changes. */
+  async deploy({ changes }: Code): Promise<boolean> {
+    this.code.changes = changes
+    await this.crash()
+    return true
+  }
+
+  crash(): Promise<void> {
+    return this.client.crash()
+  }
+
+  /** `advance` would wait in real time for a late response. */
+  override pass(ms: number): Promise<void> {
+    this.outside.respond()
+    return this.client.advance(ms)
+  }
+
+  override settle(): Promise<void> {
+    return this.outside.isLate ? super.settle() : this.client.advance(10)
+  }
+
+  override async awaited<Result>(request: Promise<Result>): Promise<Result> {
+    let isSettled = false
+    const note = () => {
+      isSettled = true
+    }
+    request.then(note, note)
+    for (let round = 0; !isSettled; round++)
+      if (round < 200) await this.pause()
+      else await Promise.all([this.pass(100), delay(1)])
+    return request
+  }
+
+  override pause(): Promise<unknown> {
+    return turn()
+  }
+
+  protected end(): Promise<void> {
+    return this.client.stop()
+  }
+}
+
+export class DirectoryHost extends Host {
+  declare client: Runtime
+  #path = this.newPath()
+
+  async start(): Promise<void> {
+    await this.#open(this.code)
+  }
+
+  /** By a takeover. */
+  async deploy(code: Code): Promise<boolean> {
+    const old = this.client
+    try {
+      await this.#open(code)
+    } catch (error) {
+      if (error instanceof SetupError && error.code === 'InvalidDefinition') return false
+      throw error
+    }
+    await old.stop()
+    return true
+  }
+
+  async crash(): Promise<void> {
+    await this.client.stop()
+    await this.#open(this.code)
+  }
+
+  async restore(backup: string, code: Code): Promise<void> {
+    await this.client.stop()
+    this.#path = this.newPath()
+    await promisify(execFile)(process.execPath, [COMMAND_LINE, 'restore', backup, this.#path])
+    await this.#open(code)
+  }
+
+  protected end(): Promise<void> {
+    return this.client.stop()
+  }
+
+  async #open(code: Code): Promise<void> {
+    const { defined, options } = this.optionsFor(code)
+    this.client = await createRuntime({ ...options, path: this.#path, ifHeld: 'take' })
+    this.definitions = defined
+    this.code = code
+  }
+}
+
+interface Member {
+  readonly runtime: Runtime
+  readonly link: Link
+  readonly path: string
+}
+
+let clusters = 0
+
+/** Two members, each behind a link that can be cut, and a client. */
+export class ClusterHost extends Host {
+  readonly #servers: string
+  readonly #name = `ledger${++clusters}`
+  readonly #members: Member[] = []
+
+  constructor(setup: Setup, outside: Outside, servers: string) {
+    super(setup, outside)
+    this.#servers = servers
+  }
+
+  async start(): Promise<void> {
+    for (let count = 0; count < 2; count++) await this.#join(this.code, this.newPath())
+    await this.#connect(this.code)
+  }
+
+  /** Replaces one member after the other. If one is refused, all go back to the old code. */
+  async deploy(code: Code): Promise<boolean> {
+    for (let count = 0; count < 2; count++) {
+      const path = await this.#leave()
+      try {
+        await this.#join(code, path)
+      } catch (error) {
+        if (!(error instanceof SetupError && error.code === 'InvalidDefinition')) throw error
+        await this.#join(this.code, path)
+        if (count > 0) await this.#join(this.code, await this.#leave())
+        return false
+      }
+    }
+    await this.client.close()
+    await this.#connect(code)
+    return true
+  }
+
+  /** The member loses its connection, so it hands nothing over. */
+  async crash(): Promise<void> {
+    await this.#members[0]!.link.refuse()
+    await this.#join(this.code, await this.#leave())
+  }
+
+  protected async end(): Promise<void> {
+    await this.client?.close()
+    await Promise.all([...this.#members].map(() => this.#leave()))
+  }
+
+  async #connect(code: Code): Promise<void> {
+    const { defined, options } = this.optionsFor(code)
+    this.client = await connect({ ...options, servers: this.#servers, name: this.#name })
+    this.definitions = defined
+    this.code = code
+  }
+
+  async #join(code: Code, path: string): Promise<void> {
+    const { options } = this.optionsFor(code)
+    const link = await between(this.#servers)
+    try {
+      const runtime = await createRuntime({
+        ...options,
+        limits: { ...options.limits, leaveMsMax: 1_000, stopMsMax: 1_000 },
+        path,
+        control: false,
+        cluster: { servers: link.url, name: this.#name, shards: 2 },
+      })
+      this.#members.push({ runtime, link, path })
+    } catch (error) {
+      await link.close()
+      throw error
+    }
+  }
+
+  /** Stops the oldest member, and resolves with its directory. */
+  async #leave(): Promise<string> {
+    const { runtime, link, path } = this.#members.shift()!
+    await runtime.stop()
+    await link.close()
+    return path
+  }
+}

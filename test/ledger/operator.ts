@@ -1,0 +1,129 @@
+/** What an operator does, and the notes that the judge needs of it. Each function resolves with what the operator was told. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { PerdureError } from 'perdure'
+import type { Code } from './actors/parts.js'
+import { isPartOf } from './actors/programs.js'
+import { isAcknowledged } from './clients.js'
+import type { DirectoryHost } from './hosts.js'
+import { type Actor, idOf, type Scene, secretOf } from './scene.js'
+
+/** Resolves with `done`, or with the code of the refusal. */
+export async function outcomeOf(scene: Scene, request: Promise<unknown>): Promise<string> {
+  try {
+    await scene.host.awaited(request)
+    return 'done'
+  } catch (error) {
+    if (error instanceof PerdureError) return error.code
+    throw error
+  }
+}
+
+async function batch(
+  scene: Scene,
+  query: object,
+  order: object,
+): Promise<{ applied: number; failed: number }> {
+  const route = `/actors/perdure:batch/${scene.newId('batch-')}/start?until=done`
+  type Reply = { snapshot: { context: { applied: number; failed: number } } }
+  return (await scene.host.awaited(scene.http<Reply>(route, { input: { query, order } }))).snapshot.context
+}
+
+/** "Retry all" of the console, on every problem of a kind. */
+export async function retryAll(scene: Scene, kind: 'failed' | 'retrying' | 'deadLetter') {
+  const { problems } = await scene.http<{ problems: { id: string; kind: string; type: string }[] }>(
+    '/problems',
+  )
+  const sum = { applied: 0, failed: 0 }
+  for (const { id, type } of problems.filter(problem => problem.kind === kind)) {
+    const { applied, failed } = await batch(scene, { type, problem: id }, { retry: true })
+    sum.applied += applied
+    sum.failed += failed
+  }
+  if (sum.applied > 0) for (const request of scene.requests) request.isToFailed = false
+  return sum
+}
+
+/** A batch only counts, so the operator is not told which actors got the event. */
+export async function sendToAll(scene: Scene, { type }: Actor): Promise<string> {
+  const name = scene.newId('e')
+  for (const actor of scene.actors.filter(actor => actor.type === type))
+    scene.requests.push({ actor, verb: 'batch', name, answers: [{ told: 'unknown' }] })
+  return `${name}, ${(await batch(scene, { type }, { send: { type: 'NOTE', name } })).applied} applied`
+}
+
+export async function upgradeAll(scene: Scene, { type }: Actor): Promise<string> {
+  return `${(await batch(scene, { type, version: '1' }, { upgrade: true })).applied} applied`
+}
+
+/** It asks for everything after that entry to happen again, and undoes the events that the actor took after it. */
+export async function reset(scene: Scene, actor: Actor, toSeq: number): Promise<string> {
+  const handle = scene.handle(actor)
+  const { receipts, booked } = (await scene.stateOf(actor, toSeq))!.context
+  const outcome = await outcomeOf(scene, handle.reset({ toSeq, reason: 'by the plan', rerun: true }))
+  if (outcome === 'NotHandled') return outcome
+  const isAfter = (step: string) =>
+    isPartOf(step, actor.key) ? !(step in receipts) : requested.some(({ name }) => name === step)
+  const requested = scene.requests.filter(one => one.actor === actor && !booked.includes(one.name))
+  scene.reruns.push(isAfter)
+  scene.skippedCleanups.push(isAfter)
+  for (const request of requested) {
+    request.isUndone ||= !request.isToFailed && request.verb !== 'start'
+    request.isToFailed = false
+  }
+  return outcome
+}
+
+export function terminate(scene: Scene, actor: Actor): Promise<string> {
+  scene.skippedCleanups.push(step => isPartOf(step, actor.key))
+  return outcomeOf(scene, scene.handle(actor).terminate('by the plan'))
+}
+
+export async function erase(scene: Scene, actor: Actor): Promise<string> {
+  // A request that is still on its way would bring the secret back.
+  if (scene.requests.some(one => one.actor === actor))
+    await outcomeOf(scene, scene.handle(actor).ask({ type: 'NOISE' }))
+  scene.skippedCleanups.push(step => isPartOf(step, actor.key))
+  const outcome = await outcomeOf(scene, scene.handle(actor).erase())
+  if (outcome === 'done') scene.erased.add(actor)
+  return outcome
+}
+
+export async function backUp(scene: Scene): Promise<string> {
+  const { host, outside, requests, erased } = scene
+  const path = host.newPath()
+  const acknowledged = requests.filter(isAcknowledged)
+  scene.backup = { path, code: host.code, calls: outside.calls.length, acknowledged, erased: erased.size }
+  await host.awaited(host.client.backup(path))
+  findSecrets(scene, path)
+  return 'done'
+}
+
+/** It gives up what happened after the backup. Calls that had begun before it keep their keys. */
+export async function restore(scene: Scene, backup: NonNullable<Scene['backup']>): Promise<string> {
+  const { outside, requests } = scene
+  const earlier = outside.calls.slice(0, backup.calls)
+  const later = outside.calls.slice(backup.calls)
+  const code: Code = { version: scene.version, changes: {} }
+  await scene.withoutConsumers(async () => {
+    await (scene.host as DirectoryHost).restore(backup.path, code)
+    scene.restoredAtMails.push(outside.mails.length)
+  })
+  const isLater = (step: string) => !earlier.some(call => call.step === step)
+  scene.reruns.push(isLater)
+  scene.skippedCleanups.push(step => isLater(step) && later.some(call => call.step === step))
+  for (const request of requests) request.isUndone ||= !backup.acknowledged.includes(request)
+  return 'done'
+}
+
+function findSecrets(scene: Scene, directory: string): void {
+  for (const file of readdirSync(directory, { recursive: true, withFileTypes: true })) {
+    if (!file.isFile() || scene.erased.size === 0) continue
+    const bytes = readFileSync(join(file.parentPath, file.name))
+    for (const actor of scene.erased)
+      if (bytes.includes(secretOf(actor)))
+        scene.findings.push(
+          `promise 6: ${idOf(actor)} is erased, but ${file.name} of a later backup has its data`,
+        )
+  }
+}

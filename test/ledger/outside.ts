@@ -1,0 +1,102 @@
+/** The outside world: a gateway that deduplicates by key and also serves the stock, the mail of consumer groups, and their faults. */
+import type { ActivityArguments, Client } from 'perdure'
+import { isPartOf } from './actors/programs.js'
+
+export type Fault =
+  /** Fails before it acts, until it is repaired. */
+  | 'down'
+  /** Fails once before it acts. */
+  | 'flaky'
+  /** Acts, and the connection breaks once. */
+  | 'lost'
+  /** Acts, and responds when it is repaired. */
+  | 'late'
+  /** Acts, and reports by the attempt's token when it is repaired. */
+  | 'callback'
+
+export interface Call {
+  readonly step: string
+  readonly key: string
+  /** Whether the gateway has carried it out, now or at an earlier call with its key. */
+  readonly isDone: boolean
+}
+
+export interface Mail {
+  readonly group: string
+  readonly actor: string
+  readonly name: string
+  readonly seq: number
+  readonly key: string
+}
+
+export const receiptOf = (step: string): string => `receipt of ${step}`
+
+export class Outside {
+  readonly calls: Call[] = []
+  readonly mails: Mail[] = []
+  /** Mail that was refused. It may become a dead letter, and then comes out of order. */
+  readonly refusedMails = new Set<string>()
+  isMailDown = false
+  readonly #receipts = new Map<string, string>()
+  #faults: { name: string; fault: Fault }[] = []
+  #lateResponses: (() => void)[] = []
+  #callbacks: { token: string; receipt: string }[] = []
+
+  /** Whether an activity waits for a response, or may come to. */
+  get isLate(): boolean {
+    return this.#lateResponses.length > 0 || this.#faults.some(({ fault }) => fault === 'late')
+  }
+
+  /** @param name a business step, or the node or actor whose steps are meant */
+  inject(name: string, fault: Fault): void {
+    this.#faults.push({ name, fault })
+  }
+
+  /** @param key differs at every call for an activity with `once`, whose service has no keys */
+  async call(step: string, key: string, attempt: ActivityArguments<unknown>): Promise<string> {
+    const found = this.#faults.find(({ name }) => isPartOf(step, name))
+    const fault = found?.fault
+    if (fault !== 'down') this.#faults = this.#faults.filter(one => one !== found)
+    const isDone = fault !== 'down' && fault !== 'flaky'
+    this.calls.push({ step, key, isDone })
+    if (!isDone) throw new Error('the gateway is down')
+    const receipt = this.#receipts.get(key) ?? receiptOf(step)
+    this.#receipts.set(key, receipt)
+    if (fault === 'lost') throw new Error('the connection was reset')
+    if (fault === 'late') await this.#response(attempt.signal)
+    if (fault !== 'callback') return receipt
+    this.#callbacks.push({ token: attempt.token, receipt })
+    return attempt.elsewhere()
+  }
+
+  mail(mail: Mail): void {
+    if (!this.isMailDown) return void this.mails.push(mail)
+    this.refusedMails.add(mail.name)
+    throw new Error('the mail server is down')
+  }
+
+  respond(): void {
+    this.#faults = this.#faults.filter(({ fault }) => fault !== 'late')
+    for (const respond of this.#lateResponses.splice(0)) respond()
+  }
+
+  async repair(client: Client): Promise<void> {
+    this.#faults = []
+    this.isMailDown = false
+    this.respond()
+    // A report is refused if the actor no longer waits for it.
+    for (const { token, receipt } of this.#callbacks.splice(0))
+      await client
+        .attempt(token)
+        .complete(receipt)
+        .catch(() => {})
+  }
+
+  #response(signal: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted()
+      this.#lateResponses.push(resolve)
+      signal.addEventListener('abort', () => reject(signal.reason))
+    })
+  }
+}

@@ -1,0 +1,124 @@
+/** Plays a plan. Then it repairs what the plan broke, lets everything finish, and asks the judge. */
+import { stopwatch, TIMEOUT_MS } from '../support/timeouts.js'
+import { ACCOUNT } from './actors/parts.js'
+import { ClusterHost, DirectoryHost, type Host, VirtualHost } from './hosts.js'
+import { outcomeOf, retryAll } from './operator.js'
+import { Outside } from './outside.js'
+import type { Move, Plan } from './plan.js'
+import { judge, listed } from './promises.js'
+import { ROWS } from './rows.js'
+import { type Actor, Scene } from './scene.js'
+
+export interface PlayOptions {
+  /** The NATS server, for a plan on a cluster. */
+  readonly servers?: string | undefined
+  /** How long a run on the real clock may go without finishing. */
+  readonly timeoutMs?: number
+}
+
+export interface Result {
+  /** What happened, one line for each move that applied. */
+  readonly lines: readonly string[]
+  readonly findings: readonly string[]
+}
+
+/** Rounds of ten minutes after which nothing more will happen in virtual time. */
+const ROUNDS_MAX = 12
+
+export async function play(plan: Plan, options: PlayOptions = {}): Promise<Result> {
+  const outside = new Outside()
+  const host = hostOf(plan, outside, options)
+  const scene = new Scene(host, outside, plan.actors, plan.groups)
+  const lines: string[] = []
+  try {
+    await host.start()
+    await scene.startConsumers()
+    for (const move of plan.moves) {
+      const line = await playMove(scene, move)
+      if (line !== undefined) lines.push(line)
+    }
+    return { lines, findings: await finish(scene, plan, lines, options) }
+  } catch (error) {
+    return { lines, findings: [`an error: ${(error as Error).stack}`] }
+  } finally {
+    outside.respond()
+    await host.stop()
+  }
+}
+
+function hostOf(plan: Plan, outside: Outside, { servers }: PlayOptions): Host {
+  if (plan.host === 'cluster') return new ClusterHost(plan, outside, servers!)
+  return plan.host === 'virtual' ? new VirtualHost(plan, outside) : new DirectoryHost(plan, outside)
+}
+
+async function playMove(scene: Scene, { row, key, step, choice, turns }: Move): Promise<string | undefined> {
+  const actor = scene.actors.find(one => one.key === key)
+  if (actor === undefined || scene.erased.has(actor)) return undefined
+  const line = await ROWS[row].run(scene, { actor, step, pick: items => items[choice % items.length] })
+  if (line === undefined) return undefined
+  if (turns === undefined) await scene.host.settle()
+  else for (let turn = 0; turn < turns; turn++) await scene.host.pause()
+  return turns === undefined ? line : `${line} (the next follows after ${turns} turns)`
+}
+
+async function finish(
+  scene: Scene,
+  plan: Plan,
+  lines: string[],
+  options: PlayOptions,
+): Promise<readonly string[]> {
+  const { host } = scene
+  await repair(scene, plan)
+  const elapsed = stopwatch()
+  const tried = new Set<string>()
+  for (let round = 1; ; round++) {
+    const hasActed = await attend(scene, tried, lines)
+    await host.pass(600_000)
+    const { broken, open } = await judge(scene)
+    if (broken.length > 0) return broken
+    if (open.length === 0 && !hasActed) return []
+    if (host.kind === 'virtual' ? round >= ROUNDS_MAX : elapsed() > (options.timeoutMs ?? TIMEOUT_MS))
+      return open.length > 0 ? open : ['promise 4: actors fail again and again, although nothing is broken']
+  }
+}
+
+async function repair(scene: Scene, { hasOneSlot }: Plan): Promise<void> {
+  const { host, outside } = scene
+  if (
+    Object.keys(host.code.changes).length > 0 &&
+    !(await scene.withoutConsumers(() => host.deploy({ ...host.code, changes: {} })))
+  )
+    scene.findings.push(
+      'promise 4: the rollback is refused, so the runs that the change has stopped cannot end',
+    )
+  const { actors } = await scene.http<{ actors: { id: string }[] }>('/actors?quarantined=true')
+  for (const actor of scene.actors)
+    if (actors.some(({ id }) => id.endsWith(`/${actor.key}`)))
+      await host.awaited(scene.handle(actor).release())
+  await host.awaited(outside.repair(host.client))
+  if (!hasOneSlot) return
+  const last: Actor = { type: 'order', key: 'last', program: [{ kind: 'pay', name: 'last.1', body: [] }] }
+  await host.awaited(scene.handle(last).start({ program: last.program }))
+}
+
+/** Does once what an operator would do about each failure, and closes the actors that wait. Resolves with whether it did anything. */
+async function attend(scene: Scene, tried: Set<string>, lines: string[]): Promise<boolean> {
+  const { client } = scene.host
+  const triedBefore = tried.size
+  const isNew = (what: string) => !tried.has(what) && Boolean(tried.add(what))
+  for (const { id } of await listed(client.deadLetters.list()))
+    if (isNew(id)) await outcomeOf(scene, client.deadLetters.retry(id))
+  let hasFailed = false
+  for (const actor of scene.actors.filter(({ key }) => key !== ACCOUNT)) {
+    const state = await scene.stateOf(actor)
+    if (state?.status === 'error' && isNew(`${actor.key} ${state.seq}`)) hasFailed = true
+    if (state?.status === 'active') await outcomeOf(scene, scene.handle(actor).send({ type: 'CLOSE' }))
+  }
+  if (hasFailed) {
+    const { applied, failed } = await retryAll(scene, 'failed')
+    lines.push(
+      `all is repaired, and an operator retries all that is 'failed': ${applied} applied, ${failed} left`,
+    )
+  }
+  return tried.size > triedBefore
+}

@@ -1,0 +1,227 @@
+/** The judge. It knows the six promises, what clients were told, what operators asked for, and what the public API shows. */
+import { inspect } from 'node:util'
+import type { DeadLetter, HistoryEntry } from 'perdure'
+import { ACCOUNT } from './actors/parts.js'
+import { isAcknowledged, isRefused } from './clients.js'
+import { receiptOf } from './outside.js'
+import { type Actor, groupOf, idOf, type Request, type Scene, type State, secretOf } from './scene.js'
+
+/** What can be read at the end. */
+interface View {
+  readonly states: ReadonlyMap<Actor, State>
+  readonly letters: readonly DeadLetter[]
+}
+
+export interface Verdict {
+  /** What no later event can put right. */
+  readonly broken: readonly string[]
+  /** What is wrong unless work is still in progress. */
+  readonly open: readonly string[]
+}
+
+export async function judge(scene: Scene): Promise<Verdict> {
+  const unended = await unendedActors(scene)
+  const states = new Map<Actor, State>()
+  for (const actor of scene.actors) {
+    const state = await scene.stateOf(actor)
+    if (state !== undefined) states.set(actor, state)
+  }
+  const view = { states, letters: await listed(scene.host.client.deadLetters.list()) }
+  const of = (promise: number, findings: Iterable<string>) =>
+    [...findings].map(one => `promise ${promise}: ${one}`)
+  return {
+    broken: [
+      ...scene.findings,
+      ...of(1, extraEffects(scene, view)),
+      ...of(2, wrongKeys(scene)),
+      ...of(3, wrongResults(scene, view)),
+      ...of(5, mailsOutOfOrder(scene)),
+    ],
+    open: [
+      ...of(4, [...unended, ...unsettled(scene)]),
+      ...of(1, await listed(lostCommands(scene, view))),
+      ...of(5, missingMails(scene, view)),
+      ...of(6, await listed(remains(scene, view))),
+    ],
+  }
+}
+
+// Promise 1: an acknowledged command takes effect once, or it can be found.
+
+function* extraEffects({ requests }: Scene, { states }: View): Generator<string> {
+  for (const [actor, { context }] of states)
+    for (const name of new Set(context.booked)) {
+      const times = context.booked.filter(one => one === name).length
+      const request = requests.find(one => one.name === name && one.actor === actor)
+      if (request && isRefused(request)) yield `${name} was refused, but ${idOf(actor)} has booked it`
+      if (request && times > 1) yield `${idOf(actor)} has booked ${name} ${times} times`
+    }
+}
+
+async function* lostCommands(scene: Scene, { states, letters }: View): AsyncGenerator<string> {
+  const isDeadLetter = (name: string) => letters.some(({ command }) => mentions(command, name))
+  for (const request of scene.requests) {
+    const { actor, name, verb } = request
+    if (!isAcknowledged(request) || request.isUndone || scene.erased.has(actor)) continue
+    const state = states.get(actor)
+    const hasEffect = verb === 'start' ? state !== undefined : state?.context.booked.includes(name)
+    if (hasEffect || isDeadLetter(name) || (state && (await isShownAsNotTaken(scene, request, state))))
+      continue
+    yield `${name} was acknowledged, but ${idOf(actor)} has not booked it, and it cannot be found`
+  }
+  const booked = [...states].find(([{ key }]) => key === ACCOUNT)?.[1].context.booked ?? []
+  for (const { context } of states.values())
+    for (const [step, receipt] of Object.entries(context.receipts))
+      if (receipt === 'sent' && !booked.includes(step) && !isDeadLetter(step))
+        yield `the message ${step} was sent, but the account has not booked it, and it cannot be found`
+  for (const step of new Set(booked)) {
+    const times = booked.filter(one => one === step).length
+    if (times > timesAllowed(scene, step)) yield `the account has booked ${step} ${times} times`
+  }
+}
+
+/** Whether the history shows that the event came after the actor's last end, or was left unreceived at an end. */
+async function isShownAsNotTaken(
+  scene: Scene,
+  { actor, name }: Request,
+  { status }: State,
+): Promise<boolean> {
+  if (status === 'active') return false
+  const history = await listed(scene.handle(actor).history())
+  const index = history.findLastIndex(
+    ({ command }) => command.kind === 'message' && command.event.name === name,
+  )
+  if (index < 0) return false
+  const isWork = ({ outcome, command }: HistoryEntry) =>
+    outcome === 'applied' &&
+    !(command.kind === 'operator' && /^(quarantine|release)$/.test(command.order.type))
+  if (!history.slice(index).some(isWork)) return true
+  return mentions((history.findLast(isWork) as { unreceived?: unknown }).unreceived ?? [], name)
+}
+
+// Promise 2: one call has one key, and two calls never share one.
+
+function* wrongKeys(scene: Scene): Generator<string> {
+  const { calls, mails } = scene.outside
+  const uses = [
+    ...calls,
+    ...mails.map(({ group, actor, name, key }) => ({ step: `${name} of ${actor} in ${group}`, key })),
+  ]
+  for (const [key, steps] of grouped(uses.map(({ key, step }) => [key, step])))
+    if (steps.size > 1) yield `${[...steps].join(' and ')} share the key ${key}`
+  for (const [step, keys] of grouped(calls.map(({ step, key }) => [step, key]))) {
+    // A service without keys may be called again after it has said that it did nothing.
+    const counted = [...keys].filter(
+      key => !key.startsWith('none-') || calls.some(one => one.key === key && one.isDone),
+    )
+    if (counted.length > timesAllowed(scene, step)) yield `${step} was called under ${counted.length} keys`
+  }
+}
+
+function timesAllowed({ reruns }: Scene, step: string): number {
+  return 1 + reruns.filter(isAskedFor => isAskedFor(step)).length
+}
+
+// Promise 3: a recorded result goes only to the call that it was recorded for.
+
+function* wrongResults({ outside, requests }: Scene, { states }: View): Generator<string> {
+  for (const { context } of states.values())
+    for (const [step, receipt] of Object.entries(context.receipts)) {
+      if (receipt === 'sent') continue
+      if (receipt !== receiptOf(step)) yield `${step} got the ${receipt}`
+      else if (!outside.calls.some(call => call.step === step && call.isDone))
+        yield `${step} has a receipt, but the gateway has not carried it out`
+    }
+  for (const { verb, name, actor, answers } of requests) {
+    const expected = actor.type === 'wallet' ? receiptOf(`${actor.key}.${name}`) : `booked ${name}`
+    for (const { told, reply } of answers)
+      if (verb === 'call' && told === 'acknowledged' && reply !== expected)
+        yield `the call ${name} got the reply ${inspect(reply)}`
+  }
+}
+
+// Promise 4: every end is settled. A slot that is not free keeps the last actor of a run from ending.
+
+async function unendedActors({ host }: Scene): Promise<string[]> {
+  const findings = []
+  for (const [type, definition] of Object.entries(host.definitions))
+    if (type !== 'account')
+      for await (const { id, value } of host.client.list(definition, { status: 'active' }))
+        findings.push(`${id} does not end, and is in ${JSON.stringify(value)}`)
+  return findings
+}
+
+function* unsettled({ requests, outside: { calls }, skippedCleanups }: Scene): Generator<string> {
+  for (const { verb, name, answers } of requests)
+    if (answers.some(({ told }) => told === 'waiting'))
+      yield `the ${verb} ${name} has neither a reply nor an error`
+  for (const [index, { step, key, isDone }] of calls.entries()) {
+    if (
+      !isDone ||
+      !step.endsWith('.take') ||
+      calls.slice(0, index).some(one => one.key === key && one.isDone)
+    )
+      continue
+    const giveBack = step.replace(/take$/, 'giveBack')
+    if (calls.slice(index).some(call => call.step === giveBack)) continue
+    if (!skippedCleanups.some(isSkipped => isSkipped(step) || isSkipped(giveBack)))
+      yield `${step} took an item, and ${giveBack} was not called after it`
+  }
+}
+
+// Promise 5: every published event reaches every consumer group, in order for its actor.
+
+function* missingMails({ groups, outside }: Scene, { states }: View): Generator<string> {
+  for (const [index, type] of groups.entries())
+    for (const [actor, { context }] of states)
+      for (const name of actor.type === type ? context.booked : [])
+        if (
+          !outside.mails.some(
+            mail => mail.group === groupOf(index) && mail.actor === actor.key && mail.name === name,
+          )
+        )
+          yield `${idOf(actor)} has published ${name}, which has not reached ${groupOf(index)}`
+}
+
+function* mailsOutOfOrder({ outside, restoredAtMails }: Scene): Generator<string> {
+  const newest = new Map<string, number>()
+  const keys = new Set<string>()
+  for (const [index, { group, actor, name, seq, key }] of outside.mails.entries()) {
+    if (restoredAtMails.includes(index)) newest.clear()
+    if (keys.has(key) || outside.refusedMails.has(name)) continue
+    keys.add(key)
+    if (seq < (newest.get(group + actor) ?? 0)) yield `${group} got ${name} of ${actor} after a later event`
+    newest.set(group + actor, seq)
+  }
+}
+
+// Promise 6: of an erased actor nothing can be read. operator.ts searches backups.
+
+async function* remains(scene: Scene, { states, letters }: View): AsyncGenerator<string> {
+  for (const actor of scene.erased) {
+    const places = {
+      'its state': states.get(actor),
+      'its history': await listed(scene.handle(actor).history()).catch(() => []),
+      'a dead letter': letters,
+      'the list of problems': await scene.http('/problems'),
+      'the audit log': await scene.http('/audit'),
+    }
+    for (const [place, found] of Object.entries(places))
+      if (place === 'its state' ? found : JSON.stringify(found).includes(secretOf(actor)))
+        yield `${idOf(actor)} is erased, but ${place} has its data`
+  }
+}
+
+const mentions = (value: unknown, name: string) => JSON.stringify(value).includes(`"name":"${name}"`)
+
+function grouped(pairs: readonly (readonly [string, string])[]): Map<string, Set<string>> {
+  const groups = new Map<string, Set<string>>()
+  for (const [key, value] of pairs) groups.set(key, (groups.get(key) ?? new Set<string>()).add(value))
+  return groups
+}
+
+export async function listed<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const all = []
+  for await (const item of items) all.push(item)
+  return all
+}

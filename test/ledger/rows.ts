@@ -1,0 +1,273 @@
+/**
+ * Everything that can happen to the actors, one row each. A new feature is a new row.
+ *
+ * Left out, because Perdure does not keep its promises there yet:
+ * - code that uses the result of a `shield` after a cancellation;
+ * - a task that handles calls and fails;
+ * - a workflow whose record reaches `recordBytesMax`;
+ * - `aroundActivity` around an attempt that is handed off;
+ * - the grace period of activities at a takeover;
+ * - the class and the fields of an error, and limits by a function as `limitKey`;
+ * - a member that is paused and wakes after it has lost its shards;
+ * - consumer groups of a cluster whose event stream expires or is lost, and blobs in published events;
+ * - a blob that is stored again while it is deleted;
+ * - a restore of a backup that was made before an erasure, and a restore under running clients of a cluster.
+ */
+import { ACCOUNT, type Code } from './actors/parts.js'
+import { isPartOf, nodesOf } from './actors/programs.js'
+import { flood, make, newRequest } from './clients.js'
+import type { HostKind } from './hosts.js'
+import * as operator from './operator.js'
+import type { Fault } from './outside.js'
+import { type Actor, idOf, type Request, type Scene } from './scene.js'
+
+/** What is drawn for a row, which uses the parts that it needs. */
+export interface Draw {
+  readonly actor: Actor
+  /** A business step of that actor, or its key for all of them. */
+  readonly step: string
+  /** Chooses among whatever there is when the row runs. */
+  pick<Item>(items: readonly Item[]): Item | undefined
+}
+
+export interface Row {
+  readonly weight: number
+  /** Default: all. */
+  readonly hosts?: readonly HostKind[]
+  /** Resolves with a line that says what happened, or with nothing if the row does not apply now. */
+  run(scene: Scene, draw: Draw): Promise<string | undefined>
+}
+
+const HOUR_MS = 3_600_000
+/** Ids are remembered for 7 days, and the end of a run needs some time too. */
+const PASSED_MS_MAX = 6 * 24 * HOUR_MS
+const REAL = ['directory', 'cluster'] as const
+
+function client(weight: number, verb: Request['verb'], types?: readonly Actor['type'][]): Row {
+  const run: Row['run'] = async (scene, { actor }) => {
+    if (types?.includes(actor.type) === false) return undefined
+    const request = newRequest(scene, actor, verb)
+    return `a client ${verb}s ${idOf(actor)} with ${request.name}: ${await make(scene, request)}`
+  }
+  return { weight, run }
+}
+
+async function repeat(scene: Scene, requests: readonly Request[]): Promise<string | undefined> {
+  const lines = []
+  for (const request of requests) lines.push(`${request.name}: ${await make(scene, request)}`)
+  return lines.length > 0 ? `a client repeats ${lines.join(', ')}` : undefined
+}
+
+const repeatable = ({ requests, erased }: Scene) =>
+  requests.filter(({ verb, actor }) => verb !== 'batch' && !erased.has(actor))
+
+function gateway(weight: number, fault: Fault, text: string, hosts?: Row['hosts']): Row {
+  const run: Row['run'] = async ({ outside }, { step }) => {
+    outside.inject(step, fault)
+    return `for ${step} the gateway ${text}`
+  }
+  return { weight, run, ...(hosts && { hosts }) }
+}
+
+/** An operation on an actor other than the account, which others rely on. */
+function operation(weight: number, verb: string, act: (scene: Scene, actor: Actor) => Promise<string>): Row {
+  const run: Row['run'] = async (scene, { actor }) =>
+    actor.key === ACCOUNT ? undefined : `an operator ${verb} ${idOf(actor)}: ${await act(scene, actor)}`
+  return { weight, run }
+}
+
+function retryAll(weight: number, kind: Parameters<typeof operator.retryAll>[1], hasRepaired = false): Row {
+  const run: Row['run'] = async scene => {
+    if (hasRepaired) await scene.host.awaited(scene.outside.repair(scene.host.client))
+    const { applied, failed } = await operator.retryAll(scene, kind)
+    if (applied + failed === 0 && !hasRepaired) return undefined
+    const retries = `an operator retries all that is '${kind}': ${applied} applied, ${failed} left`
+    return hasRepaired ? `the outside world recovers, and ${retries}` : retries
+  }
+  return { weight, run }
+}
+
+async function deploy(scene: Scene, what: string, code: Partial<Code>): Promise<string> {
+  const isAccepted = await scene.withoutConsumers(() => scene.host.deploy({ ...scene.host.code, ...code }))
+  if (scene.host.code.version > scene.version) scene.version = scene.host.code.version
+  return `a deploy of ${what}: ${isAccepted ? 'accepted' : 'refused'}`
+}
+
+/** Only code that a run has passed is changed, so that a rollback fits every run. */
+function changed(weight: number, change: Code['changes'][string]): Row {
+  const run: Row['run'] = async (scene, { pick }) => {
+    const payouts = scene.actors
+      .flatMap(({ program }) => nodesOf(program))
+      .filter(({ kind }) => kind === 'payout')
+    const node = pick(
+      payouts.filter(({ name }) => scene.outside.calls.some(({ step }) => isPartOf(step, name))),
+    )
+    if (node === undefined || scene.reruns.length > 0) return undefined
+    return deploy(scene, `a changed ${change} in ${node.name}`, { changes: { [node.name]: change } })
+  }
+  return { weight, run }
+}
+
+const isChanged = ({ host }: Scene) => Object.keys(host.code.changes).length > 0
+
+const clients = {
+  start: client(2, 'start', ['order', 'shipment', 'wallet']),
+  send: client(12, 'send'),
+  ask: client(4, 'ask'),
+  call: client(7, 'call', ['order', 'wallet']),
+  repeat: {
+    weight: 6,
+    run: (scene, { pick }) => repeat(scene, [pick(repeatable(scene)) ?? []].flat()),
+  },
+  repeatAll: { weight: 1, run: scene => repeat(scene, repeatable(scene)) },
+  loseResponse: {
+    weight: 3,
+    async run(scene, { actor, pick }) {
+      const request = newRequest(scene, actor, pick(['send', 'ask'] as const)!)
+      await make(scene, request, true)
+      return `a client ${request.verb}s ${idOf(actor)} with ${request.name}, and does not wait`
+    },
+  },
+  flood: {
+    weight: 1.5,
+    async run(scene) {
+      const account = scene.actors.find(({ key }) => key === ACCOUNT)!
+      await flood(scene, account)
+      return `clients flood ${idOf(account)}`
+    },
+  },
+} satisfies Record<string, Row>
+
+const outsideWorld = {
+  down: gateway(6, 'down', 'is down'),
+  flaky: gateway(1, 'flaky', 'fails once'),
+  lost: gateway(2, 'lost', 'acts, and its response is lost'),
+  late: gateway(3, 'late', 'acts, and responds late'),
+  callback: gateway(1.5, 'callback', 'acts, and calls back late', ['virtual', 'cluster']),
+  mailDown: {
+    weight: 1,
+    async run({ outside, groups }) {
+      outside.isMailDown = true
+      return groups.length > 0 ? 'the mail server is down' : undefined
+    },
+  },
+  recover: {
+    weight: 2,
+    async run({ outside, host }) {
+      await host.awaited(outside.repair(host.client))
+      return 'the outside world recovers'
+    },
+  },
+} satisfies Record<string, Row>
+
+const operators = {
+  retryFailed: retryAll(2, 'failed'),
+  recoverAndRetry: retryAll(3, 'failed', true),
+  retryWaiting: retryAll(0.5, 'retrying'),
+  retryDeadLetters: retryAll(1, 'deadLetter'),
+  reset: {
+    weight: 2.5,
+    async run(scene, { actor, pick }) {
+      const state = await scene.stateOf(actor)
+      if (state === undefined || actor.key === ACCOUNT || isChanged(scene)) return undefined
+      const toSeq = pick(Array.from({ length: state.seq }, (_, index) => index + 1))!
+      return `an operator resets ${idOf(actor)} to entry ${toSeq}: ${await operator.reset(scene, actor, toSeq)}`
+    },
+  },
+  cancel: operation(2, 'cancels', (scene, actor) =>
+    operator.outcomeOf(scene, scene.handle(actor).cancel('by the plan')),
+  ),
+  terminate: operation(0.7, 'terminates', operator.terminate),
+  erase: operation(0.5, 'erases', operator.erase),
+  quarantine: {
+    weight: 1.5,
+    run: async (scene, { actor }) =>
+      `an operator quarantines ${idOf(actor)}: ${await operator.outcomeOf(scene, scene.handle(actor).quarantine('by the plan'))}`,
+  },
+  release: {
+    weight: 1.5,
+    run: async (scene, { actor }) =>
+      `an operator releases ${idOf(actor)}: ${await operator.outcomeOf(scene, scene.handle(actor).release())}`,
+  },
+  sendToAll: {
+    weight: 1,
+    run: async (scene, { actor }) =>
+      `a batch sends to each ${actor.type}: ${await operator.sendToAll(scene, actor)}`,
+  },
+  upgrade: {
+    weight: 10,
+    hosts: REAL,
+    async run(scene, { actor }) {
+      if (scene.host.code.version === 1) return undefined
+      const outcome = await operator.outcomeOf(scene, scene.handle(actor).upgrade({ timeoutMs: 20 }))
+      return `an operator upgrades ${idOf(actor)}: ${outcome}`
+    },
+  },
+  backUp: {
+    weight: 0.3,
+    hosts: ['virtual', 'cluster'],
+    run: async scene =>
+      scene.erased.size > 0 ? `an operator makes a backup: ${await operator.backUp(scene)}` : undefined,
+  },
+  backUpOrRestore: {
+    weight: 8,
+    hosts: ['directory'],
+    async run(scene) {
+      const { backup } = scene
+      if (backup?.erased !== scene.erased.size)
+        return `an operator makes a backup: ${await operator.backUp(scene)}`
+      scene.backup = undefined
+      return `an operator restores the backup: ${await operator.restore(scene, backup)}`
+    },
+  },
+} satisfies Record<string, Row>
+
+const deploys = {
+  sameCode: { weight: 2, hosts: REAL, run: scene => deploy(scene, 'the same code', {}) },
+  changedList: changed(1.5, 'list'),
+  changedFlag: changed(1, 'flag'),
+  changedStep: changed(0.5, 'step'),
+  newVersion: {
+    weight: 8,
+    hosts: REAL,
+    run: async scene =>
+      scene.host.code.version === 1 ? deploy(scene, 'version 2', { version: 2 }) : undefined,
+  },
+  rollback: {
+    weight: 1.5,
+    run: async scene =>
+      isChanged(scene) ? deploy(scene, 'the code before the change', { changes: {} }) : undefined,
+  },
+} satisfies Record<string, Row>
+
+const machine = {
+  crash: {
+    weight: 4,
+    async run(scene) {
+      // In a cluster and in the test runtime, consumers outlive the crash.
+      if (scene.host.kind === 'directory') await scene.withoutConsumers(() => scene.host.crash())
+      else await scene.host.crash()
+      return { virtual: 'the process crashes', directory: 'the process restarts', cluster: 'a member fails' }[
+        scene.host.kind
+      ]
+    },
+  },
+  timePasses: {
+    weight: 4,
+    hosts: ['virtual'],
+    async run(scene, { pick }) {
+      const hours = pick([1, 1, 30, 70])!
+      if (scene.passedMs + hours * HOUR_MS > PASSED_MS_MAX) return undefined
+      scene.passedMs += hours * HOUR_MS
+      await scene.withoutConsumers(() => scene.host.pass(hours * HOUR_MS))
+      return `${hours} h pass`
+    },
+  },
+} satisfies Record<string, Row>
+
+const table = { ...clients, ...outsideWorld, ...operators, ...deploys, ...machine }
+
+export type RowName = keyof typeof table
+export const ROWS: Readonly<Record<RowName, Row>> = table
+/** The rows that can come before an actor starts. */
+export const FAULT_ROWS: readonly RowName[] = ['down', 'down', 'down', 'flaky', 'lost', 'late', 'callback']

@@ -1,0 +1,46 @@
+/**
+ * The ledger's command line. `--seeds 1000 --from 1` plays those seeds, and prints each that fails in its shrunk form, or with
+ * `--no-shrink` in full. `--cluster` plays them on a cluster. `--every 30` takes only every 30th. `--lines` prints what happens in each.
+ */
+import { existsSync } from 'node:fs'
+import { parseArgs } from 'node:util'
+import { startNatsServer } from 'perdure/testing'
+import { playSeed } from './seeds.js'
+
+const { values } = parseArgs({
+  options: {
+    seeds: { type: 'string', default: '1000' },
+    from: { type: 'string', default: '1' },
+    every: { type: 'string', default: '1' },
+    timeout: { type: 'string' },
+    cluster: { type: 'boolean', default: false },
+    lines: { type: 'boolean', default: false },
+    'no-shrink': { type: 'boolean', default: false },
+  },
+})
+const [seeds, from, every] = [values.seeds, values.from, values.every].map(Number) as [number, number, number]
+if (![seeds, from, every].every(one => Number.isSafeInteger(one) && one > 0))
+  throw new Error('--seeds, --from and --every: expected whole numbers above 0')
+
+if (existsSync('/dev/shm')) process.env.TMPDIR ??= '/dev/shm'
+const server = values.cluster ? await startNatsServer() : undefined
+const options = {
+  servers: server?.url,
+  shrinks: !values['no-shrink'],
+  ...(values.timeout && { timeoutMs: Number(values.timeout) }),
+}
+let failures = 0
+for (let count = 0; count < seeds; count++) {
+  const seed = from + count * every
+  const { lines, failure } = await playSeed(seed, options)
+  if (values.lines) console.log([`seed ${seed}`, ...lines].join('\n  '))
+  if (failure === undefined) continue
+  failures++
+  console.error(failure)
+}
+await server?.stop()
+const { user, system } = process.cpuUsage()
+console.log(
+  `${seeds - failures} of ${seeds} seeds agree; ${Math.round((user + system) / 1_000 / seeds)} ms of CPU for each`,
+)
+if (failures > 0) process.exitCode = 1

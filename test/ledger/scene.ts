@@ -1,0 +1,123 @@
+/** One run of a plan: the host, the outside world, and the notes on what clients were told and what operators asked for. */
+import type { ActorHandle, AnyDefinition, Consumer } from 'perdure'
+import type { Books, Code, Published } from './actors/parts.js'
+import type { Node, RootType } from './actors/programs.js'
+import type { Host } from './hosts.js'
+import type { Outside } from './outside.js'
+
+export interface Actor {
+  readonly type: RootType
+  readonly key: string
+  readonly program: readonly Node[]
+}
+
+export interface Answer {
+  /** `refused` promises that the request has no effect; `unknown` promises nothing. */
+  told: 'waiting' | 'acknowledged' | 'refused' | 'unknown'
+  reply?: unknown
+}
+
+export interface Request {
+  readonly actor: Actor
+  readonly verb: 'start' | 'send' | 'ask' | 'call' | 'batch'
+  /** Its id, and the name of its event. */
+  readonly name: string
+  /** One for each time that it was made. */
+  readonly answers: Answer[]
+  /** Whether it was sent to a failed actor that no operator has touched since. */
+  isToFailed?: boolean
+  /** Whether an operator went back to a time before it. */
+  isUndone?: boolean
+}
+
+export interface State {
+  readonly status: string
+  readonly seq: number
+  readonly context: Books
+}
+
+export const secretOf = ({ key }: Actor): string => `secret-of-${key}`
+export const idOf = ({ type, key }: Actor): string => `${type}/${key}`
+export const groupOf = (index: number): string => `group-${index}`
+
+export class Scene {
+  readonly host: Host
+  readonly outside: Outside
+  readonly actors: readonly Actor[]
+  /** The type that each consumer group reads. */
+  readonly groups: readonly RootType[]
+  readonly requests: Request[] = []
+  /** For each reset and restore, which business steps it asked to run again. */
+  readonly reruns: ((step: string) => boolean)[] = []
+  /** For each termination, reset and restore, whose cleanup it may skip. */
+  readonly skippedCleanups: ((step: string) => boolean)[] = []
+  readonly erased = new Set<Actor>()
+  /** The numbers of mails at which a restore took the consumer groups back. */
+  readonly restoredAtMails: number[] = []
+  /** Broken promises that a row has seen. */
+  readonly findings: string[] = []
+  backup: { path: string; code: Code; calls: number; acknowledged: Request[]; erased: number } | undefined
+  /** The newest version that was deployed. */
+  version: Code['version'] = 1
+  passedMs = 0
+  #consumers: Consumer[] = []
+  #ids = 0
+
+  constructor(host: Host, outside: Outside, actors: readonly Actor[], groups: readonly RootType[]) {
+    this.host = host
+    this.outside = outside
+    this.actors = actors
+    this.groups = groups
+  }
+
+  newId(prefix: string): string {
+    return `${prefix}${++this.#ids}`
+  }
+
+  handle({ type, key }: Actor): ActorHandle<AnyDefinition['machine'], unknown> {
+    return this.host.client.actor(this.host.definitions[type], key)
+  }
+
+  async stateOf(actor: Actor, atSeq?: number): Promise<State | undefined> {
+    return (await this.handle(actor).getSnapshot(atSeq === undefined ? {} : { atSeq })) as State | undefined
+  }
+
+  /** A GET, or with a body a POST, on the HTTP API. */
+  async http<Body>(route: string, body?: object): Promise<Body> {
+    const init = body && {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    }
+    const response = await this.host.client.fetch(new globalThis.Request(`http://localhost${route}`, init))
+    if (!response.ok) throw new Error(`${route}: ${await response.text()}`)
+    return (await response.json()) as Body
+  }
+
+  async startConsumers(): Promise<void> {
+    for (const [index, type] of this.groups.entries()) {
+      const name = groupOf(index)
+      const group = await this.host.client.consumerGroup(name, this.host.definitions[type], { from: 'start' })
+      const consumer = group.consume(
+        ({ event, key, seq, idempotencyKey }) =>
+          this.outside.mail({
+            group: name,
+            actor: key,
+            name: (event as Published).name,
+            seq,
+            key: idempotencyKey,
+          }),
+        { retry: { attempts: 2, initialMs: 1 } },
+      )
+      this.#consumers.push(consumer)
+    }
+  }
+
+  /** For work that replaces the client, or lets much time pass, during which a consumer would only poll. */
+  async withoutConsumers<Result>(work: () => Promise<Result>): Promise<Result> {
+    await this.host.awaited(Promise.all(this.#consumers.splice(0).map(consumer => consumer.stop())))
+    const result = await work()
+    await this.startConsumers()
+    return result
+  }
+}

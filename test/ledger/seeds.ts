@@ -1,0 +1,22 @@
+/** Plays a seed, and says what is wrong with it. */
+import { drawPlan } from './plan.js'
+import { type PlayOptions, play, type Result } from './play.js'
+import { report, shrunk } from './shrink.js'
+
+export interface SeedResult extends Result {
+  /** If it broke a promise: the shrunk plan, and the command that repeats the seed. */
+  readonly failure?: string
+}
+
+/** With `servers` it runs on a cluster. */
+export async function playSeed(
+  seed: number,
+  options: PlayOptions & { shrinks?: boolean } = {},
+): Promise<SeedResult> {
+  const plan = drawPlan(seed, options.servers === undefined ? undefined : 'cluster')
+  const result = await play(plan, options)
+  if (result.findings.length === 0) return result
+  const smallest = options.shrinks === false ? ([plan, result] as const) : await shrunk(plan, result, options)
+  const command = `node dist/test/ledger/run.js --seeds 1 --from ${seed}${options.servers ? ' --cluster' : ''}`
+  return { ...result, failure: `seed ${seed} (${command})\n${report(smallest[0], smallest[1])}` }
+}
