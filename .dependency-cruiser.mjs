@@ -37,7 +37,7 @@ const LAYERS = {
     'engine/step', 'engine/shared', 'engine/inbox', 'engine/commit', 'engine/verify', 'engine/recovery',
     'engine/dispatch', 'engine/maintenance', 'engine', 'observe',
     // A shard, and the features built on it
-    'client/handle', 'api/common', 'shard', 'features/queues', 'features/schedules', 'features/batches',
+    'client/handle', 'api/common', 'shard/retry', 'shard', 'features/queues', 'features/schedules', 'features/batches',
     'features/consumer-groups', 'features', 'system',
     // Clients, and the servers they talk to
     'api/http', 'console', 'client', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',

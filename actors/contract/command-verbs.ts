@@ -85,14 +85,14 @@ export function endRequestIn(
 export function callVerb(
   api: Pick<Api, 'start' | 'ask' | 'terminate' | 'cancel'>,
   command: Command,
-  { until, timeoutMs }: Pick<Input<'ask'>, 'until' | 'timeoutMs'>,
+  { until, timeoutMs, holdIfFailed }: Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'holdIfFailed'>,
 ): Promise<AskReply | ReceiptReply> {
   const { target: address, commandId: id, trace, caller } = command
   const envelope = { address, id, trace, caller }
   if (command.kind === 'start') return api.start({ ...envelope, timeoutMs, until, input: command.input })
   if (command.kind === 'message') {
     const { event, start, delayMs, isCall } = command
-    return api.ask({ ...envelope, timeoutMs, until, event, start, delayMs, isCall })
+    return api.ask({ ...envelope, timeoutMs, until, event, start, delayMs, isCall, holdIfFailed })
   }
   const end = endRequestIn(command)
   if (end !== undefined) return api[end.type]({ ...envelope, reason: end.reason })

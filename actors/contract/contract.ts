@@ -21,11 +21,12 @@ import type { Where } from '../model/attributes.js'
 import type { Caller } from '../model/caller.js'
 import type { BatchOperation } from '../model/command.js'
 import type { ListFilter } from '../model/list.js'
+import type { Waiter } from '../model/resumption.js'
 import type { RestorePoint } from '../model/revision.js'
 import { EventPage } from '../ports/event-log.js'
 import { AuditView, auditFilter } from './audit.js'
 import { DefinitionView } from './definition.js'
-import { ProblemMember, ProblemsReply, StateCount, Suggestions } from './problems.js'
+import { ProblemMember, ProblemsReply, RetryPreview, StateCount, Suggestions } from './problems.js'
 import { LeasedTask, pollOptions, ReportedError, ReportResult, WorkerReport } from './queues.js'
 import {
   anything,
@@ -109,6 +110,10 @@ const message = {
   /** Input to start the actor with, if it does not exist. */
   start: typed<{ readonly input: unknown }>(object({}, { input: anything })),
   delayMs: ms('Milliseconds to delay the event.'),
+  holdIfFailed: described(
+    boolean,
+    'If the actor has failed, it keeps the event and gets it when it is retried or reset. `handled` is false then.',
+  ),
   isCall: described(
     boolean,
     'Sends it as `call` does, without waiting for the reply. A `call` with the same id gets that.',
@@ -356,6 +361,26 @@ export const contract = {
     input: object({ address }, why),
     response: RetryReply,
     http: post(`${ACTOR}/retry`, withChild),
+    servedBy: 'owner',
+  },
+  previewRetry: {
+    summary: 'Whether a retry of its problem would resume the failed actor, or why not. Changes nothing.',
+    role: 'view',
+    input: object({ address }),
+    response: RetryPreview,
+    http: get(`${ACTOR}/retry-preview`),
+    servedBy: 'owner',
+    isRead: true,
+  },
+  prepareResume: {
+    summary: 'Prepares an ended actor to be resumed by the actor that has started it.',
+    role: 'operate',
+    input: object({ address, waiter: typed<Waiter>({ type: 'object' }) }, { isPreview: boolean }),
+    response: RetryPreview,
+    http: post(`${ACTOR}/prepare-resume`, {
+      ...body('prepareResumeBody', ['waiter', 'isPreview']),
+      open: 'local',
+    }),
     servedBy: 'owner',
   },
   reset: {

@@ -1,6 +1,6 @@
 /** Responses of the verbs that summarize many actors: `problems`, `problemMembers`, `states` and `suggest`. */
 
-import { array, type Described, integer, number, object, oneOf, string, typed } from './schema.js'
+import { array, boolean, type Described, integer, number, object, oneOf, string, typed } from './schema.js'
 
 /** An actor or a dead letter that has a problem. */
 export const ProblemMember = object(
@@ -62,6 +62,16 @@ export const ProblemsReply = object(
   },
 )
 export type ProblemsReply = Described<typeof ProblemsReply>
+
+/** What a retry would do with a failed actor. */
+export const RetryPreview = object(
+  { resumes: boolean },
+  {
+    /** Why it would be left as it is. */
+    reason: string,
+  },
+)
+export type RetryPreview = Described<typeof RetryPreview>
 
 export const StateCount = object(
   {

@@ -57,7 +57,7 @@ export const documentedLimits = {
   recentCommandAgeMsMax: 7 * 24 * 3600_000,
   /** Crashes that a command may cause before it becomes a dead letter; an activity may cause two more. At least 2, in a cluster 3. */
   poisonAttemptsMax: 3,
-  /** Commands kept for one quarantined actor, not counting results of its own work; further ones become dead letters. */
+  /** Commands kept for one quarantined or failed actor, not counting results of its own work; further ones are refused or become dead letters. */
   heldCommandsMax: 256,
   /** How long a command waits in a cluster for a member that has its type or version. Then it is stepped, or refused, without. */
   deployWaitMsMax: 15 * 60_000,

@@ -154,6 +154,15 @@ export type Operation =
   | { readonly type: 'handOff'; readonly token: InvocationToken }
   /** A heartbeat of an attempt that is worked on outside, with details for the next attempt. */
   | { readonly type: 'beat'; readonly token: InvocationToken; readonly details?: unknown }
+  /** Stores the encoded `ResumePoint` of an actor that still has that end (resumption.ts). */
+  | {
+      readonly type: 'prepareResume'
+      readonly toSeq: number
+      readonly end: string
+      readonly point: Uint8Array
+    }
+  /** From its parent or starter: continue from the stored point, and report the end under this token. */
+  | { readonly type: 'resume'; readonly token: InvocationToken }
   | DeadLetterOperation
   | RevisionOperation
 
@@ -206,6 +215,8 @@ interface ResetOperation extends Restoring {
   readonly reason: string
   /** The actor whose history was read: one that was started under its key since then is not reset. */
   readonly incarnation: number
+  /** For a retry: the end that the actor must still have. `point` is then a `ResumePoint` (resumption.ts). */
+  readonly end?: string
 }
 
 interface ForkOperation extends Restoring {

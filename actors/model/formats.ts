@@ -102,8 +102,11 @@ export const FORMAT_OF = {
   /** Erasure of the dead letters of consumer groups. */
   erasedLetters: 6,
 
-  /** The operation `resume`. */
+  /** `end` of a reset, the operations `prepareResume` and `resume`, `ActorRecord.resumePoint` and `Task.resumes` (resumption.ts). */
   resume: 6,
+
+  /** `ActorRecord.undelivered`. The id of an event that a failed actor does not handle is not remembered. */
+  undeliveredCommands: 6,
 } as const
 
 export const FIRST_FORMAT = 1

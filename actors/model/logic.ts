@@ -100,6 +100,11 @@ export interface ActorLogic<State = unknown> {
   replayProblem?(state: State, self: Address): ReplayProblem | undefined
   /** Why an event must not be stored, if so. Not asked in a replay. Only a logic with this method takes calls. */
   refusal?(state: State, stimulus: EventStimulus, context: StepContext): PerdureError | undefined
+  /** Only for an `each` of children: the ids of those that have failed, and the step that resumes them. */
+  readonly items?: {
+    failed(state: State): readonly string[]
+    resumeFailed(state: State, context: StepContext): Step<State>
+  }
   /** Whether it copies inputs and outputs before user code gets them, and the inputs of the effects that it returns. */
   readonly copiesValues?: boolean
   status(state: State): ActorStatus
@@ -301,6 +306,8 @@ export type Effect =
       readonly input: unknown
       readonly syncSnapshot: boolean
       readonly epoch?: number
+      /** The child has ended, and a retry has prepared it to continue (resumption.ts). */
+      readonly resumes?: true
     }
   /**
    * End what runs under `id`: cancel the activity, or stop the child. No effect if there is nothing. `isAwaited`: only ask the

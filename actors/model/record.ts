@@ -53,6 +53,10 @@ export interface ActorRecord {
   readonly attributes?: Attributes
   /** Of a child that cleans up: the operation `spawn` of the next child at its address, and the messages for that one. */
   readonly successor?: readonly Command[]
+  /** Of a failed actor: commands whose senders were only told that they are stored, oldest first. They are stepped when it continues. */
+  readonly undelivered?: readonly Command[]
+  /** Of an ended actor that a retry has prepared: its encoded `ResumePoint` (resumption.ts). */
+  readonly resumePoint?: Uint8Array
 }
 
 /** Whether an activity has failed and waits for its next attempt. */
@@ -152,6 +156,8 @@ export interface Task {
   readonly lease?: { readonly id: number; readonly ms: number }
   /** Its idempotency key, if that is not the one that its invocation gives it (runtime/engine/step/attempt-commands.ts). */
   readonly key?: string
+  /** Of a task that had started an actor: that actor is resumed instead of started. */
+  readonly resumes?: true
 }
 
 /**

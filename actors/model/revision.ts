@@ -50,8 +50,15 @@ export function requestOf(order: Operation): {
   readonly [field: string]: unknown
 } {
   if (order.type === 'upgrade') return { type: order.type, version: order.version }
+  if (order.type === 'prepareResume') return { type: order.type, toSeq: order.toSeq }
   if (order.type !== 'reset' && order.type !== 'fork') return { ...order }
-  const { point: _, version: __, incarnation: ___, ...request } = { incarnation: 0, ...order }
+  const {
+    point: _,
+    version: __,
+    incarnation: ___,
+    end: ____,
+    ...request
+  } = { incarnation: 0, end: '', ...order }
   return request
 }
 

@@ -16,6 +16,8 @@ export interface Delivery {
   readonly refusal?: PerdureError
   /** Whether nobody waits for a reply: if refused, the command becomes a dead letter. */
   readonly wantsNoReply?: boolean | undefined
+  /** Whether its sender learns only that it is stored, so that an actor that has failed must hold it. */
+  readonly holdIfFailed?: boolean | undefined
   /**
    * A state's path, `#tag` or `done`: the reply may wait, for a limited time, for the first state at or after the command that matches. The sender checks
    * the state it gets.

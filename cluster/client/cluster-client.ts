@@ -72,6 +72,8 @@ export interface CommandOptions {
   readonly isBare?: boolean
   /** Whether the reply that the command is held for its actor's code is thrown. Otherwise the wait goes on until it is applied. */
   readonly acceptsHold?: boolean
+  /** Whether an actor that has failed keeps the event. */
+  readonly holdIfFailed?: boolean | undefined
 }
 
 /** How many of an actor's published events are read ahead. */
@@ -190,8 +192,18 @@ export class ClusterClient {
     if (noSpace !== undefined) throw new JournalFullError(target, noSpace, commandId)
   }
 
-  #encoded(command: Command, { until, isBare }: CommandOptions, pending: CommandReply): EncodedCommand {
-    return encodeCommand(command, { replyTo: pending.subject(), repeat: ++this.#sent, until, isBare })
+  #encoded(
+    command: Command,
+    { until, isBare, holdIfFailed }: CommandOptions,
+    pending: CommandReply,
+  ): EncodedCommand {
+    return encodeCommand(command, {
+      replyTo: pending.subject(),
+      repeat: ++this.#sent,
+      until,
+      isBare,
+      holdIfFailed,
+    })
   }
 
   /**

@@ -245,12 +245,13 @@ export class StreamInbox implements Inbox {
   }
 
   #receiveCommand(message: StoredMessage, position: InboxPosition): void {
-    const { command, refusal, replyTo, until, isBare } = readCommand(message, this.#readDeps)
+    const { command, refusal, replyTo, until, isBare, holdIfFailed } = readCommand(message, this.#readDeps)
     const delivery: Delivery = {
       command,
       bytes: message.body.length + message.subject.length,
       place: position,
       wantsNoReply: replyTo === undefined,
+      holdIfFailed,
       until,
       settle: outcome => {
         if (replyTo !== undefined) this.#deps.reply(replyTo, encodeReply(outcome, isBare))

@@ -40,6 +40,7 @@ export interface Sending {
   readonly until?: string | undefined
   /** Whether the reply may hold only value, tags and status of the state. */
   readonly isBare?: boolean | undefined
+  readonly holdIfFailed?: boolean | undefined
 }
 
 /**
@@ -48,7 +49,7 @@ export interface Sending {
  */
 export function encodeCommand(
   command: Command,
-  { replyTo, repeat = 0, until, isBare }: Sending = {},
+  { replyTo, repeat = 0, until, isBare, holdIfFailed }: Sending = {},
 ): EncodedCommand {
   const { commandId, target, trace } = command
   if (!commandId.isWellFormed())
@@ -61,6 +62,7 @@ export function encodeCommand(
   if (command.callerVersion !== undefined) headers.push([HEADER.version, headerText(command.callerVersion)])
   if (command.caller !== undefined) headers.push([HEADER.caller, callerHeader(command.caller)])
   if (isBare === true) headers.push([HEADER.bare, '1'])
+  if (holdIfFailed === true && command.kind === 'message') headers.push([HEADER.hold, '1'])
   if (command.kind === 'message' && command.delayMs !== undefined)
     headers.push([HEADER.delay, command.delayMs.toString()])
   if (trace !== undefined) headers.push(...Object.entries(splitTrace(trace)))

@@ -24,6 +24,8 @@ export const HEADER = {
   until: 'Perdure-Until',
   /** Only Perdure's own clients send it: they decode the state themselves, so the reply need not show its contents. */
   bare: 'Perdure-Bare',
+  /** With a reply subject: an actor that has failed keeps the event, as it does without one. */
+  hold: 'Perdure-Hold',
   /** Milliseconds. */
   delay: 'Perdure-Delay',
   /** Input to create the actor with, if it does not exist: JSON text, or MessagePack as base64url. */

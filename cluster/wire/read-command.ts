@@ -56,6 +56,7 @@ export interface ReadCommand {
   readonly until?: string
   /** Whether the reply may hold only value, tags and status of the state. */
   readonly isBare?: boolean
+  readonly holdIfFailed?: boolean
 }
 
 /** A part of a command, or the error it is refused with. */
@@ -213,12 +214,13 @@ function untilOf(address: Address, { until }: HeaderFields): Part<string | undef
 function replyOptionsOf(
   replyTo: string,
   until: Part<string | undefined>,
-  { bare }: HeaderFields,
+  { bare, hold }: HeaderFields,
 ): ReplyOptions {
   return {
     replyTo,
     ...(isRefusal(until) || until === undefined ? NO_REPLY : { until }),
     ...(bare === undefined ? NO_REPLY : { isBare: true }),
+    ...(hold === undefined ? NO_REPLY : { holdIfFailed: true }),
   }
 }
 

@@ -160,6 +160,7 @@ export const taskFields = fields<Task>()(
   'begunWith',
   'lease',
   'key',
+  'resumes',
 )
 export const invocationFields = fields<Invocation>()(
   'id',
@@ -208,6 +209,8 @@ export const recordFields = fields<ActorRecord>()(
   'generation',
   'cancelled',
   'hasOlderIds',
+  'undelivered',
+  'resumePoint',
 )
 
 export const TARGET_AT = head.indexOf('target')

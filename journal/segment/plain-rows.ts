@@ -235,7 +235,7 @@ export function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean 
   const { terminated, quarantine, link, attributes, watchers, successor, generation, cancelled } = record
   const isUsual =
     (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor ?? generation ?? cancelled) ===
-      undefined && record.hasOlderIds === undefined
+      undefined && (record.hasOlderIds ?? record.undelivered ?? record.resumePoint) === undefined
   const length = isUsual ? RECENT_AT + 1 : lengthOf(recordFields, record)
   to.list(length)
   return (
@@ -290,7 +290,8 @@ function writeTasks(to: PlainWriter, tasks: readonly Task[]): boolean {
       heartbeat === undefined &&
       away === undefined &&
       deaths === undefined &&
-      key === undefined
+      key === undefined &&
+      task.resumes === undefined
     if (!isUsual || holdsUndefined(task)) {
       if (!writeRow(to, taskFields, task)) return false
       continue

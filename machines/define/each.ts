@@ -134,9 +134,14 @@ interface Context {
   /** By index; null until the child has ended. */
   readonly results: readonly (PromiseSettledResult<unknown> | null)[]
   readonly isCancelled?: true
+  /** After a retry: the indexes of the failed items that are still to be resumed, in reverse order. */
+  readonly toResume?: readonly number[]
 }
 
 const CANCEL = 'each.cancel'
+const RESUME = 'each.resume'
+/** In place of the input of an item that is resumed. */
+const RESUMED = Symbol('resumed')
 const NO_RESULT = { status: 'fulfilled', value: undefined } as const
 
 interface Ended {
@@ -154,8 +159,17 @@ function eachChild(child: AnyActorLogic, concurrency: number, structure: object)
     actions: {
       /** Starts further children, up to the limit. */
       start: enqueueActions(({ context, enqueue }) => {
-        const { started, ended, waiting } = context
-        const count = Math.min(context.concurrency - (started - ended), waiting.length)
+        const { started, ended, waiting, toResume = [] } = context
+        const slots = context.concurrency - (started - ended - toResume.length)
+        const resumed = toResume.slice(Math.max(0, toResume.length - slots)).reverse()
+        for (const index of resumed)
+          enqueue.spawnChild('item', { id: String(index), input: RESUMED } as never)
+        if (resumed.length > 0)
+          enqueue.assign({
+            toResume: toResume.slice(0, -resumed.length),
+            results: resumed.reduce((results, index) => keptWith(results, index, null), context.results),
+          })
+        const count = Math.min(slots - resumed.length, waiting.length)
         if (count <= 0) return
         for (let index = 0; index < count; index++) {
           const input = waiting[waiting.length - 1 - index]
@@ -164,11 +178,16 @@ function eachChild(child: AnyActorLogic, concurrency: number, structure: object)
         enqueue.assign({ started: started + count, waiting: keptUpTo(waiting, waiting.length - count) })
       }),
       /** Leaves only the running children to wait for. */
-      cancel: assign(({ context: { results, started } }) => ({
+      cancel: assign(({ context: { results, started, ended, toResume } }) => ({
         isCancelled: true as const,
         waiting: [],
         results: results.slice(0, started).map(result => result && NO_RESULT),
+        ...(toResume && { ended: ended + toResume.length, toResume: [] }),
       })),
+      queueFailed: assign(({ context }) => {
+        const toResume = failedIn(context).reverse()
+        return { toResume, ended: context.ended + (context.toResume?.length ?? 0) - toResume.length }
+      }),
       /** XState keeps a child that has ended until it is stopped. */
       forget: stopChild(({ event }) => event.actorId),
       succeed: assign(({ context, event }) =>
@@ -197,6 +216,7 @@ function eachChild(child: AnyActorLogic, concurrency: number, structure: object)
         always: { guard: ({ context }) => context.ended === context.results.length, target: 'done' },
         on: {
           [CANCEL]: { actions: 'cancel' },
+          [RESUME]: { actions: ['queueFailed', 'start'] },
           'xstate.done.actor.*': { actions: ['succeed', 'forget', 'start'] },
           'xstate.error.actor.*': {
             // The error of a clean-up comes without an id, and ends the machine.
@@ -212,21 +232,28 @@ function eachChild(child: AnyActorLogic, concurrency: number, structure: object)
   return withStructure(machine, structure)
 }
 
-/**
- * Lets a workflow wait for the clean-up of the items of an `each` that it stops: the machine asks its children to end, and
- * ends after them, with the error of a clean-up if one failed. Returns other sources as they are.
- */
-export function withCleanUp(actor: AnyActorLogic, source: Source): Source {
+/** An `each` of children as a workflow calls it. Returns other sources as they are. */
+export function eachInWorkflow(actor: AnyActorLogic, source: Source): Source {
   const structure: { kind?: unknown; child?: unknown } | undefined = sourceStructure(actor)
   if (source.kind !== 'child' || structure?.kind !== 'each') return source
-  const { logic } = source
-  const plainItem = logic.source('item')
-  const item = plainItem && withCleanUp(structure.child as AnyActorLogic, plainItem)
-  if (item?.kind !== 'child' || !isCancellable(item)) return source
-  const contextOf = (state: unknown) => logic.snapshot(state).context as Context | undefined
-  const isCancelled = (state: unknown) => contextOf(state)?.isCancelled === true
-  const cancellable: ActorLogic = {
+  const plainItem = source.logic.source('item')
+  const item = plainItem && eachInWorkflow(structure.child as AnyActorLogic, plainItem)
+  if (item?.kind !== 'child') return source
+  const resumable = withResumption(source.logic, item)
+  const logic = isCancellable(item) ? withCleanUp(resumable) : resumable
+  rememberMachine(logic, actor as AnyStateMachine)
+  return { ...source, logic }
+}
+
+/** Lets a retry resume the items that have failed, as many at once as the `each` allows. */
+function withResumption(logic: ActorLogic, item: Source): ActorLogic {
+  const step: ActorLogic['step'] = (state, stimulus, context) => {
+    const next = logic.step(state, stimulus, context)
+    return next.effects.some(isResumed) ? { ...next, effects: next.effects.map(asResumed) } : next
+  }
+  return {
     initial: (input, context) => logic.initial(input, context),
+    step,
     status: state => logic.status(state),
     encode: state => logic.encode(state),
     decode: bytes => logic.decode(bytes),
@@ -234,6 +261,34 @@ export function withCleanUp(actor: AnyActorLogic, source: Source): Source {
     canonical: (state, formats) => logic.canonical(state, formats),
     source: src => (src === 'item' ? item : logic.source(src)),
     sourceNames: logic.sourceNames,
+    items: {
+      failed: state => failedIn(logic.snapshot(state).context as Context).map(String),
+      resumeFailed: (state, context) => step(state, { type: 'event', event: { type: RESUME } }, context),
+    },
+  }
+}
+
+function isResumed(effect: Effect): effect is Extract<Effect, { type: 'spawn' }> {
+  return effect.type === 'spawn' && effect.input === RESUMED
+}
+
+function asResumed(effect: Effect): Effect {
+  return isResumed(effect) ? { ...effect, input: undefined, resumes: true } : effect
+}
+
+function failedIn({ results }: Context): number[] {
+  return results.flatMap((result, index) => (result?.status === 'rejected' ? [index] : []))
+}
+
+/**
+ * Lets a workflow wait for the clean-up of the items of an `each` that it stops: the machine asks its children to end, and
+ * ends after them, with the error of a clean-up if one failed.
+ */
+function withCleanUp(logic: ActorLogic): ActorLogic {
+  const contextOf = (state: unknown) => logic.snapshot(state).context as Context | undefined
+  const isCancelled = (state: unknown) => contextOf(state)?.isCancelled === true
+  return {
+    ...logic,
     isCancelled,
     cancel(state, context) {
       if (isCancelled(state)) return { state, effects: [], handled: false }
@@ -259,8 +314,6 @@ export function withCleanUp(actor: AnyActorLogic, source: Source): Source {
         : step
     },
   }
-  rememberMachine(cancellable, actor as AnyStateMachine)
-  return { ...source, logic: cancellable }
 }
 
 function ended({ results, ended }: Context, { actorId }: Ended, result: PromiseSettledResult<unknown>) {

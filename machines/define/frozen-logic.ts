@@ -36,6 +36,7 @@ class FrozenLogic implements ActorLogic {
   readonly cancel?: ActorLogic['cancel'] & {}
   readonly isCancelled?: ActorLogic['isCancelled'] & {}
   readonly refusal?: ActorLogic['refusal'] & {}
+  readonly items: ActorLogic['items']
 
   constructor(logic: ActorLogic) {
     this.#logic = logic
@@ -45,6 +46,7 @@ class FrozenLogic implements ActorLogic {
     this.snapshot = state => logic.snapshot(state)
     this.source = src => logic.source(src)
     this.canonical = (state, formats) => logic.canonical(state, formats)
+    this.items = logic.items
     if (logic.cancel !== undefined) this.cancel = (state, context) => logic.cancel!(state, context)
     if (logic.isCancelled !== undefined) this.isCancelled = state => logic.isCancelled!(state)
     if (logic.refusal !== undefined) this.refusal = logic.refusal.bind(logic)

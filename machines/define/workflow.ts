@@ -39,7 +39,7 @@ import {
   IGNORED_NAMES,
   type SchemaOptions,
 } from './define-actor.js'
-import { withCleanUp } from './each.js'
+import { eachInWorkflow } from './each.js'
 import type { OldSnapshot } from './migration.js'
 import { Problems } from './problems.js'
 
@@ -305,7 +305,7 @@ function sourceIn(type: string, name: string, actor: AnyActorLogic | AnyDefiniti
       'InvalidDefinition',
       `workflow '${type}': actors.${name}: expected an actor, found ${typeof actor}`,
     )
-  return withCleanUp(actor as AnyActorLogic, sourceOf(type, name, actor as AnyActorLogic, machineLogic))
+  return eachInWorkflow(actor as AnyActorLogic, sourceOf(type, name, actor as AnyActorLogic, machineLogic))
 }
 
 function logicOf([name, actor]: [string, AnyActorLogic | AnyDefinition]): [string, unknown] {

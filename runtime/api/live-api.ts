@@ -7,7 +7,13 @@ import type { AuditView } from '../../actors/contract/audit.js'
 import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import type { DefinitionView } from '../../actors/contract/definition.js'
-import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '../../actors/contract/problems.js'
+import type {
+  ProblemMember,
+  ProblemsReply,
+  RetryPreview,
+  StateCount,
+  Suggestions,
+} from '../../actors/contract/problems.js'
 import type { LeasedTask, ReportResult } from '../../actors/contract/queues.js'
 import type { Finding, SystemView } from '../../actors/contract/system.js'
 import type { Timeline } from '../../actors/contract/timeline.js'
@@ -58,13 +64,14 @@ import {
   submitInOrder,
   submitWithin,
 } from '../client/handle/sending.js'
-import type { CommittedState } from '../client/handle/service.js'
+import { type CommittedState, STORED } from '../client/handle/service.js'
 import { changesOf } from '../client/handle/states.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '../engine/step/until.js'
 import { appliedIf } from '../features/batches/apply-if.js'
 import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features/queues/worker-verbs.js'
+import { Retries } from '../shard/retry/retries.js'
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
 import { storedSystem } from '../system/shard-system.js'
@@ -88,6 +95,8 @@ export interface LiveDeps {
   readonly eraseCopies?: (root: Address, position: number) => Promise<void>
   /** In a cluster: serves `doctor` for all of it. */
   readonly checkCluster?: Api['doctor']
+  /** In a cluster: reaches the owners of other shards. */
+  readonly owners?: Pick<Api, 'prepareResume'>
   /** Why the runtime accepts no commands, if so. */
   readonly trouble?: () => string | undefined
   /** The shard as it runs now. */
@@ -109,10 +118,17 @@ export interface About {
 export class LiveApi implements Api {
   readonly #deps: LiveDeps
   readonly #storedSystem: () => Promise<SystemView>
+  readonly #retries: Retries
 
   constructor(deps: LiveDeps) {
     this.#deps = deps
     const { service } = deps
+    this.#retries = new Retries({
+      service,
+      history: () => service.history,
+      format: () => deps.shard().host.format,
+      owners: () => deps.owners ?? this,
+    })
     this.#storedSystem = storedSystem({
       journal: () => service.journal,
       now: () => service.clock.now(),
@@ -188,7 +204,8 @@ export class LiveApi implements Api {
 
   async tell(request: Input<'tell'>): Promise<TellReply> {
     const to = this.#recipient(request)
-    return this.#tellReply(await submitInOrder(to, messageCommand(to, request.event, request)))
+    const command = messageCommand(to, request.event, request)
+    return this.#tellReply(await submitInOrder(to, command, request.holdIfFailed ? STORED : undefined))
   }
 
   async ask(request: Input<'ask'>): Promise<AskReply> {
@@ -205,13 +222,17 @@ export class LiveApi implements Api {
   async #applied(
     to: Recipient,
     command: () => StartCommand | MessageCommand | Promise<StartCommand | MessageCommand>,
-    { until, ...waitLimits }: Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>,
+    {
+      until,
+      holdIfFailed,
+      ...waitLimits
+    }: Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal' | 'holdIfFailed'>,
   ): Promise<{ readonly applied: AppliedCommand; readonly committed: CommittedState }> {
     const began = to.service.clock.elapsed()
     const matches = until === undefined ? undefined : matchesUntil(to.address, until)
     const of = until === undefined ? undefined : this.#versioned(to)
     if (until !== undefined && of !== undefined) assertKnownState(to.address, until, of)
-    const applied = await submitWithin(to, command(), waitLimits)
+    const applied = await submitWithin(to, command(), waitLimits, holdIfFailed ? STORED : undefined)
     if (matches === undefined || matches(applied.snapshot)) return { applied, committed: applied }
     const condition = {
       toSnapshot: (committed: CommittedState) => committed,
@@ -267,7 +288,15 @@ export class LiveApi implements Api {
   }
 
   async applyIf(request: Input<'applyIf'>): Promise<BatchOutcome> {
-    return appliedIf(() => this.#root(request.address), this.#deps.service, request)
+    return appliedIf(() => this.#root(request.address), this.#deps.service, this.#retries, request)
+  }
+
+  async previewRetry({ address }: Input<'previewRetry'>): Promise<RetryPreview> {
+    return this.#retries.preview(this.#root(address).address)
+  }
+
+  async prepareResume(request: Input<'prepareResume'>): Promise<RetryPreview> {
+    return this.#retries.prepareStarted(request)
   }
 
   async reset(request: Input<'reset'>): Promise<AskReply> {

@@ -10,6 +10,7 @@ import type { BlobStore } from '../../actors/ports/blobs.js'
 import { forwardingApi } from '../api/common/forwarding-api.js'
 import { type ControlApi, controlApi } from '../api/control/control-api.js'
 import type { HandlerDeps, Health } from '../api/http/handler.js'
+import type { SubmitUntil } from '../client/handle/service.js'
 import type { LocalClient } from '../client/local-client.js'
 import { assertCompatibleDefinitions, RemoteClient } from '../client/remote/remote-client.js'
 import { type RemoteDeps, RemoteService } from '../client/remote/remote-service.js'
@@ -101,9 +102,9 @@ function ownerApi(ownership: Ownership<Owner>, control: ControlApi): RemoteApi {
     get submit() {
       const { owner } = ownership
       if (!(owner instanceof EmbeddedRuntime)) return undefined
-      return async (command: Command) => ({
+      return async (command: Command, until?: SubmitUntil) => ({
         durability: 'disk' as const,
-        ...(await owner.service.submit(command)),
+        ...(await owner.service.submit(command, until)),
       })
     },
   }

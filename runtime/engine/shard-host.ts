@@ -186,6 +186,10 @@ export class ShardHost {
   }
 
   /** Whether nothing waits to be stepped. Activities may still run. */
+  get format(): number {
+    return this.#options.format?.() ?? CURRENT_FORMAT
+  }
+
   get isIdle(): boolean {
     return !this.#turning && this.#inFlightCommit === undefined && this.#open === undefined && !this.#hasMore
   }
@@ -357,7 +361,7 @@ export class ShardHost {
 
   #deps(now: number, observer: BatchObserver | undefined): BatchDeps {
     const { bindings, limits, journal, time, isHere, deploy } = this.#options
-    const format = this.#options.format?.() ?? CURRENT_FORMAT
+    const { format } = this
     const stamp = time === 'event' ? Number.NEGATIVE_INFINITY : now
     const baseState = baseStateOf(this.#inFlightCommit, { base: this.#base, instances: this.cache, journal })
     const before = { lostAttempts: this.#lostAttempts, poisonLetters: this.#poisonDetector.poisonLetters }

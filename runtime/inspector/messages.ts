@@ -138,6 +138,7 @@ function operationEvent(order: Extract<Command, { kind: 'operator' }>['order']):
     case 'quarantine':
     case 'release':
     case 'reset':
+    case 'resume':
     case 'fork':
     case 'upgrade':
       return { ...requestOf(order), type: `$${order.type}` }

@@ -34,7 +34,13 @@ import {
 } from '../api/common/views.js'
 import { resumedEvents } from '../client/handle/resumed-events.js'
 import { SendOrder } from '../client/handle/send-order.js'
-import type { ActorService, CommittedState, Watch } from '../client/handle/service.js'
+import {
+  type ActorService,
+  type CommittedState,
+  STORED,
+  type SubmitUntil,
+  type Watch,
+} from '../client/handle/service.js'
 import type { ShardHost } from '../engine/shard-host.js'
 import { BlobGate } from '../engine/shared/blobs.js'
 import type { FollowedStep } from '../engine/shared/followers.js'
@@ -47,6 +53,7 @@ import type { Load } from '../observe/load.js'
 import type { Tracing } from '../observe/tracing.js'
 import { eraseActor } from './erasure.js'
 import { journalEvents } from './journal-events.js'
+import type { History } from './retry/last-steps.js'
 import { OwnerRevisions } from './revisions.js'
 
 /** Rounds of the event loop between two time slices of a scan while there are commands to step. */
@@ -126,23 +133,27 @@ export class ShardService implements ActorService {
     return this.#deps.mintId()
   }
 
-  submit(command: Command): Promise<AppliedCommand> {
+  submit(command: Command, until?: SubmitUntil): Promise<AppliedCommand> {
     const { tracing } = this.#deps
-    if (tracing !== undefined) return tracing.sending(command, traced => this.#submit(traced))
-    if (command.trace === undefined) return this.#submit(command)
+    const holdIfFailed = until === STORED
+    if (tracing !== undefined) return tracing.sending(command, traced => this.#submit(traced, holdIfFailed))
+    if (command.trace === undefined) return this.#submit(command, holdIfFailed)
     // Without tracing the context is not stored.
     const { trace: _, ...untraced } = command
-    return this.#submit(untraced)
+    return this.#submit(untraced, holdIfFailed)
   }
 
-  #submit(command: Command): Promise<AppliedCommand> {
-    return this.#blobGate.delays(command) ? this.#submitAfterBlobs(command) : this.#submitNow(command)
+  #submit(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
+    return this.#blobGate.delays(command)
+      ? this.#submitAfterBlobs(command, holdIfFailed)
+      : this.#submitNow(command, holdIfFailed)
   }
 
-  async #submitAfterBlobs(command: Command): Promise<AppliedCommand> {
+  async #submitAfterBlobs(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
     const { host } = this.#open()
     // After a restart the blobs would no longer be pinned.
-    const submit = (stored: Command) => (host.isOver ? Promise.reject(host.refusal) : this.#submitNow(stored))
+    const submit = (stored: Command) =>
+      host.isOver ? Promise.reject(host.refusal) : this.#submitNow(stored, holdIfFailed)
     try {
       return await this.#blobGate.send(command, this.blobs, submit, stored =>
         awaitSchemas(stored, this.#deps.bindings, false),
@@ -158,8 +169,8 @@ export class ShardService implements ActorService {
     return blobs ?? journal.blobs
   }
 
-  #submitNow(command: Command): Promise<AppliedCommand> {
-    return this.#offer(command, outcome => 'applied' in outcome && outcome.applied)
+  #submitNow(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
+    return this.#offer(command, outcome => 'applied' in outcome && outcome.applied, holdIfFailed)
   }
 
   /**
@@ -187,6 +198,7 @@ export class ShardService implements ActorService {
   #offer<Receipt>(
     command: Command,
     pick: (outcome: Extract<CommandOutcome, { ok: true }>) => Receipt | false,
+    holdIfFailed = false,
   ): Promise<Receipt> {
     const { host, inbox } = this.#deps.shard()
     return new Promise((resolve, reject) => {
@@ -195,6 +207,7 @@ export class ShardService implements ActorService {
       inbox.offer({
         command,
         bytes: encodedLength(command),
+        holdIfFailed,
         settle: outcome => {
           const picked = outcome.ok && pick(outcome)
           if (picked !== false) resolve(picked)
@@ -411,6 +424,19 @@ export class ShardService implements ActorService {
       await this.#turn()
       for (let turns = 1; turns < TURNS_BETWEEN_SLICES && !this.#open().host.isIdle; turns++)
         await this.#turn()
+    }
+  }
+
+  /** For reading what actors have done. @throws UnavailableError once the journal is closed */
+  get history(): History {
+    const { bindings, limits, clock } = this.#deps
+    return {
+      journal: this.journal,
+      bindings,
+      limits,
+      instance: address => this.#open().host.cache.get(address, clock.now()),
+      instanceAt: (address, seq) => this.#instanceAt(address, seq),
+      entries: (address, after, limit) => this.entries(address, after, limit),
     }
   }
 

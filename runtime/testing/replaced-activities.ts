@@ -63,6 +63,7 @@ function logicWith(logic: ActorLogic, activities: ActivityReplacements): ActorLo
     canonical: (state, formats) => logic.canonical(state, formats),
     source: src => sourceWith(logic.source(src), activities[src], activities),
     sourceNames: logic.sourceNames,
+    items: logic.items,
     cancel: logic.cancel?.bind(logic),
     isCancelled: logic.isCancelled?.bind(logic),
     refusal: logic.refusal?.bind(logic),

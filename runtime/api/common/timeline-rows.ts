@@ -42,6 +42,7 @@ const BOOKKEEPING: ReadonlySet<Operation['type']> = new Set([
   'beat',
   'away',
   'watch',
+  'prepareResume',
 ])
 const IN_PROGRESS: ReadonlySet<Task['state']> = new Set(['ready', 'started', 'elsewhere', 'asked', 'linked'])
 const STOP_CODES: ReadonlySet<string | undefined> = new Set(['Stopped', 'Terminated'])

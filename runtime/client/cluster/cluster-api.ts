@@ -92,7 +92,7 @@ export type ClusterApi = RemoteApi &
     describeShards(): Promise<Description[]>
   }
 
-type Waiting = Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>
+type Waiting = Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal' | 'holdIfFailed'>
 
 /** A restore point that does not fit a message is left out. The shard's owner then reads it, since a reply may have several parts. */
 async function forkAt(
@@ -166,10 +166,12 @@ function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardReque
       wire.command(command, {
         timeoutMs: limits.askTimeoutMs,
         isBare: true,
-        ...(typeof until === 'string' ? { until } : { acceptsHold: until !== undefined }),
+        ...(typeof until === 'string'
+          ? { until }
+          : { acceptsHold: until !== undefined, holdIfFailed: until !== undefined }),
       }),
     start: request => applied(toStartCommand(identified(request)), request),
-    tell: request => applied(toMessageCommand(identified(request))),
+    tell: request => applied(toMessageCommand(identified(request)), { holdIfFailed: request.holdIfFailed }),
     ask: request => applied(toMessageCommand(identified(request)), request),
     call: async request => {
       const { signal, timeoutMs = limits.askTimeoutMs } = request
@@ -185,14 +187,19 @@ function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardReque
 /** Sends a command. If its reply came before the awaited state, the actor's states are followed from there. */
 async function sendAndWait(
   command: Command,
-  { until, signal, timeoutMs }: Waiting,
+  { until, signal, timeoutMs, holdIfFailed }: Waiting,
   { wire, limits, requests }: { wire: ClusterWire; limits: Limits; requests: ShardRequests },
 ): Promise<StartReply> {
   const waitMs = timeoutMs ?? limits.askTimeoutMs
   const endsAt = wire.clock.elapsed() + waitMs
   // Refuses a malformed condition before the command is sent.
   if (until !== undefined) matchesUntil(command.target, until)
-  const options = { timeoutMs: waitMs, ...(until !== undefined && { until }), ...(signal && { signal }) }
+  const options = {
+    timeoutMs: waitMs,
+    holdIfFailed,
+    ...(until !== undefined && { until }),
+    ...(signal && { signal }),
+  }
   const reply = replyOf(command.target, await wire.command(command, options))
   if (until === undefined) return reply
   const states = statesOf(wire, limits, requests)

@@ -86,7 +86,8 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   /**
    * Resolves once the command's commit is durable.
    * @param until a state's path, `#tag` or `done` that the caller waits for. The result may then come later, with the first state at or after
-   * the command that matches; the caller must check. With `STORED`, a command that a cluster holds rejects with `CommandHeldError`.
+   * the command that matches; the caller must check. With `STORED`, a command that a cluster holds rejects with `CommandHeldError`,
+   * and an actor that has failed keeps an event.
    * @throws PerdureError
    */
   submit(command: Command, until?: SubmitUntil): Promise<AppliedCommand & Pick<CommittedState, 'outline'>>

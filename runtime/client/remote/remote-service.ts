@@ -238,15 +238,15 @@ export class RemoteService implements ActorService {
     const { over } = this.#reconnecting
     if (over !== undefined) return Promise.reject(over)
     const { api, bindings } = this.#deps
-    if (api.submit === undefined) return this.#requested(command)
+    if (api.submit === undefined) return this.#requested(command, until === STORED || undefined)
     return api
       .submit(command, until)
       .then(applied => new RemoteApplied(command.target, applied, applied.snapshot, bindings))
   }
 
-  async #requested(command: Command): Promise<RemoteApplied> {
+  async #requested(command: Command, holdIfFailed: true | undefined): Promise<RemoteApplied> {
     const { api, bindings } = this.#deps
-    const reply = await callVerb(api, command, { timeoutMs: this.limits.askTimeoutMs })
+    const reply = await callVerb(api, command, { timeoutMs: this.limits.askTimeoutMs, holdIfFailed })
     return 'snapshot' in reply ? appliedIn(reply, bindings) : this.#terminated(command.target, reply)
   }
 

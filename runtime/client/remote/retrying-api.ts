@@ -43,6 +43,7 @@ const IDEMPOTENT: ReadonlySet<VerbName> = new Set([
   'report',
   'compact',
   'applyIf',
+  'prepareResume',
 ])
 
 export function retryingApi(deps: RetryingDeps): Api {

@@ -21,6 +21,7 @@ import type {
 import { IdMap } from '../../../actors/model/id-map.js'
 import { areLong, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
+import { isResumption } from '../../../actors/model/resumption.js'
 import { isRevision } from '../../../actors/model/revision.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
@@ -48,6 +49,7 @@ import {
 import { deadLetterFailure, type FailureReport, failuresIn } from './failure-report.js'
 import { type HeldForCode, type Target, withoutDeployFields } from './held-for-code.js'
 import {
+  holdIfFailed,
   holdIfQuarantined,
   isInRecord,
   isKept,
@@ -221,7 +223,7 @@ export class Batch {
     const expectsReply = delivery !== undefined && delivery.wantsNoReply !== true
     // A held command keeps its condition, which is checked again at the release.
     const taken = holdIfQuarantined(
-      application,
+      holdIfFailed(application, command, delivery, this.#stepAccess),
       given.onlyIf ? given : command,
       expectsReply,
       this.#stepAccess,
@@ -341,7 +343,8 @@ export class Batch {
       return reply(receipt(true))
     }
     const command = this.#announce(redrivenCommand(letter))
-    const { application, implicitStart } = this.#stepAgain(command)
+    const { application: stepped, implicitStart } = this.#stepAgain(command)
+    const application = holdIfFailed(stepped, command, undefined, this.#stepAccess)
     if (application.kind === 'refused') {
       this.#deps.observer?.stepped(command, application)
       return reply({ ok: false, error: application.error })
@@ -512,7 +515,12 @@ export class Batch {
     const isSuccessor = instance.record.incarnation === entry.position && entry.seq > 1
     const replaced = isSuccessor ? this.#before(entry.address)?.record : instance.record
     const { version, generation } = instance.record
-    if (isRevision(entry.command) || replaced?.version !== version || replaced.generation !== generation)
+    if (
+      isRevision(entry.command) ||
+      isResumption(entry.command) ||
+      replaced?.version !== version ||
+      replaced.generation !== generation
+    )
       this.#snapshots.add(entry.address)
     const before = this.instances.get(entry.address)
     if (before === undefined && areLong(partsOf(instance.record))) this.#keepPredecessor(instance.record)

@@ -24,6 +24,7 @@ import { holdCommand } from '../step/apply-command.js'
 import { carried } from '../step/carried-trace.js'
 import { shouldHold } from '../step/held-commands.js'
 import { findId } from '../step/recent-commands.js'
+import { isIgnored, noRoom, whenFailed } from '../step/undelivered.js'
 
 /** A refusal, not a failed step: the actor's definition or record is unavailable. */
 export function refusedBy(error: unknown, address: Address): Extract<Application, { kind: 'refused' }> {
@@ -101,6 +102,7 @@ const ENGINE_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
   'claim',
   'unclaim',
   'watch',
+  'resume',
 ])
 
 /** Whether the engine regenerates this command from the record, so that it needs no dead letter. */
@@ -132,10 +134,11 @@ function attemptOf(command: Command): InvocationToken | undefined {
   return command.kind === 'operator' && command.order.type === 'beat' ? command.order.token : undefined
 }
 
-/** The token of the invocation that waits for this ask, watch or linked start. */
+/** The token of the invocation that waits for this ask, watch, linked start or resumed actor. */
 export function waitingToken(command: Command): InvocationToken | undefined {
   if (command.kind === 'message') return command.ask?.replyTo
-  if (command.kind === 'operator' && command.order.type === 'watch') return command.order.token
+  if (command.kind === 'operator' && (command.order.type === 'watch' || command.order.type === 'resume'))
+    return command.order.token
   return command.kind === 'start' ? command.link : undefined
 }
 
@@ -181,6 +184,31 @@ export function holdIfQuarantined(
   } catch {
     // The record would be too large.
     return application
+  }
+}
+
+/**
+ * Replaces the step of a command that a failed actor has ignored with an entry that holds the command, unless its sender is
+ * told that it was not handled. Returns other results unchanged.
+ */
+export function holdIfFailed(
+  application: Application,
+  command: Command,
+  delivery: Delivery | undefined,
+  access: StepAccess,
+): Application {
+  const before = isIgnored(application) ? access.before(command.target) : undefined
+  if (before?.record.status !== 'error') return application
+  const deps = access.deps()
+  const isOnlyStored =
+    delivery === undefined || delivery.wantsNoReply === true || delivery.holdIfFailed === true
+  const decided = whenFailed(before, command, isOnlyStored, deps)
+  if (decided !== 'hold') return decided ?? application
+  try {
+    return holdCommand(before, command, deps)
+  } catch {
+    // The record would be too large.
+    return noRoom(before.record)
   }
 }
 

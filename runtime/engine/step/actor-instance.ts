@@ -125,10 +125,11 @@ export function addedBytes(before: ActorInstance, after: ActorInstance, entry: J
 
 /** Bytes of the record's fields that may be large: state, timers, invocations and held commands. */
 export function recordBytesOf(
-  record: Pick<ActorRecord, 'timers' | 'invocations' | 'quarantine' | 'successor'> &
+  record: Pick<ActorRecord, 'timers' | 'invocations' | 'quarantine' | 'successor' | 'undelivered'> &
     Pick<RecordParts, 'state'>,
 ): number {
-  const { state, timers, invocations, quarantine, successor } = record
+  const { state, timers, invocations, quarantine, successor, undelivered } = record
+  if (undelivered !== undefined) return state.length + encode(undelivered).length
   if (successor !== undefined)
     return state.length + encode([timers, invocations, quarantine, successor]).length
   if (quarantine !== undefined) return state.length + encode([timers, invocations, quarantine]).length

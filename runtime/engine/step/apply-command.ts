@@ -23,9 +23,10 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, MessageCommand, StartCommand } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
-import { FIRST_FORMAT } from '../../../actors/model/formats.js'
+import { FIRST_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { EventStimulus } from '../../../actors/model/logic.js'
 import { isInstance } from '../../../actors/model/record.js'
+import { isResumption, type ResumptionCommand } from '../../../actors/model/resumption.js'
 import { isRevision, type RevisionCommand } from '../../../actors/model/revision.js'
 import { isReservedType, runDeterministically, withoutRecordedSteps } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
@@ -33,6 +34,7 @@ import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, sendResult } from './apply-effects.js'
 import { affects, applyOperation, isExternalCancel } from './apply-operation.js'
 import { applyResult, awaits } from './apply-result.js'
+import { resumed } from './apply-resume.js'
 import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
 import { childCreation, mayReopen, rootCreation } from './create-actor.js'
@@ -42,6 +44,7 @@ import { duringQuarantine, hold, isForSuccessor } from './held-commands.js'
 import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withoutId, withSentHash } from './recent-commands.js'
 import { isOwnTimer } from './timer-command.js'
+import { undeliveredAtStart } from './undelivered.js'
 
 export function applyCommand(
   before: ActorInstance | undefined,
@@ -50,6 +53,7 @@ export function applyCommand(
 ): Application {
   const repeated = before === undefined ? undefined : repetition(before, command, deps.olderId)
   if (repeated !== undefined) return repeated
+  if (isResumption(command)) return applyResumption(before, command, deps)
   if (isRevision(command)) return applyRevision(before, command, deps)
   if (before !== undefined && deps.format >= 5 && isForSuccessor(before.record, command))
     return holdCommand(before, command, deps)
@@ -83,6 +87,8 @@ export function applyCommand(
   if (refusal !== undefined) return { kind: 'refused', error: refusal }
   try {
     perform(draft, parsed)
+    if (before !== undefined && draft.isStartEntry)
+      draft.releaseUndelivered(undeliveredAtStart(before.record))
     complete(draft, deps)
   } catch (error) {
     return failed(of, command, at, deps, toTracedError(error))
@@ -161,6 +167,22 @@ function applyRevision(
     revised.draft.mayUse(4)
     complete(revised.draft, deps)
     return applied(before, revised.draft, revised.recorded, true)
+  } catch (error) {
+    return { kind: 'refused', error: refusalOf(command, error) }
+  }
+}
+
+function applyResumption(
+  before: ActorInstance | undefined,
+  command: ResumptionCommand,
+  deps: StepDeps,
+): Application {
+  if (before === undefined) return { kind: 'refused', error: new NotStartedError(command.target) }
+  try {
+    const step = { ...deps, at: stamp(before, command, deps), trace: command.trace, perform }
+    const draft = resumed(before, command.order, step)
+    complete(draft, deps)
+    return applied(before, draft, command, true)
   } catch (error) {
     return { kind: 'refused', error: refusalOf(command, error) }
   }
@@ -386,7 +408,9 @@ function applied(
   withDigest: boolean,
 ): Applied {
   const outcome = draft.handled ? 'applied' : 'unhandled'
-  remember(draft, command, undefined)
+  const isForFailed = before?.record.status === 'error' && command.kind === 'message'
+  // The sender may send the event again once the actor is retried.
+  if (!(isForFailed && draft.mayUse(FORMAT_OF.undeliveredCommands))) remember(draft, command, undefined)
   const instance = draft.finish()
   const value =
     before !== undefined && before.state === instance.state ? undefined : changedValue(before, instance)
@@ -398,7 +422,9 @@ function applied(
       : { address, seq, position, at, command: recorded, outcome, value }
   if (withDigest) entry.digest = stepDigest(draft)
   const endedIn =
-    draft.status === 'error' && before?.record.status !== 'error' ? endingError(draft, command) : undefined
+    draft.status === 'error' && (before?.record.status !== 'error' || isRetryOf(command))
+      ? endingError(draft, command)
+      : undefined
   if (endedIn !== undefined && draft.mayUse(5)) entry.error = endedIn
   return {
     kind: 'applied',
@@ -413,6 +439,11 @@ function applied(
     endedIn,
     failedAttempt: draft.failedAttempt,
   }
+}
+
+/** An actor may fail again in the step that resumes it. */
+function isRetryOf(command: Command): boolean {
+  return isResumption(command) && command.order.type !== 'prepareResume'
 }
 
 /** A start is recorded with its version, and a failed attempt with `retry` only if another one follows. */

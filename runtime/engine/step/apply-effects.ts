@@ -14,6 +14,7 @@ import type {
   Operation,
   Outcome,
 } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { itemIn, itemsOf, sizeOf, taskAt, withItem, withoutItem } from '../../../actors/model/large-record.js'
 import type { Effect, TaskSource } from '../../../actors/model/logic.js'
 import type { Child, Invocation, Task, Timer } from '../../../actors/model/record.js'
@@ -255,6 +256,7 @@ function spawn(
     throw new Error(`children nest deeper than ${draft.limits.childDepthMax}`)
   const epoch = nextEpoch(draft, effect.epoch)
   draft.children = withItem(draft.children, { id, src, epoch })
+  if (effect.resumes) return resumeChild(draft, { id, src, epoch })
   sendOperation(draft, id, {
     type: 'spawn',
     srcs,
@@ -264,6 +266,12 @@ function spawn(
     syncSnapshot,
     ...(place === undefined ? {} : { place }),
   })
+}
+
+/** Continues a child that a retry has prepared. */
+export function resumeChild(draft: Draft, { id, epoch }: Child): void {
+  draft.mayUse(FORMAT_OF.resume)
+  sendOperation(draft, id, { type: 'resume', token: draft.token(id, epoch, 0, 1) })
 }
 
 function sendOperation(draft: Draft, child: string, order: Operation): void {

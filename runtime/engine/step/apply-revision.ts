@@ -9,14 +9,8 @@ import {
   UnavailableError,
 } from '../../../actors/errors/errors.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
-import {
-  type ActorRecord,
-  childInstance,
-  type Invocation,
-  type Task,
-  type Timer,
-} from '../../../actors/model/record.js'
-import { Reference } from '../../../actors/model/reference.js'
+import type { OperatorCommand } from '../../../actors/model/command.js'
+import { type ActorRecord, childInstance, type Invocation, type Task } from '../../../actors/model/record.js'
 import {
   type RestorePoint,
   type RevisionCommand,
@@ -25,11 +19,11 @@ import {
 import { endingIn, type Relocated, relocateMachine, relocateWorkflow } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
-import { applyEffects, beginTask, startState, stop } from './apply-effects.js'
+import { applyEffects, stop } from './apply-effects.js'
 import { upgrade } from './apply-upgrade.js'
 import { Draft } from './draft.js'
-import { withKeyHashes } from './key-hashes.js'
-import { taskSource } from './policies.js'
+import { beginAgain, restoredTimer } from './restored-work.js'
+import { undeliveredAtReset } from './undelivered.js'
 
 type DraftStep = ConstructorParameters<typeof Draft>[1]
 
@@ -77,6 +71,7 @@ export function revise(
   // The owner has looked for a cancellation in the history, but one may have been applied since.
   if (deps.isReplay !== true && isCleaningUp(before) && !binding.logic.isCancelled?.(draft.state))
     throw cancellationInProgress(record, order.toSeq)
+  draft.releaseUndelivered(undeliveredAtReset(record))
   return { draft, recorded: command }
 }
 
@@ -97,7 +92,7 @@ export function cancellationInProgress({ address: actorId, link }: ActorRecord, 
   )
 }
 
-export function refusalOf({ target: actorId, order }: RevisionCommand, thrown: unknown): PerdureError {
+export function refusalOf({ target: actorId, order }: OperatorCommand, thrown: unknown): PerdureError {
   if (thrown instanceof PerdureError) return thrown
   const reason = toErrorValue(thrown).message
   const what = order.type === 'upgrade' ? `upgrade to version ${order.version}` : order.type
@@ -151,7 +146,7 @@ function restore(
     binding.behavior.kind === 'machine'
       ? relocateMachine(point.state, { from: point.address, to: now.address, instances })
       : { state: relocateWorkflow(point.state, point.address, now.address), relocate: value => value }
-  const { attributes: _, ...rest } = now
+  const { attributes: _, resumePoint: __, ...rest } = now
   const draft = new Draft(
     revive({ ...rest, version: point.version, status: point.status, state }, binding),
     step,
@@ -170,12 +165,18 @@ function restore(
     const epoch = epochOf(index)
     if (!('tasks' in one))
       return { type: 'spawn' as const, id: one.id, src: one.src, epoch, ...relocate(one.start!) }
-    rerun(draft, { ...relocate(one), epoch })
+    beginAgain(draft, { ...relocate(one), epoch, tasks: relocate(one.tasks).map(asNewCall) })
     return []
   })
   draft.addSize([draft.timers, draft.invocations])
   applyEffects(draft, spawns)
   return draft
+}
+
+/** Without what an earlier call has left in it, such as its idempotency key. */
+function asNewCall(task: Task): Task {
+  const { input, state } = task
+  return state === 'done' || state === 'failed' ? task : { input, attempt: 1, state }
 }
 
 /** The epochs of an actor's work that can continue in an earlier state: all, except what it has cancelled since. */
@@ -206,7 +207,9 @@ function assertMayRerun(
     'which was cancelled and is running its clean-up: choose another entry',
   )
   refuse(
-    again.filter(one => 'tasks' in one && one.tasks.some(({ state }) => state === 'linked')),
+    again.filter(
+      one => 'tasks' in one && one.tasks.some(({ state, resumes }) => state === 'linked' || resumes),
+    ),
     'which started an actor whose key cannot be started twice: choose another entry',
   )
   if (!rerun) refuse(again, "which would run a second time: choose another entry, or allow that with 'rerun'")
@@ -214,49 +217,4 @@ function assertMayRerun(
     again.filter(one => !('tasks' in one) && one.start === undefined),
     'a child whose input is no longer kept: choose another entry',
   )
-}
-
-/** A timer whose time has passed gets the time that it had left, or a reset could never undo a time-out. */
-function restoredTimer(
-  draft: Draft,
-  { leftMs, id, dueAt, event, to, instance }: RestorePoint['timers'][number],
-  relocate: Relocated['relocate'],
-): Timer {
-  const due = leftMs !== undefined && dueAt <= draft.at ? draft.at + leftMs : dueAt
-  const target = to === undefined ? undefined : relocate(new Reference(to, instance))
-  return {
-    number: ++draft.timer,
-    id,
-    // A timer whose step had failed is tried again.
-    dueAt: Number.isFinite(due) ? due : draft.at,
-    event: relocate(event),
-    position: draft.position,
-    ...(target !== undefined && { to: target.address }),
-    ...(target?.instance !== undefined && { instance: target.instance }),
-  }
-}
-
-/** Starts the unfinished tasks of an invocation from their first attempt. Finished items of an `each` keep their results. */
-function rerun(draft: Draft, { id, src, epoch, tasks, startedAt, deadlineAt }: Invocation): void {
-  if (tasks.length === 0) return applyEffects(draft, [{ type: 'invoke', id, src, epoch, input: [] }])
-  const source = taskSource(draft.binding.logic.source(src))!
-  const isBegun = ({ state }: Task): boolean => state !== 'done' && state !== 'failed' && state !== 'queued'
-  const invocation: Invocation = {
-    id,
-    src,
-    epoch,
-    position: draft.position,
-    startedAt: draft.at,
-    deadlineAt: draft.at + (deadlineAt - startedAt),
-    tasks: tasks.map(task =>
-      isBegun(task) ? { input: task.input, attempt: 1, state: startState(source, draft) } : withoutKey(task),
-    ),
-  }
-  const keyed = source.kind === 'activity' ? withKeyHashes(draft, invocation) : invocation
-  draft.invocations = [...draft.invocations, keyed]
-  for (const [index, task] of tasks.entries()) if (isBegun(task)) beginTask(draft, invocation, index, source)
-}
-
-function withoutKey({ key: _, ...task }: Task): Task {
-  return task
 }

@@ -107,7 +107,9 @@ export class Draft implements FormatGate {
   cancelled: string | undefined
   quarantine: Quarantine | undefined
   successor: readonly Command[] | undefined
-  /** Commands to step next: those held in quarantine once the actor is released, and those of its successor once it ends. */
+  undelivered: readonly Command[] | undefined
+  resumePoint: Uint8Array | undefined
+  /** Commands to step next: those that the actor has held in quarantine, for its successor, or since it failed. */
   released: readonly Command[] = NONE
   /** Effects of the step. Most steps have few kinds, so each list is allocated when it gets its first item. */
   effects: readonly Effect[] = NONE
@@ -191,6 +193,8 @@ export class Draft implements FormatGate {
       this.cancelled = record.cancelled
       this.quarantine = record.quarantine
       this.successor = record.successor
+      this.undelivered = record.undelivered
+      this.resumePoint = record.resumePoint
       this.#attributes = record.attributes
       this.#weight = of.weight
     } else {
@@ -308,6 +312,18 @@ export class Draft implements FormatGate {
     return this.#take(this.binding.logic.cancel!(this.state, this.context))
   }
 
+  /** Asks an `each` of children to resume those that have failed. Returns the effects, which the caller applies. */
+  resumeFailedItems(): readonly Effect[] {
+    return this.#take(this.binding.logic.items!.resumeFailed(this.state, this.context))
+  }
+
+  /** Steps these commands next, in place of those that were held since the actor failed. They stay if it still has failed. */
+  releaseUndelivered(commands: readonly Command[]): void {
+    if (this.status === 'error' && this.undelivered !== undefined) return
+    this.undelivered = undefined
+    if (commands.length > 0) this.released = [...commands, ...this.released]
+  }
+
   #take({ state, effects, isUntouched, thrown, logs, encoded }: Step<unknown>): readonly Effect[] {
     if (logs !== undefined) for (const line of logs) this.act({ address: this.address, line })
     this.thrown = thrown
@@ -384,12 +400,12 @@ export class Draft implements FormatGate {
   assertFits(): void {
     const { recordBytesMax } = this.limits
     if (this.#weight <= recordBytesMax) return
-    const { bytes: state, timers, invocations, quarantine, successor } = this
+    const { bytes: state, timers, invocations, quarantine, successor, undelivered } = this
     this.#weight = recordBytesOf({
       state,
       timers,
       invocations,
-      ...defined({ quarantine, successor }),
+      ...defined({ quarantine, successor, undelivered }),
     })
     if (this.#weight <= recordBytesMax || this.#weight <= recordBytesMax + this.#errorBytesMax(5)) return
     const isMostlyRecorded = state instanceof SplitBytes && 2 * state.head.length > this.#weight
@@ -482,6 +498,8 @@ export class Draft implements FormatGate {
     if (this.watchers.length > 0) record.watchers = this.watchers
     if (this.successor !== undefined) record.successor = this.successor
     if (this.hasOlderIds) record.hasOlderIds = true
+    if (this.undelivered !== undefined) record.undelivered = this.undelivered
+    if (this.resumePoint !== undefined) record.resumePoint = this.resumePoint
     return { record, state: this.state, binding: this.binding, weight: this.#weight }
   }
 

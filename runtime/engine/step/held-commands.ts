@@ -8,6 +8,8 @@
  * Successors: a parent may start a child at the address of one that is still running its clean-up. The new child starts
  * when the old one has ended. Until then the old record holds the `spawn` operation and the messages for the new child.
  *
+ * Failed actors: see undelivered.ts.
+ *
  * Invariants: holding a command runs none of the actor's logic; replaying the entries, including those with the outcome
  * `held`, gives the record.
  */
@@ -15,6 +17,7 @@
 import { QuarantinedError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { isCancellable } from '../../../actors/model/logic.js'
 import { type ActorRecord, isInstance } from '../../../actors/model/record.js'
 import type { ActorInstance, Binding } from './actor-instance.js'
@@ -71,13 +74,14 @@ export function shouldHold(
   return quarantine.held.length < limits.heldCommandsMax
 }
 
-/** Adds the command to the actor's record, for its release or its successor. @throws TooLargeError when the record would exceed its limit. */
+/** Adds the command to the actor's record, for its release, its successor or its retry. @throws TooLargeError when the record would exceed its limit. */
 export function hold(before: ActorInstance, command: Command, at: number, deps: StepDeps): Application {
   const draft = new Draft(before, { ...deps, at, trace: command.trace })
   const { attempts: _, ...kept } = command
-  const { quarantine, successor = [] } = before.record
+  const { quarantine, successor = [], undelivered = [] } = before.record
   if (isForSuccessor(before.record, command) && draft.mayUse(5)) draft.successor = [...successor, kept]
-  else draft.quarantine = { ...quarantine!, held: [...quarantine!.held, kept] }
+  else if (quarantine !== undefined) draft.quarantine = { ...quarantine, held: [...quarantine.held, kept] }
+  else if (draft.mayUse(FORMAT_OF.undeliveredCommands)) draft.undelivered = [...undelivered, kept]
   draft.addSize(kept)
   // The result is now stored in the record, so the attempt must not run again.
   if (command.kind === 'result') parkResult(draft, command.token)

@@ -35,6 +35,13 @@ export function startLinked(
   const invocation = invocationIn(draft.invocationsById, { id, epoch })!
   const task = taskAt(invocation, index)!
   const link = draft.token(id, epoch, index, task.attempt)
+  if (task.resumes) {
+    const { address: sender, at } = draft
+    const { address: target } = task.input as LinkedActor
+    replaceTask(draft, invocation, index, { input: task.input, attempt: task.attempt, state: 'linked' })
+    const order = { type: 'resume', token: link } as const
+    return draft.send({ kind: 'operator', commandId: draft.mintCommandId(), sender, target, at, order })
+  }
   try {
     const { key, input, cancel } = requestIn(task.input)
     assertNames(draft, START_NAMES, task.input)

@@ -4,6 +4,7 @@ import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { NotStartedError } from '../../../actors/errors/errors.js'
 import { endCommand, messageCommand, type Recipient } from '../../client/handle/sending.js'
 import { ConditionNotMetError } from '../../engine/commit/conditions.js'
+import type { Retries } from '../../shard/retry/retries.js'
 import type { OwnerRevisions } from '../../shard/revisions.js'
 import type { ShardService } from '../../shard/shard-service.js'
 import { retriedMember } from './retry-problem.js'
@@ -11,11 +12,13 @@ import { retriedMember } from './retry-problem.js'
 export async function appliedIf(
   recipient: () => Recipient,
   service: ShardService,
+  retries: Retries,
   request: Input<'applyIf'>,
 ): Promise<BatchOutcome> {
   const { problem } = request
   try {
-    if (problem !== undefined) return await retriedMember({ ...request, problem }, service, recipient)
+    if (problem !== undefined)
+      return await retriedMember({ ...request, problem }, service, retries, recipient)
     return (await isHandled(recipient(), service.revisions, request)) ? 'applied' : 'unhandled'
   } catch (error) {
     if (error instanceof ConditionNotMetError) return 'skipped'

@@ -7,10 +7,10 @@ import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
-import type { JournalEntry } from '../../../actors/model/commit.js'
 import { kindOfProblem, type Occurrence } from '../../../actors/model/problem.js'
 import { messageCommand, type Recipient } from '../../client/handle/sending.js'
 import { rememberedCommand } from '../../engine/step/recent-commands.js'
+import type { Retries } from '../../shard/retry/retries.js'
 import type { ShardService } from '../../shard/shard-service.js'
 
 const PAGE_LETTERS = 100
@@ -27,12 +27,13 @@ interface Retry {
 export async function retriedMember(
   retry: Retry,
   service: ShardService,
+  retries: Retries,
   recipient: () => Recipient,
 ): Promise<BatchOutcome> {
   const { problem, id, address, caller } = retry
   const kind = kindOfProblem(problem)
   const members = await membersAt(retry, service)
-  if (kind === 'failed') return resetBeforeFailure(retry, members[0], service, recipient())
+  if (kind === 'failed') return resumed(retry, members.length > 0, service, retries, recipient())
   if (members.length === 0) return 'missing'
   if (kind === 'deadLetter') await redrive(members, service, caller)
   else
@@ -77,41 +78,32 @@ async function redrive(
   if (failure !== undefined) throw failure
 }
 
-/** Resets to the entry before the failure, so that the failed activity or timer runs again. An event is sent again. */
-async function resetBeforeFailure(
+async function resumed(
   { id, address, caller }: Retry,
-  member: Occurrence | undefined,
+  isMember: boolean,
   service: ShardService,
+  retries: Retries,
   to: Recipient,
 ): Promise<BatchOutcome> {
-  const entryAt = (seq: number) => service.journal.entries(address, seq - 1, 1).find(one => one.seq === seq)
   const done = rememberedCommand(service, address, id)
-  const reset = done && entryAt(done.seq)?.command
-  const seq = reset?.kind === 'operator' && reset.order.type === 'reset' ? reset.order.toSeq + 1 : member?.seq
-  if (seq === undefined) return 'missing'
-  const entry = seq > 0 ? entryAt(seq) : undefined
-  if (done === undefined) {
-    const why = whyNoReset(entry)
-    if (why !== undefined) throw notRetried(address, why)
-    const request = { address, id, caller, toSeq: seq - 1, rerun: true, reason: `retried by ${id}` }
-    await service.revisions.reset(request, { status: 'error' })
-  }
-  if (entry?.command.kind === 'message')
-    await service.submit(await messageCommand(to, entry.command.event, { id: `${id}/event`, caller }))
+  if (done !== undefined) await completeReleasedRetry({ id, caller }, done.seq, service, to)
+  else if (isMember) await retries.resume(address, id, caller)
+  else return 'missing'
   return 'applied'
 }
 
-function whyNoReset(entry: JournalEntry | undefined): string | undefined {
-  if (entry === undefined) return 'the entry in which it failed is not kept here'
-  const { command, seq } = entry
-  if (command.kind === 'start' || command.kind === 'operator')
-    return `it failed in its ${command.kind === 'start' ? 'start' : command.order.type}, entry ${seq}`
-  if (command.kind === 'result' && command.outcome.status !== 'error')
-    return `it failed in entry ${seq} after '${command.token.id}' had succeeded, which a reset would run again`
-  return undefined
-}
-
-function notRetried(actorId: Address, why: string): PerdureError {
-  const message = `${actorId} was not retried: ${why}. Read its history, and choose an entry for 'reset'`
-  return new PerdureError('NotHandled', message, { actorId })
+/** Before format 6 a retry was a plain reset, followed by the event on which the actor had failed. @param seq of the reset */
+async function completeReleasedRetry(
+  { id, caller }: Pick<Retry, 'id' | 'caller'>,
+  seq: number,
+  service: ShardService,
+  to: Recipient,
+): Promise<void> {
+  const commandAt = (at: number) =>
+    service.journal.entries(to.address, at - 1, 1).find(one => one.seq === at)?.command
+  const reset = commandAt(seq)
+  if (reset?.kind !== 'operator' || reset.order.type !== 'reset' || reset.order.end !== undefined) return
+  const failed = commandAt(reset.order.toSeq + 1)
+  if (failed?.kind === 'message')
+    await service.submit(await messageCommand(to, failed.event, { id: `${id}/event`, caller }))
 }

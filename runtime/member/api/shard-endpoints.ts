@@ -34,7 +34,7 @@ import { MemberActors } from './member-actors.js'
 export interface ShardEndpointsDeps {
   readonly client: ClusterClient
   /** Of the whole cluster. */
-  readonly api: Pick<Api, 'doctor' | 'restorePoint'>
+  readonly api: Pick<Api, 'doctor' | 'restorePoint' | 'prepareResume'>
   readonly bindings: Bindings
   readonly about: About
   readonly clock: Clock
@@ -72,6 +72,7 @@ export class ShardEndpoints {
       startedAt,
       durability,
       eraseCopies: this.#deps.eraseCopies,
+      owners: this.#deps.api,
       checkCluster: () => this.#deps.api.doctor(),
       shard: () => shard,
     })

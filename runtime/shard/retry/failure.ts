@@ -1,0 +1,126 @@
+/**
+ * Finds the step in which a failure reached an actor, and checks that the steps from there on can be undone: they must
+ * not have done anything outside, such as a compensation.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import type { Command, ResultCommand } from '../../../actors/model/command.js'
+import { invocationIn, itemIn, partsOf } from '../../../actors/model/large-record.js'
+import type { ActorRecord, Invocation } from '../../../actors/model/record.js'
+import type { Waiter } from '../../../actors/model/resumption.js'
+import { endingIn } from '../../../machines/index.js'
+import type { ActorInstance } from '../../engine/step/actor-instance.js'
+import { taskSource } from '../../engine/step/policies.js'
+import type { ReplayedStep } from './last-steps.js'
+
+/**
+ * The index of the step that began the failure of an actor. That is where it got the error that it ended with, the earliest
+ * such step that can be undone. If it got no such error, it is the last step that did more than wait for stopped work.
+ */
+export function failingStep(steps: readonly ReplayedStep[], ended: ActorInstance): number {
+  const causes = causesOf(toErrorValue(ended.binding.logic.snapshot(ended.state).error))
+  const isCause = ({ name, message }: ErrorValue) =>
+    causes.some(cause => cause.name === name && cause.message === message)
+  const matching = [...steps.keys()].filter(index => errorsGiven(steps, index).some(isCause))
+  const undoable = matching.find(index => whyNotUndone(steps.slice(index), ended.record) === undefined)
+  return (
+    undoable ??
+    matching.at(-1) ??
+    Math.max(
+      0,
+      steps.findLastIndex(step => !endsStoppedWork(step)),
+    )
+  )
+}
+
+function causesOf(error: ErrorValue): ErrorValue[] {
+  const cause = error.cause as ErrorValue | null | undefined
+  return typeof cause === 'object' && cause !== null ? [error, ...causesOf(cause)] : [error]
+}
+
+/** The errors that a step has given to the actor's code: that of an invocation or a child, or those of the items of an `each`. */
+function errorsGiven(steps: readonly ReplayedStep[], index: number): readonly ErrorValue[] {
+  const step = steps[index]!
+  const result = resultIn(step)
+  if (result === undefined || step.before === undefined) return []
+  const { token, outcome } = result
+  const own = outcome.status === 'error' ? [outcome.error] : []
+  const invocation = invocationOf(step)
+  if (invocation === undefined) return [...own, ...failedItemsOf(step)]
+  // The last step is not judged by its replay, since the code may have been corrected.
+  const continues = index < steps.length - 1 && invocationIn(partsOf(step.after!.record).invocations, token)
+  if (continues) return []
+  return [...own, ...invocation.tasks.flatMap(({ state, error }) => (state === 'failed' ? [error!] : []))]
+}
+
+/** The errors in the result of an `each` of children. */
+export function failedItemsOf(step: ReplayedStep): readonly ErrorValue[] {
+  const result = resultIn(step)
+  if (result?.outcome.status !== 'done' || step.before === undefined) return []
+  const child = itemIn(partsOf(step.before.record).children, result.token.id)
+  const source = child && step.before.binding.logic.source(child.src)
+  if (source?.kind !== 'child' || source.logic.items === undefined) return []
+  const items = result.outcome.output as readonly PromiseSettledResult<unknown>[]
+  return items.flatMap(item => (item.status === 'rejected' ? [toErrorValue(item.reason)] : []))
+}
+
+function endsStoppedWork(step: ReplayedStep): boolean {
+  const result = resultIn(step)
+  if (result === undefined || step.before === undefined) return false
+  if (result.outcome.status === 'error' && result.outcome.isOfCleanUp === true) return false
+  return endingIn(step.before.record.state).includes(result.token.id)
+}
+
+/** The end of an attempt, an invocation or a child that the step has applied. */
+export function resultIn({ entry: { command, outcome } }: ReplayedStep): ResultCommand | undefined {
+  const isApplied = outcome === 'applied' || outcome === 'unhandled'
+  return isApplied && command.kind === 'result' && command.outcome.status !== 'snapshot' ? command : undefined
+}
+
+export function invocationOf({ entry: { command }, before }: ReplayedStep): Invocation | undefined {
+  if (command.kind !== 'result' || before === undefined) return undefined
+  return invocationIn(partsOf(before.record).invocations, command.token)
+}
+
+/** Whether the command asks an actor to end, and its waiter has sent it in a step that the retry undoes. */
+export function isUndoneStop(command: Command, waiter: Waiter | undefined): boolean {
+  if (waiter === undefined || command.kind !== 'operator') return false
+  if (command.order.type !== 'stop' && command.order.type !== 'cancel') return false
+  // The id of a command from an actor names the entry that has sent it.
+  const prefix = `${waiter.address}.${waiter.incarnation}.`
+  const { commandId } = command
+  return commandId.startsWith(prefix) && Number.parseInt(commandId.slice(prefix.length), 10) > waiter.seq
+}
+
+/** @param undone the step that the failure reached the actor in, and those up to its end */
+export function whyNotUndone(undone: readonly ReplayedStep[], ended: ActorRecord): string | undefined {
+  const epoch = undone[0]!.before?.record.epoch ?? Number.POSITIVE_INFINITY
+  const later = undone.slice(1)
+  const success = later.find(step => isSuccess(step, epoch))
+  if (success !== undefined)
+    return `'${resultIn(success)!.token.id}' had succeeded after the failure, in entry ${success.entry.seq}`
+  if (ended.epoch > epoch) {
+    const begun = later.map(resultIn).find(result => result !== undefined && result.token.epoch > epoch)
+    return `${begun ? `'${begun.token.id}'` : 'a step'} began after the failure, and may have taken effect`
+  }
+  for (const { entry, sends, after, differs } of undone) {
+    // Corrected code sends what the failed step did not.
+    const isCorrected = entry === undone.at(-1)!.entry && (differs || after?.record.status !== ended.status)
+    const sent = isCorrected ? undefined : sends.find(({ kind }) => kind === 'message' || kind === 'start')
+    if (sent === undefined) continue
+    const what = sent.kind === 'message' ? `'${sent.event.type}' was sent to` : 'it started'
+    return `${what} ${sent.target} after the failure, in entry ${entry.seq}`
+  }
+  return undefined
+}
+
+/** Children and started actors that ran at the failure are judged by their own histories. @param epoch the last one before the failure */
+function isSuccess(step: ReplayedStep, epoch: number): boolean {
+  const result = resultIn(step)
+  if (result?.outcome.status !== 'done') return false
+  if (result.token.epoch > epoch) return true
+  const invocation = invocationOf(step)
+  if (invocation === undefined || invocation.tasks.length === 0) return false
+  return taskSource(step.before!.binding.logic.source(invocation.src))?.kind !== 'start'
+}

@@ -1,0 +1,123 @@
+/** Replays the entries of an actor that lead up to its end, with the state before each. */
+
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import type { ActorInstance } from '../../engine/step/actor-instance.js'
+import { replay } from '../../engine/step/apply-command.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import { pinned } from '../../engine/step/history.js'
+
+export interface History {
+  readonly journal: Journal
+  readonly bindings: Bindings
+  readonly limits: Limits
+  /** As last committed. */
+  instance(address: Address): ActorInstance | undefined
+  instanceAt(address: Address, seq: number): Promise<ActorInstance | undefined>
+  entries(address: Address, after: number, limit?: number): AsyncIterable<JournalEntry>
+}
+
+export interface ReplayedStep {
+  readonly entry: JournalEntry
+  /** Undefined for the actor's first entry. */
+  readonly before: ActorInstance | undefined
+  readonly after: ActorInstance | undefined
+  readonly sends: readonly Command[]
+  /** Whether today's code does something else in this step than was recorded. */
+  readonly differs: boolean
+}
+
+/** The actor is left as it is. */
+export class NotResumable extends PerdureError {
+  readonly reason: string
+
+  constructor(actorId: Address, reason: string) {
+    super(
+      'NotHandled',
+      `${actorId} was not retried: ${reason}. Read its history, and choose an entry for 'reset'`,
+      {
+        actorId,
+      },
+    )
+    this.reason = reason
+  }
+}
+
+/** How far before its end the failure of an actor is looked for. */
+const STEPS_MAX = 200
+const PAGE_ENTRIES = 64
+
+/** The steps up to the one that ended the actor, oldest first. They follow its last reset or upgrade, unless that has ended it. */
+export async function lastSteps(record: ActorRecord, history: History): Promise<readonly ReplayedStep[]> {
+  const { address, incarnation, seq } = record
+  let [first, last] = [0, 0]
+  for (const entry of entriesBackward(address, seq, history.journal)) {
+    if (last === 0 && !mayEnd(entry)) continue
+    // The state after such an entry is a persisted snapshot, which corrected code need not reach from the earlier ones.
+    if (last !== 0 && replacesState(entry)) break
+    last ||= entry.seq
+    first = entry.seq
+    if (entry.position === incarnation || replacesState(entry) || last - first >= STEPS_MAX) break
+  }
+  if (last === 0) throw new NotResumable(address, 'the entry in which it ended is not kept here')
+  const steps: ReplayedStep[] = []
+  for await (const step of stepsBetween(record, first, last, history)) steps.push(step)
+  return steps
+}
+
+/** The steps of the entries `first` to `last`. */
+export async function* stepsBetween(
+  { address, incarnation }: ActorRecord,
+  first: number,
+  last: number,
+  history: History,
+): AsyncGenerator<ReplayedStep> {
+  const { journal, bindings, limits } = history
+  let instance: ActorInstance | undefined
+  for await (const entry of history.entries(address, first - 1, last - first + 1)) {
+    const isStart = entry.position === incarnation && !replacesState(entry)
+    if (entry.seq === first && entry.position !== incarnation)
+      instance = await history.instanceAt(address, first - 1)
+    if (instance === undefined && entry.position !== incarnation)
+      throw new NotResumable(address, `its state before entry ${first} is not kept here`)
+    const before = isStart ? undefined : instance
+    const application = replay(instance, pinned(entry, journal), bindings, limits)
+    const applied = application.kind === 'applied' ? application : undefined
+    instance = applied?.instance ?? instance
+    const differs = applied === undefined || hasOtherOutcome(entry, applied.entry)
+    yield { entry, before, after: instance, sends: applied?.sends ?? [], differs }
+  }
+}
+
+function hasOtherOutcome(recorded: JournalEntry, replayed: JournalEntry): boolean {
+  return recorded.outcome !== replayed.outcome
+}
+
+/** Entries from `seq` down to the oldest that is kept. */
+export function* entriesBackward(address: Address, seq: number, journal: Journal): Generator<JournalEntry> {
+  for (let last = seq; last > 0; last -= PAGE_ENTRIES) {
+    const after = Math.max(0, last - PAGE_ENTRIES)
+    const page = journal.entries(address, after, last - after).filter(entry => entry.seq <= last)
+    yield* page.toReversed()
+    if (page[0]?.seq !== after + 1) return
+  }
+}
+
+/** False for what an ended actor can still get. */
+function mayEnd({ outcome, command, error }: JournalEntry): boolean {
+  if (outcome === 'failed' || outcome === 'held') return false
+  if (command.kind === 'operator') return command.order.type !== 'prepareResume'
+  return command.kind !== 'message' || outcome === 'applied' || error !== undefined
+}
+
+/** Whether the entry gives the actor a state that no event led to. */
+export function replacesState({ command, outcome }: JournalEntry): boolean {
+  if (command.kind !== 'operator' || outcome === 'held') return false
+  const { type } = command.order
+  return type === 'reset' || type === 'fork' || type === 'upgrade' || type === 'resume'
+}

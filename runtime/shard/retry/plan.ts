@@ -1,0 +1,171 @@
+/** Reads from the history of an ended actor how it continues after a retry, or why it must not (actors/model/resumption.ts). */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { type Address, childAddress } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { ActorRecord, Invocation } from '../../../actors/model/record.js'
+import type { ResumePoint, Waiter } from '../../../actors/model/resumption.js'
+import type { ActorInstance } from '../../engine/step/actor-instance.js'
+import { applyCommand } from '../../engine/step/apply-command.js'
+import { holdsTermination } from '../../engine/step/undelivered.js'
+import { failedItemsOf, failingStep, invocationOf, isUndoneStop, resultIn, whyNotUndone } from './failure.js'
+import { type History, lastSteps, NotResumable, type ReplayedStep, replacesState } from './last-steps.js'
+import { resumedInvocation } from './unfinished-tasks.js'
+
+export interface Plan {
+  readonly point: ResumePoint
+  /** Actors that it will resume in turn. */
+  readonly children: readonly Address[]
+  readonly started: readonly Address[]
+}
+
+/** @param waiter absent for the root that the retry is for. @throws NotResumable */
+export async function planOf(
+  ended: ActorInstance,
+  waiter: Waiter | undefined,
+  now: number,
+  history: History,
+): Promise<Plan> {
+  const { record, binding, state } = ended
+  const leave = (why: string) => new NotResumable(record.address, why)
+  if (record.status === 'active') throw leave('it has not ended yet')
+  if (holdsTermination(record)) throw leave('it was terminated after it had failed')
+  history.bindings.assertCode(record)
+  const steps = await lastSteps(record, history)
+  const stop = steps.findIndex(({ entry }) => isUndoneStop(entry.command, waiter))
+  const failure = record.status === 'error' ? failingStep(steps, ended) : -1
+  const hasFailedItems = record.status === 'done' && binding.logic.items?.failed(state).length
+  const indexes = [stop, failure, hasFailedItems ? steps.length - 1 : -1].filter(index => index !== -1)
+  if (indexes.length === 0) {
+    if (record.status === 'stopped' && !steps.some(isStopBy(waiter))) throw leave(whyStopped(record))
+    return { point: pointOf(record), children: [], started: [] }
+  }
+  const index = Math.min(...indexes)
+  const changed = steps.slice(0, index).find(step => step.differs)
+  if (changed !== undefined) throw leave(`its code does not do what entry ${changed.entry.seq} has recorded`)
+  const undone = steps.slice(index)
+  const why = whyNoPoint(undone[0]!, waiter) ?? whyNotUndone(undone, record)
+  if (why !== undefined) throw leave(why)
+  const repeated = index === failure ? commandToRepeat(steps, index, history) : undefined
+  return planBefore(undone, [...(repeated ?? []), ...acceptedIn(undone.slice(1), waiter, now)], history)
+}
+
+function isStopBy(waiter: Waiter | undefined): (step: ReplayedStep) => boolean {
+  return ({ entry }) => isUndoneStop(entry.command, waiter && { ...waiter, seq: 0 })
+}
+
+function whyStopped({ cancelled, terminated }: ActorRecord): string {
+  if (cancelled !== undefined) return `it was cancelled (${cancelled})`
+  return terminated === undefined ? 'it was stopped' : `it was terminated (${terminated})`
+}
+
+function whyNoPoint({ entry, before }: ReplayedStep, waiter: Waiter | undefined): string | undefined {
+  const { command, seq } = entry
+  if (replacesState(entry) && command.kind === 'operator')
+    return `it failed in its ${command.order.type}, entry ${seq}`
+  return before === undefined && waiter === undefined ? `it failed in its start, entry ${seq}` : undefined
+}
+
+function pointOf(record: ActorRecord): ResumePoint {
+  const { version, seq, status, state, timers, invocations, children, terminated, cancelled } = record
+  return { version, seq, status, state, timers, invocations, children, terminated, cancelled, commands: [] }
+}
+
+async function planBefore(
+  undone: readonly ReplayedStep[],
+  commands: readonly Command[],
+  history: History,
+): Promise<Plan> {
+  const { entry, before, after } = undone[0]!
+  if (before === undefined) {
+    const { input } = (entry.command.kind === 'operator' ? entry.command.order : entry.command) as {
+      input: unknown
+    }
+    return { point: { ...pointOf(after!.record), start: { input } }, children: [], started: [] }
+  }
+  const { record, binding, state } = before
+  const hasResult = new Set(commands.map(one => (one.kind === 'result' ? one.token.epoch : undefined)))
+  const invocations: Invocation[] = []
+  const started: Address[] = []
+  for (const one of record.invocations) {
+    const resumed = hasResult.has(one.epoch) ? undefined : await resumedInvocation(one, undone, history)
+    invocations.push(resumed?.invocation ?? one)
+    for (const address of resumed?.started ?? []) started.push(address)
+  }
+  const running = record.children.filter(({ epoch }) => !hasResult.has(epoch)).map(({ id }) => id)
+  const children = [...running, ...(binding.logic.items?.failed(state) ?? [])]
+  // The time after the failure does not count toward a time-out that has passed since.
+  const failedAt = entry.command.kind === 'timer' ? record.at : entry.at
+  const timers = record.timers.map(timer => ({ ...timer, leftMs: Math.max(0, timer.dueAt - failedAt) }))
+  return {
+    point: { ...pointOf(record), timers, invocations, commands },
+    children: children.map(id => childAddress(record.address, id)),
+    started,
+  }
+}
+
+/**
+ * The event or result on which the actor's own code has failed. It is applied again; the work that produced it is not repeated.
+ * @throws NotResumable if the code still fails on it
+ */
+function commandToRepeat(steps: readonly ReplayedStep[], index: number, history: History): Command[] {
+  const step = steps[index]!
+  const { before } = step
+  const entry = thrownOn(steps, index) ?? step.entry
+  const { command, seq } = entry
+  if (before === undefined || command.kind === 'timer') return []
+  if (command.kind === 'result' && (command.outcome.status === 'error' || hasFailedItems(step))) return []
+  const { bindings, limits } = history
+  const unlimited = { sendsMax: Number.POSITIVE_INFINITY, sendsBytesMax: Number.POSITIVE_INFINITY }
+  const deps = { position: step.entry.position, now: step.entry.at, format: CURRENT_FORMAT, bindings, limits }
+  // With a sender it is no repetition of an id.
+  const again = { ...withoutAsk(command), sender: entry.address }
+  const tried = applyCommand(before, again, { ...deps, ...unlimited, isReplay: true })
+  const after = tried.kind === 'applied' ? tried.instance : undefined
+  if (after?.record.status !== 'error' && tried.kind === 'applied' && tried.thrown === undefined)
+    return [withoutAsk(command)]
+  const error = (tried.kind === 'applied' && tried.thrown) || after?.binding.logic.snapshot(after.state).error
+  const when = command.kind === 'result' ? ` after '${command.token.id}' had succeeded` : ''
+  const why = `it failed in entry ${seq}${when}, and its code still fails there with ${toErrorValue(error).name}`
+  throw new NotResumable(entry.address, why)
+}
+
+/** For the error that follows when an actor's code throws on a result: the entry of that result. */
+function thrownOn(steps: readonly ReplayedStep[], index: number): ReplayedStep['entry'] | undefined {
+  const result = resultIn(steps[index]!)
+  if (result?.outcome.status !== 'error' || result.outcome.ends === undefined) return undefined
+  const { actor, epoch } = result.token
+  const first = steps.find(
+    ({ entry: { command, outcome } }) =>
+      outcome === 'failed' && command.kind === 'result' && command.token.epoch === epoch,
+  )
+  if (first === undefined)
+    throw new NotResumable(actor, 'the result on which its code failed is not kept here')
+  return first.entry
+}
+
+function hasFailedItems(step: ReplayedStep): boolean {
+  const hasFailedTask = invocationOf(step)?.tasks.some(({ state }) => state === 'failed') === true
+  return hasFailedTask || failedItemsOf(step).length > 0
+}
+
+/** The events and requests to end that the actor got while it was failing. */
+function acceptedIn(steps: readonly ReplayedStep[], waiter: Waiter | undefined, now: number): Command[] {
+  return steps.flatMap(({ entry: { command, outcome, at } }): Command[] => {
+    if (outcome !== 'applied') return []
+    if (command.kind === 'message' && command.delayMs !== undefined)
+      return [withoutAsk({ ...command, delayMs: Math.max(0, at + command.delayMs - now) })]
+    if (command.kind === 'message') return [withoutAsk(command)]
+    const isStop =
+      command.kind === 'operator' && (command.order.type === 'cancel' || command.order.type === 'stop')
+    return isStop && !isUndoneStop(command, waiter) ? [command] : []
+  })
+}
+
+/** The actor that asked has its answer. */
+function withoutAsk(command: Command): Command {
+  if (command.kind !== 'message') return command
+  const { ask: _, ...rest } = command
+  return rest
+}

@@ -1,0 +1,119 @@
+/** Decides how the tasks that were unfinished at a failure begin again: each under its old idempotency key. */
+
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import { taskAt } from '../../../actors/model/large-record.js'
+import type { TaskSource } from '../../../actors/model/logic.js'
+import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+import { defined } from '../../../actors/util/defined.js'
+import type { ActorInstance } from '../../engine/step/actor-instance.js'
+import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
+import { linkedAddress } from '../../engine/step/linked-actors.js'
+import { taskSource } from '../../engine/step/policies.js'
+import { invocationOf, resultIn } from './failure.js'
+import { entriesBackward, type History, NotResumable, type ReplayedStep, stepsBetween } from './last-steps.js'
+
+/** Errors after which nobody knows whether the task has taken effect. */
+const UNKNOWN_OUTCOMES: ReadonlySet<string | undefined> = new Set([
+  'OutcomeUnknown',
+  'Timeout',
+  'Stopped',
+  'AttemptsExhausted',
+])
+
+/** A task while it still had its input. */
+interface Call {
+  readonly task: Task
+  readonly key: string
+}
+
+export interface ResumedInvocation {
+  readonly invocation: Invocation
+  /** The actors that it has started, which must be prepared too. */
+  readonly started: readonly Address[]
+}
+
+/**
+ * The invocation with every task queued that has not succeeded.
+ * @param undone the steps from the failure on; the invocation is from the state before the first. @throws NotResumable
+ */
+export async function resumedInvocation(
+  invocation: Invocation,
+  undone: readonly ReplayedStep[],
+  history: History,
+): Promise<ResumedInvocation> {
+  const before = undone[0]!.before!
+  const { record } = before
+  const { id, src, epoch } = invocation
+  const leave = (why: string) => new NotResumable(record.address, `'${id}' ${why}`)
+  if (invocation.isStopping) throw leave('was being stopped')
+  const source = taskSource(before.binding.logic.source(src))!
+  const failed = await failedCalls(invocation, record, history)
+  const results = undone.map(resultIn).filter(result => result?.token.epoch === epoch)
+  const last = resultIn(undone[0]!)
+  const started: Address[] = []
+  const tasks = invocation.tasks.map((task, index): Task => {
+    if (task.state === 'done') return task
+    if (last?.token.epoch === epoch && last.token.task === index && last.outcome.status === 'done')
+      return { input: undefined, attempt: task.attempt, state: 'done', output: last.outcome.output }
+    const call = task.state === 'failed' ? failed.get(index) : callOf(before, invocation, index)
+    if (call === undefined) throw leave(`has a failed item, number ${index}, whose input is not kept here`)
+    const outcome = results.findLast(result => result!.token.task === index)?.outcome
+    const error =
+      task.state === 'failed' ? task.error : outcome?.status === 'error' ? outcome.error : undefined
+    // A queued item may have begun in the place of one that ended after the failure.
+    const mayHaveBegun =
+      task.state !== 'queued' || results.some(result => result !== last || undone.length > 1)
+    const why = mayHaveBegun ? whyNotAgain(source, task, error) : undefined
+    if (why !== undefined) throw leave(why)
+    const address = call.task.resumes
+      ? linkedAddress({ ...call.task, state: 'linked' })
+      : linkedAddress(call.task)
+    if (address !== undefined) started.push(address)
+    const { input, heartbeat } = call.task
+    const own = source.kind === 'activity' ? { key: call.key, ...defined({ heartbeat }) } : {}
+    return { input, attempt: 1, state: 'queued', ...own, ...(address !== undefined && { resumes: true }) }
+  })
+  return { invocation: { ...invocation, tasks }, started }
+}
+
+/** @param error with which the task has ended, if it has */
+function whyNotAgain(source: TaskSource, { state }: Task, error: ErrorValue | undefined): string | undefined {
+  if (state === 'parked' && error === undefined) return 'has a result that was never applied'
+  if (error !== undefined && !UNKNOWN_OUTCOMES.has(error.code)) return undefined
+  if (source.kind === 'ask') return 'has sent its event, which may have been applied'
+  return source.kind === 'activity' && source.policy.once
+    ? 'runs at most once, and may have taken effect'
+    : undefined
+}
+
+function callOf({ record }: ActorInstance, invocation: Invocation, index: number): Call {
+  return { task: taskAt(invocation, index)!, key: idempotencyKeyOf(record, invocation, index) }
+}
+
+/** The failed items of an `each` by their index. The record keeps only their errors, so they are read from the history. */
+async function failedCalls(
+  { epoch, startedAt, tasks }: Invocation,
+  record: ActorRecord,
+  history: History,
+): Promise<Map<number, Call>> {
+  const calls = new Map<number, Call>()
+  const missing = new Set([...tasks.keys()].filter(index => tasks[index]!.state === 'failed'))
+  if (missing.size === 0) return calls
+  let [first, last] = [0, 0]
+  for (const { command, seq, at } of entriesBackward(record.address, record.seq, history.journal)) {
+    if (missing.size === 0 || at < startedAt) break
+    if (command.kind !== 'result' || command.token.epoch !== epoch || !missing.delete(command.token.task))
+      continue
+    last ||= seq
+    first = seq
+  }
+  if (last === 0) return calls
+  for await (const step of stepsBetween(record, first, last, history)) {
+    const result = resultIn(step)
+    const invocation = result?.token.epoch === epoch ? invocationOf(step) : undefined
+    if (invocation === undefined || tasks[result!.token.task]?.state !== 'failed') continue
+    calls.set(result!.token.task, callOf(step.before!, invocation, result!.token.task))
+  }
+  return calls
+}
