@@ -3,9 +3,10 @@
 import { Command } from 'commander'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { ProblemMember, ProblemView } from '../../../actors/contract/problems.js'
-import { PerdureError } from '../../../actors/errors/errors.js'
+import { retrySummary } from '../../../actors/contract/retry-summary.js'
+import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
 import { addressOf, typeOf } from '../../../actors/model/address.js'
-import { memberPositionOf } from '../../../actors/model/problem.js'
+import { kindOfProblem, memberPositionOf } from '../../../actors/model/problem.js'
 import { BATCH_TYPE, type BatchInput } from '../../features/batches/batch-workflow.js'
 import { parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
@@ -22,6 +23,7 @@ interface Flags extends SourceFlags {
   readonly id?: string
   readonly limit?: number
   readonly json?: boolean
+  readonly preview?: boolean
 }
 
 const KINDS = { retrying: 'retrying', failed: 'failed', deadLetter: 'dead letter' }
@@ -40,17 +42,23 @@ export function problemsCommand(): Command {
     .summary('retry all actors or dead letters of a problem')
     .description(
       'Retry all members of a problem in a batch, which continues if this command is stopped. Activities begin their next ' +
-        'attempt, dead letters are applied again, and failed actors are reset to before their failure.',
+        'attempt, dead letters are applied again, and failed actors continue where they failed, unless they did more after that.',
     )
     .argument('<problem>', "the problem's id")
-    .action(retryProblem)
+    .option('--preview', 'for failed actors: only say how many would be resumed, and why the others are left')
+    .action((problem: string, flags: Flags) => (flags.preview ? previewRetry : retryProblem)(problem, flags))
   const id = 'retrying-3fa85f645717-9c1d22e07b4a'
   const command = new Command('problems')
     .summary('show and retry what fails, grouped by cause')
     .description('Retrying activities, failed actors and dead letters, grouped by type, activity and cause.')
     .addCommand(withHelp(withSourceOptions(list), ['problems list --type order']), { isDefault: true })
     .addCommand(withHelp(withSourceOptions(show), [`problems show ${id}`]))
-    .addCommand(withHelp(withSourceOptions(withIdOption(retry)), [`problems retry ${id}`]))
+    .addCommand(
+      withHelp(withSourceOptions(withIdOption(retry)), [
+        `problems retry ${id}`,
+        `problems retry ${id.replace('retrying', 'failed')} --preview`,
+      ]),
+    )
   return withHelp(command, ['problems', 'problems --json | jq -r .id', `problems retry ${id}`])
 }
 
@@ -139,6 +147,24 @@ async function retryProblem(problem: string, flags: Flags): Promise<void> {
       : typeOfProblem(api, problem)
   })
   await runBatch({ query: { type, problem }, order: { retry: true } }, flags)
+}
+
+async function previewRetry(problem: string, flags: Flags): Promise<void> {
+  if (kindOfProblem(problem) !== 'failed')
+    throw new InvalidEventError(
+      problem,
+      'a problem of failed actors for --preview',
+      'one whose members are all retried',
+    )
+  const { resumed, left, reasons } = await withApi(flags, async api => {
+    await typeOfProblem(api, problem)
+    return retrySummary(api, problem)
+  })
+  if (flags.json) return printJson({ resumed, left, reasons })
+  printLine(`${resumed} would be resumed, ${left} left`)
+  if (left === 0) return
+  const rows = reasons.map(({ count, example, reason }) => [count, example, reason])
+  printTable(['left', 'example', 'reason'], rows, [0])
 }
 
 /** @throws PerdureError `NotFound` */

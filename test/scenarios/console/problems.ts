@@ -53,6 +53,8 @@ export async function problemTasks(t: TestContext, world: World): Promise<void> 
     await tab.click(/^Failed actors/)
     await tab.click(groupOf(tab, 'CarrierClosed').getByRole('button', { name: 'Retry all' }))
     await tab.shows('the activity that failed runs again')
+    await tab.shows('1 actor will resume, and 0 will be left.')
+    if (!world.isCluster) await tab.check('retry-preview')
     await tab.click('Retry')
     await tab.shows('Finished: 1 applied')
     await actor.send({ type: 'DELIVERED' })

@@ -13,6 +13,7 @@ import { Empty, Loaded, Notice } from '../../ui/states.js'
 import { Ago, formatCount, plural, Text } from '../../ui/text.js'
 import { Card, View } from '../../ui/view.js'
 import { ProblemDetails } from './details.js'
+import { RetryPreview } from './retry-preview.js'
 
 const KINDS = {
   retrying: {
@@ -31,7 +32,7 @@ const KINDS = {
     unit: 'actor',
     meaning: 'Ended with an error',
     effect:
-      'Each is reset to before the entry at which it failed, so the activity that failed runs again. An actor is left as it is if that would repeat an activity that succeeded.',
+      'Each continues where it failed: the activity that failed runs again under its idempotency key, and nothing that succeeded is repeated. An actor is left as it is if it did more after the failure, such as a refund.',
   },
   deadLetter: {
     title: 'Dead letters',
@@ -209,6 +210,7 @@ function retryAll({ id, kind, type, activity, name, count }: ProblemView): void 
           .
         </p>
         <p class="muted">{effect}</p>
+        {kind === 'failed' && <RetryPreview problem={id} />}
       </>
     ),
     action: 'Retry',

@@ -1,0 +1,54 @@
+/** Sums up what a retry would do with the failed actors of a problem, for the command line and the console. */
+
+import type { Address } from '../model/address.js'
+import type { Api } from './contract.js'
+
+/** Actors that are left for the same reason, apart from the numbers and addresses in it. */
+export interface LeftActors {
+  /** That of the example. */
+  readonly reason: string
+  readonly example: Address
+  count: number
+}
+
+export interface RetrySummary {
+  readonly resumed: number
+  readonly left: number
+  /** The most frequent first. */
+  readonly reasons: readonly LeftActors[]
+  /** Whether the problem has more actors than were looked at. */
+  readonly isPartial: boolean
+}
+
+const PAGE_ACTORS = 100
+const REQUESTS_AT_ONCE = 4
+
+export async function retrySummary(
+  api: Pick<Api, 'problemMembers' | 'previewRetry'>,
+  problem: string,
+  actorsMax = Number.POSITIVE_INFINITY,
+): Promise<RetrySummary> {
+  const reasons = new Map<string, LeftActors>()
+  let [resumed, left] = [0, 0]
+  let page = await api.problemMembers({ id: problem, limit: PAGE_ACTORS })
+  while (page.length > 0 && resumed + left < actorsMax) {
+    for (let from = 0; from < page.length; from += REQUESTS_AT_ONCE) {
+      const members = page.slice(from, from + REQUESTS_AT_ONCE)
+      const previews = await Promise.all(members.map(({ address }) => api.previewRetry({ address })))
+      for (const [index, { reason }] of previews.entries()) {
+        if (reason === undefined) {
+          resumed++
+          continue
+        }
+        left++
+        const pattern = reason.replace(/\S+\/\S+|\d+/g, '')
+        const same = reasons.get(pattern) ?? { reason, example: members[index]!.address, count: 0 }
+        same.count++
+        reasons.set(pattern, same)
+      }
+    }
+    page = await api.problemMembers({ id: problem, after: page.at(-1)!.address, limit: PAGE_ACTORS })
+  }
+  const sorted = [...reasons.values()].sort((one, other) => other.count - one.count)
+  return { resumed, left, reasons: sorted, isPartial: page.length > 0 }
+}

@@ -1,0 +1,46 @@
+/** `perdure problems retry` against a running runtime. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { connect, createRuntime, workflow } from '../../../runtime/index.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { Outside } from '../../support/retry-world.js'
+import { perdure } from './terminal.js'
+
+test('a preview says how many actors resume and why the others are left, and the retry does that', async t => {
+  const outside = new Outside()
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    types: { events: {} as { type: 'NOTE'; text: string } },
+    actors: { act: outside.activity() },
+    *run({ act, receive, sleep }, isReserved: boolean) {
+      try {
+        yield* act('ship')
+      } catch (error) {
+        if (isReserved) yield* act('release')
+        yield* sleep(1)
+        throw error
+      }
+      return (yield* receive('NOTE')).text
+    },
+  })
+  const { path, remove } = temporaryDirectory()
+  const runtime = await createRuntime({ actors: [order], path, logger: { warn() {}, error() {} } })
+  const client = await connect({ actors: [order], path })
+  t.after(() => client.close().finally(() => runtime.stop().finally(remove)))
+  outside.down.add('ship')
+  for (const key of ['a', 'b', 'c']) await runtime.actor(order, key).start(key !== 'a', { until: 'done' })
+  await client.actor(order, 'a').send({ type: 'NOTE', text: 'from another process' })
+  outside.repair()
+  const { id } = JSON.parse((await perdure(path, 'problems', '--json')).stdout)
+  const attempts = outside.attempts.length
+  const preview = await perdure(path, 'problems', 'retry', id, '--preview')
+  assert.equal(preview.code, 0)
+  assert.match(preview.stdout, /^1 would be resumed, 2 left\n/)
+  assert.match(preview.stdout, /2 +order\/b +'act\.2' had succeeded after the failure/)
+  assert.equal(outside.attempts.length, attempts)
+  const { code, stdout } = await perdure(path, 'problems', 'retry', id)
+  assert.equal(code, 1)
+  assert.match(stdout, /^3 matched, 1 applied, 2 failed; the last: order\/c was not retried/)
+  assert.equal(await runtime.actor(order, 'a').output(), 'from another process')
+})
