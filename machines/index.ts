@@ -17,6 +17,7 @@ export { type EachOptions, each } from './define/each.js'
 export { frozenLogic } from './define/frozen-logic.js'
 export { outlineChanges, stateHashOf } from './define/outline.js'
 export { endedSnapshot, type ReadableState, readableState } from './define/readable-state.js'
+export { isEdited } from './define/source-profile.js'
 export { type StateNames, stateNames } from './define/state-names.js'
 export { workflow } from './define/workflow.js'
 export { type ActivityArguments, activity, NO_SERVICES } from './invoke/activity.js'
@@ -37,6 +38,7 @@ export {
   awaitedEventsIn,
   callsIn,
   endingIn,
+  hasRecordedSteps,
   relocateWorkflow,
   stepNamesIn,
   withoutRecordedSteps,

@@ -119,6 +119,11 @@ export function isWorkflowState(bytes: Uint8Array): boolean {
   return bytes[0] === MARK[0] && bytes[1] === MARK[1]
 }
 
+/** False for other states, for those of agents, and for one that was given without its recorded steps. */
+export function hasRecordedSteps(bytes: Uint8Array): boolean {
+  return isWorkflowState(bytes) && rowStart(bytes) > MARK.length
+}
+
 export function readWorkflowState(bytes: Uint8Array): {
   readonly recorded: RecordedSteps
   readonly data: WorkflowData

@@ -16,6 +16,7 @@ import { revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
 import type { Bindings } from '../step/bindings.js'
 import { startOf } from '../step/history.js'
+import { wasEdited } from './edited-functions.js'
 import {
   assertActorsContinue,
   assertSameGeneration,
@@ -50,7 +51,7 @@ export function admitDefinitions(
 /**
  * Compares the definitions with the journal's histories of their versions, and prepares `bindings` for that journal. Adds them to
  * the histories if all are accepted, unless the journal is opened for reading.
- * @returns the versions with the same structure but different functions
+ * @returns the versions with the same structure whose functions were edited
  * @throws SetupError `InvalidDefinition` if active actors cannot continue with a definition
  */
 export function checkDefinitions(
@@ -70,10 +71,8 @@ export function checkDefinitions(
     if (missingActors.size > 0) bindings.setState(one, { ...versionStateOf(history), missingActors })
   }
   return [...histories].flatMap(([one, history]) => {
-    const { type, version, fingerprint, sources } = one
     writeHistory(journal, one, history)
-    const key = `${version} sources${fingerprint === history[0]!.fingerprint ? '' : ` ${fingerprint}`}`
-    return journal.fingerprint(type, key, sources) === sources ? [] : [one]
+    return wasEdited(one, history, journal) ? [one] : []
   })
 }
 
