@@ -21,11 +21,13 @@ import type { LocalClient } from './client/local-client.js'
 import type { EventTimeRuntime, Runtime } from './client/types.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runtime.js'
 import { EventTimeEmbedded } from './embedded/event-time.js'
+import { runsHere, trackDefinitions } from './embedded/running-definitions.js'
 import type { Owner } from './embedded/shared-runtime.js'
 import { HOOK_NAMES, type Hooks, hooksOf } from './engine/shared/hooks.js'
 import type { VerifyOptions } from './engine/shared/shard-host-options.js'
 import { warnOfIgnoredOptions } from './engine/step/activity-names.js'
 import { Bindings } from './engine/step/bindings.js'
+import { assertRunsReplay, logBrokenRuns } from './engine/verify/code-trial.js'
 import { assertVersioned, checkDefinitions } from './engine/verify/versions.js'
 import { builtInDefinitions } from './features/built-in.js'
 import type { RunningInspector } from './inspector/inspect-server.js'
@@ -92,6 +94,11 @@ export interface RuntimeOptions extends Hooks, AccessOptions {
   readonly logger?: HostLogger
   /** Start even if the journal has lost its last commits, and continue without them. */
   readonly acceptLoss?: boolean
+  /**
+   * Take a directory over, or join a cluster, even if waiting runs do not replay with this code. They stop at their next step.
+   * Default: the start is refused, and the code that runs goes on.
+   */
+  readonly acceptBrokenRuns?: boolean
   /** Called if the journal fails. The runtime then accepts no more commands: stop it and start a new one. */
   readonly onFailed?: (error: Error) => void
   /** Collect metrics, which `runtime.metrics()` returns in Prometheus text format. Default: off. */
@@ -131,6 +138,7 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   limits: true,
   logger: true,
   acceptLoss: true,
+  acceptBrokenRuns: true,
   onFailed: true,
   ...HOOK_NAMES,
   ...ACCESS_NAMES,
@@ -211,17 +219,24 @@ async function createSharedRuntime(given: RuntimeOptions, ifHeld: 'take' | 'shar
     ...(await tracingFor(options, logger)),
     activeTrace: options.tracing ? (await import('./observe/tracing.js')).activeTrace : undefined,
   }
+  // For the checks against the journal, which register the earlier versions that a definition continues.
+  const checked = new Bindings(actors, { builtIn: builtInDefinitions() })
+  const { acceptBrokenRuns } = given
   const { startSharedRuntime } = await import('./embedded/shared-runtime.js')
   const runtime = await startSharedRuntime({
     ...deps,
     ifHeld,
     path,
     process: `${process.pid}@${encodeURIComponent(hostname())}`,
-    open: onHandover =>
+    open: (onHandover, isTried) =>
       cluster === undefined
-        ? createEmbeddedRuntime(options, { ownThread: true }, onHandover)
-        : createMemberRuntime(options, cluster, onHandover),
-    assertAccepted: () => assertAcceptedAt(path, new Bindings(actors, { builtIn: builtInDefinitions() })),
+        ? createEmbeddedRuntime(options, { ownThread: true }, onHandover, isTried)
+        : createMemberRuntime(options, cluster, onHandover, isTried),
+    assertAccepted: () => assertAcceptedAt(path, checked),
+    assertRunsReplay: async owner => {
+      if (!runsHere(path, actors))
+        await assertRunsReplay([owner], { ...deps, bindings: checked, acceptBrokenRuns })
+    },
     ...(cluster && {
       connectToCluster: async () =>
         (await import('./client/cluster/connect-cluster.js')).clusterService({ ...deps, cluster }),
@@ -249,6 +264,7 @@ export async function createEmbeddedRuntime(
   options: RuntimeOptions,
   disk: { readonly ownThread: boolean },
   onHandover?: ControlOptions['onHandover'],
+  isTried = false,
 ): Promise<Owner> {
   const { inspect } = options
   const embedded = await embeddedOptions(options, disk)
@@ -262,6 +278,9 @@ export async function createEmbeddedRuntime(
   }
   if (options.control !== false)
     runtime.addEndpoint(await openControl(runtime, embedded, options, onHandover))
+  if (onHandover !== undefined) runtime.addEndpoint(trackDefinitions(options.path!, options.actors))
+  const deps = { ...embedded, bindings: runtime.bindings }
+  await logBrokenRuns(runtime.api, () => runtime.service.journal, { ...deps, isTried })
   return runtime
 }
 
@@ -281,6 +300,7 @@ async function createMemberRuntime(
   options: RuntimeOptions,
   cluster: ClusterSettings,
   onHandover?: ControlOptions['onHandover'],
+  isTried = false,
 ): Promise<Owner> {
   const { actors, path = DEFAULT_PATH, inspect } = options
   const { createMember } = await import('./member/compose-cluster.js')
@@ -297,6 +317,8 @@ async function createMemberRuntime(
     logger,
     about,
     holder: thisProcess(),
+    isTried,
+    acceptBrokenRuns: options.acceptBrokenRuns,
     queues: options.queues,
     hooks: hooksOf(options),
     versionsRequired: process.env.NODE_ENV === 'production',

@@ -67,6 +67,7 @@ import {
   Stats,
   status,
   TellReply,
+  type WaitingRun,
 } from './views.js'
 
 const ms = (description: string) => described(integer, description)
@@ -255,7 +256,10 @@ export const contract = {
   states: {
     summary: 'The number of root actors of a type in each state, and since when the oldest is in it.',
     role: 'view',
-    input: object({ type: string }, { version: filter.version }),
+    input: object(
+      { type: string },
+      { version: filter.version, withTags: described(boolean, "Also count by tag, as the state '#tag'.") },
+    ),
     response: array(StateCount),
     http: get('/states/:type', { id: 'type', reply: 'states' }),
     servedBy: 'shards',
@@ -408,6 +412,16 @@ export const contract = {
     input: object({ address }, { atSeq: integer, rerun }),
     response: typed<RestorePoint>({ type: 'object' }),
     http: get(`${ACTOR}/restore-point`, { reply: 'point', open: 'local' }),
+    servedBy: 'owner',
+    isRead: true,
+  },
+  /** Undefined unless the actor is active. */
+  waitingRun: {
+    summary: 'What a process that is about to take over needs to try its code on the actor.',
+    role: 'operate',
+    input: object({ address }, { withReplay: boolean }),
+    response: typed<WaitingRun | undefined>({ type: 'object' }),
+    http: get(`${ACTOR}/waiting-run`, { reply: 'run', open: 'local', ...withChild }),
     servedBy: 'owner',
     isRead: true,
   },

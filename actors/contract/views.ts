@@ -381,5 +381,18 @@ export const components: Readonly<Record<string, Schema>> = {
   TypeView,
 }
 
+/** An active actor, for a trial of changed code. */
+export interface WaitingRun {
+  readonly version: string
+  /** For a child, the names of its logic from the root down. */
+  readonly srcs: readonly string[]
+  /** Its whole encoded state, if that has recorded steps. */
+  readonly state?: Uint8Array | undefined
+  /** Ids of some of its children. */
+  readonly children: readonly string[]
+  /** With `withReplay`, instead of state and children: whether it does not replay with the code of its owner. */
+  readonly isBroken?: boolean
+}
+
 /** What the operation of a batch did to one actor. */
 export type BatchOutcome = 'applied' | 'unhandled' | 'skipped' | 'missing'

@@ -3,6 +3,13 @@
 import { encodeToken } from './address.js'
 import { type Comparable, compareStrings } from './attributes.js'
 
+export interface StatesQuery {
+  readonly type?: string
+  readonly version?: string
+  /** Also counts by tag, as the state `#tag`. */
+  readonly withTags?: boolean
+}
+
 export interface StateTotal {
   readonly state: string
   readonly count: number

@@ -23,7 +23,7 @@ import type { ListFilter, Ordering } from '../model/list.js'
 import type { ActorStatus } from '../model/logic.js'
 import type { Occurrence, Problems } from '../model/problem.js'
 import type { ActorRecord } from '../model/record.js'
-import type { StateTotal, Suggested, SuggestionQuery } from '../model/summaries.js'
+import type { StatesQuery, StateTotal, Suggested, SuggestionQuery } from '../model/summaries.js'
 import type { BlobHolds, BlobStore } from './blobs.js'
 
 /** Makes commits durable. */
@@ -101,7 +101,7 @@ export interface Journal extends CommitLog {
   /** `count` in time slices. It ends at `upTo`. */
   counting(query: ListFilter, upTo?: number): TimeSliced<number>
   /** The roots of a type, or of one of its versions, by state. */
-  states(of: Pick<ListFilter, 'type' | 'version'>): TimeSliced<readonly StateTotal[]>
+  states(of: StatesQuery): TimeSliced<readonly StateTotal[]>
   suggestions(query: SuggestionQuery): Suggested
   /** The groups of all types, or of one. */
   problems(type: string | undefined): TimeSliced<Problems>

@@ -18,7 +18,7 @@ import type { IndexedId } from '../../actors/model/command-id.js'
 import type { Commit, InboxPosition, Loss } from '../../actors/model/commit.js'
 import type { Occurrence, Problems } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
-import type { StateTotal, Suggested, SuggestionQuery } from '../../actors/model/summaries.js'
+import type { StatesQuery, StateTotal, Suggested, SuggestionQuery } from '../../actors/model/summaries.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type {
   ActorCount,
@@ -303,7 +303,7 @@ export class SqliteJournal implements Journal {
     return this.#timeSliced(() => this.#readers.lists.counting(query, upTo))
   }
 
-  states(of: Pick<ListFilter, 'type' | 'version'>): TimeSliced<readonly StateTotal[]> {
+  states(of: StatesQuery): TimeSliced<readonly StateTotal[]> {
     return this.#timeSliced(() => this.#readers.lists.states(of))
   }
 

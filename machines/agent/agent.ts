@@ -8,6 +8,7 @@ import { mayUse } from '../../actors/model/formats.js'
 import type {
   ActivityCall,
   ActorLogic,
+  ReplayProblem,
   Source,
   Step,
   StepContext,
@@ -206,6 +207,10 @@ class AgentActorLogic implements Logic {
       return this.#workflow.cancel!(state, context)
     const data = { ...state.data, status: 'stopped', waits: [], receives: [] } as const
     return { state: { ...state, data }, effects: [], handled: true }
+  }
+
+  replayProblem(state: WorkflowState, self: string): ReplayProblem | undefined {
+    return state.recorded.length > 0 ? this.#workflow.replayProblem!(state, self) : undefined
   }
 
   get sourceNames(): readonly string[] {

@@ -35,6 +35,7 @@ import type {
   StartReply,
   Stats,
   TellReply,
+  WaitingRun,
 } from '../../actors/contract/views.js'
 import { InvalidEventError, NotStartedError } from '../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf } from '../../actors/model/address.js'
@@ -69,6 +70,7 @@ import { changesOf } from '../client/handle/states.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '../engine/step/until.js'
+import { waitingRunOf } from '../engine/verify/waiting-run.js'
 import { appliedIf } from '../features/batches/apply-if.js'
 import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features/queues/worker-verbs.js'
 import { Retries } from '../shard/retry/retries.js'
@@ -312,6 +314,10 @@ export class LiveApi implements Api {
 
   restorePoint(request: Input<'restorePoint'>): Promise<RestorePoint> {
     return this.#deps.service.revisions.restorePoint(request)
+  }
+
+  async waitingRun(request: Input<'waitingRun'>): Promise<WaitingRun | undefined> {
+    return waitingRunOf(request, { journal: this.#deps.service.journal, bindings: this.#deps.bindings })
   }
 
   async upgrade(request: Input<'upgrade'>): Promise<AskReply> {

@@ -46,11 +46,11 @@ export async function problemMembersOf(
 
 /** @throws as `listed` */
 export async function statesOf(
-  { type, version }: Input<'states'>,
+  { type, version, withTags }: Input<'states'>,
   deps: ListingDeps,
 ): Promise<readonly StateCount[]> {
   assertKnownType({ type }, deps)
-  return deps.scan(deps.journal.states({ type, version }))
+  return deps.scan(deps.journal.states({ type, version, withTags }))
 }
 
 /** @throws as `listed` */

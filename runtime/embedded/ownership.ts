@@ -16,6 +16,7 @@ import { heldError, tryLockElection } from '../../journal/index.js'
 import type { ControlApi } from '../api/control/control-api.js'
 import { isAway } from '../client/remote/reconnecting.js'
 import type { Runtime } from '../client/types.js'
+import type { RunOwner } from '../engine/verify/code-trial.js'
 import type { HostLogger } from '../util/default-logger.js'
 
 /** How often a starting runtime, and one that stands by, try the locks. */
@@ -32,13 +33,19 @@ export interface OwnershipDeps<Owner> {
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
-  readonly control: Pick<ControlApi, 'describe' | 'requestHandover'>
+  readonly control: Pick<ControlApi, 'describe' | 'requestHandover'> & RunOwner
   /** Identifies this process among those that can reach the directory. */
   readonly process: string
-  /** Starts a runtime on the directory. @param onHandover called when the given process asks for the directory */
-  open(onHandover: (process: string) => void): Promise<Owner>
+  /**
+   * Starts a runtime on the directory.
+   * @param onHandover called when the given process asks for the directory
+   * @param isTried whether `assertRunsReplay` has just accepted this code
+   */
+  open(onHandover: (process: string) => void, isTried: boolean): Promise<Owner>
   /** Checks this code against the journal without locking it. @throws SetupError if `open` would refuse the code */
   assertAccepted(): void
+  /** Tries this code on runs that wait at the owner. @throws SetupError if it breaks them */
+  assertRunsReplay(owner: RunOwner): Promise<void>
 }
 
 export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
@@ -74,7 +81,7 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
 
   /** Becomes the owner. @throws SetupError */
   async take(): Promise<void> {
-    const { path, assertAccepted } = this.#deps
+    const { path, control, assertAccepted, assertRunsReplay } = this.#deps
     let unlock: (() => void) | undefined
     await this.#poll(async () => {
       unlock = tryLockElection(path)
@@ -83,9 +90,12 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
     try {
       if (await this.#open()) return
       assertAccepted()
+      await this.#poll(async () => (await this.#responds()) || this.#open())
+      if (this.owner !== undefined) return
+      await assertRunsReplay(control)
       await this.#poll(async () => {
         await this.#requestHandover()
-        return this.#open()
+        return this.#open(true)
       })
     } finally {
       unlock?.()
@@ -149,10 +159,10 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
   }
 
   /** False if the directory is held. */
-  async #open(): Promise<boolean> {
+  async #open(isTried = false): Promise<boolean> {
     if (heldError(this.#deps.path) !== undefined) return false
     try {
-      this.owner = await this.#deps.open(process => this.#handOver(process))
+      this.owner = await this.#deps.open(process => this.#handOver(process), isTried)
       this.#standingBy = undefined
       return true
     } catch (error) {

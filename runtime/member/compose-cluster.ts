@@ -45,6 +45,7 @@ import type { Hooks } from '../engine/shared/hooks.js'
 import type { Deploy, VerifyOptions } from '../engine/shared/shard-host-options.js'
 import { StorageHealth } from '../engine/shared/storage-health.js'
 import { Bindings } from '../engine/step/bindings.js'
+import { assertRunsReplay } from '../engine/verify/code-trial.js'
 import { assertVersioned } from '../engine/verify/versions.js'
 import type { OwnClient } from '../features/batches/client.js'
 import { builtInDefinitions } from '../features/built-in.js'
@@ -66,6 +67,7 @@ import { MemberMetrics } from './member-metrics.js'
 import { ColdStart } from './repair/cold-start.js'
 import { EmptyShards } from './repair/empty-shards.js'
 import { RecreatedLog, ShardRepair } from './repair/shard-repair.js'
+import { shardOwners } from './shard-owners.js'
 import { CheckpointKeeper } from './shards/checkpoint-keeper.js'
 import { BlobCollector, checkBlobs } from './shards/cluster-blobs.js'
 import { checkCommand } from './shards/inbox.js'
@@ -107,6 +109,9 @@ export interface MemberParts {
   readonly verify?: VerifyOptions
   readonly queues?: QueueSettings
   readonly hooks?: Hooks
+  readonly acceptBrokenRuns?: boolean
+  /** Whether its code was tried on waiting runs when it took the directory over. */
+  readonly isTried?: boolean
   mintId(): string
 }
 
@@ -264,7 +269,10 @@ function clientFor(member: string, parts: ConnectedParts, storage: StorageHealth
 
 /** Compares the member's definitions with the cluster's, and follows those of the other members. */
 async function versioningOf(parts: ConnectedParts, client: ClusterClient, membership: Membership) {
-  const histories = await shareVersions({ ...parts, client }).catch((error: unknown) => {
+  const tryCode = async () => {
+    if (parts.isTried !== true) await assertRunsReplay(shardOwners({ ...parts, client }), parts)
+  }
+  const histories = await shareVersions({ ...parts, client }, tryCode).catch((error: unknown) => {
     client.close()
     throw error
   })

@@ -40,8 +40,15 @@ interface RunningShard {
   readonly actors: Stats['actors']
 }
 
-/** Adds the member's definitions to the shared histories. @throws SetupError `InvalidDefinition`; UnavailableError */
-export async function shareVersions(deps: SharedVersionsDeps): Promise<Map<Behavior, VersionHistory>> {
+/**
+ * Adds the member's definitions to the shared histories.
+ * @param tryCode a further check, once their structures are accepted
+ * @throws SetupError `InvalidDefinition`; UnavailableError
+ */
+export async function shareVersions(
+  deps: SharedVersionsDeps,
+  tryCode: () => Promise<void>,
+): Promise<Map<Behavior, VersionHistory>> {
   const { bindings } = deps
   const own = new OwnJournals(deps)
   let running: Promise<RunningShard[]> | undefined
@@ -62,10 +69,13 @@ export async function shareVersions(deps: SharedVersionsDeps): Promise<Map<Behav
     histories.set(one, history)
     return { one, history, sharedLength: shared.length }
   }
+  let trial: Promise<void> | undefined
   try {
     // Nothing is shared unless all definitions are accepted. If another member has added to a history meanwhile, it is checked again.
     for (let left = bindings.defined; left.length > 0; ) {
       const checked = await waitForServers(deps, () => Promise.all(left.map(check)))
+      trial ??= tryCode()
+      await trial
       const areWritten = await waitForServers(deps, () =>
         Promise.all(checked.map(one => writeShared(one, deps))),
       )

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import type { Limits } from '../../actors/limits/limits.js'
 import { shardOf } from '../../cluster/index.js'
-import { type AnyDefinition, createRuntime } from '../../runtime/index.js'
+import { type AnyDefinition, createRuntime, type RuntimeOptions } from '../../runtime/index.js'
 import type { ClusterMember } from '../../runtime/member/cluster-member.js'
 import { serverFor } from './nats/nats-world.js'
 import { testLimits } from './timeouts.js'
@@ -26,7 +26,12 @@ export async function deployments(t: TestContext, limits: Partial<Limits> = {}) 
   const deploy = async (
     name: string,
     actors: readonly AnyDefinition[],
-    { hasId = true, isEmpty = false, own = {} as Partial<Limits> } = {},
+    {
+      hasId = true,
+      isEmpty = false,
+      own = {} as Partial<Limits>,
+      options = {} as Partial<RuntimeOptions>,
+    } = {},
   ) => {
     if (isEmpty) await rm(join(root, name), { recursive: true, maxRetries: 20 })
     const member = (await createRuntime({
@@ -37,6 +42,7 @@ export async function deployments(t: TestContext, limits: Partial<Limits> = {}) 
       metrics: true,
       limits: { ...testLimits, ...limits, ...own },
       logger: { warn() {}, error() {} },
+      ...options,
     })) as ClusterMember
     members.push(member)
     return member

@@ -30,7 +30,12 @@ import type {
 import { orderOf } from '../../actors/model/list.js'
 import { byMember, isInProblem, joinedProblems } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
-import { joinedSuggestions, StateTotals, type SuggestionQuery } from '../../actors/model/summaries.js'
+import {
+  joinedSuggestions,
+  type StatesQuery,
+  StateTotals,
+  type SuggestionQuery,
+} from '../../actors/model/summaries.js'
 import type {
   ActorCount,
   ActorTimes,
@@ -254,12 +259,17 @@ export class MemoryJournal implements Journal {
     return inOneShare(() => Math.min(upTo, this.count(query)))
   }
 
-  states(of: Pick<ListFilter, 'type' | 'version'>) {
+  states({ withTags, ...of }: StatesQuery) {
     return inOneShare(() => {
       const totals = new StateTotals()
-      for (const { value, status, enteredAt } of this.#listed({ ...of, roots: true, withTimes: true })) {
+      for (const { value, tags, status, enteredAt } of this.#listed({
+        ...of,
+        roots: true,
+        withTimes: true,
+      })) {
         const active = status === 'active' ? 1 : 0
-        totals.add(statePaths(value), { count: 1, active, oldestAt: active ? enteredAt : undefined })
+        const paths = [...statePaths(value), ...(withTags ? tags.map(tag => `#${tag}`) : [])]
+        totals.add(paths, { count: 1, active, oldestAt: active ? enteredAt : undefined })
       }
       return totals.list()
     })

@@ -5,7 +5,7 @@
 
 import { type Address, idOf, parentOf, rootOf } from '../../../actors/model/address.js'
 import { type AttributeOrder, orderOf, type SortKey, TimeOrder } from '../../../actors/model/list.js'
-import { type StateTotal, StateTotals } from '../../../actors/model/summaries.js'
+import { type StatesQuery, type StateTotal, StateTotals } from '../../../actors/model/summaries.js'
 import type {
   ActorCount,
   EndedActor,
@@ -107,13 +107,15 @@ export class Lists {
     return count
   }
 
-  *states({ type, version }: ListFilter): TimeSliced<StateTotal[]> {
+  *states({ type, version, withTags }: StatesQuery): TimeSliced<StateTotal[]> {
     const filter = { type, version, roots: true }
     const totals = new StateTotals()
+    const pathsOf = (value: unknown, tags: readonly string[]) =>
+      withTags === true ? [...statePaths(value), ...tags.map(tag => `#${tag}`)] : statePaths(value)
     const add = (actor: ListedActor) => {
       const active = actor.status === 'active' ? 1 : 0
       const oldestAt = active === 1 ? this.#times.of(actor).enteredAt : undefined
-      totals.add(statePaths(actor.value), { count: 1, active, oldestAt })
+      totals.add(pathsOf(actor.value, actor.tags), { count: 1, active, oldestAt })
       return true
     }
     const kinds = this.#times.isComplete ? this.#index.kindsByState(filter) : undefined
@@ -131,11 +133,11 @@ export class Lists {
       if (!memTables.isRemoved(actor.address)) hide(this.#index.kindOf(actor.address))
       if (matches(filter, listed)) add(listed)
     }
-    for (const { id, value, status, count: rows } of kinds) {
+    for (const { id, value, tags, status, count: rows } of kinds) {
       const count = rows - (shadowed.get(id) ?? 0)
       const active = status === 'active' ? count : 0
       const oldestAt = active > 0 ? this.#times.oldest(id) : undefined
-      totals.add(statePaths(JSON.parse(value ?? 'null')), { count, active, oldestAt })
+      totals.add(pathsOf(JSON.parse(value ?? 'null'), JSON.parse(tags ?? '[]')), { count, active, oldestAt })
     }
     return totals.list()
   }

@@ -38,6 +38,7 @@ interface Flags extends ClusterFlags, AccessFlags {
   readonly replicas?: number
   readonly acceptLogLoss?: boolean
   readonly acceptShardLoss?: boolean
+  readonly acceptBrokenRuns?: boolean
   readonly http?: number
   /** A port, or true for the default port. */
   readonly console?: number | boolean
@@ -131,6 +132,7 @@ export function withRuntimeOptions(command: Command): Command {
       'a field whose values the console, HTTP, --stately and exports hide; repeatable',
       each(String),
     )
+    .option('--accept-broken-runs', 'join a cluster even if waiting runs do not replay with this code')
   return withAccessOptions(command)
 }
 
@@ -151,6 +153,7 @@ async function run(module: string, flags: Flags): Promise<void> {
       actors: actors as unknown as readonly AnyDefinition[],
       path,
       cluster,
+      acceptBrokenRuns: flags.acceptBrokenRuns,
       metrics: flags.metrics === true,
       queues: flags.queues,
       ...hooks,

@@ -24,6 +24,7 @@ import { isFiltered, subjectTypeOf } from '../../client/cluster/shard-requests.j
 import type { HeldForCode } from '../../engine/commit/held-for-code.js'
 import type { QueueMessage } from '../../engine/shared/queues.js'
 import type { Bindings } from '../../engine/step/bindings.js'
+import { logBrokenRuns } from '../../engine/verify/code-trial.js'
 import type { ShardQueues } from '../../features/queues/shard-queues.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { BlobRequest, ShardBlobs } from '../shards/cluster-blobs.js'
@@ -58,7 +59,7 @@ export class ShardEndpoints {
     this.actors = new MemberActors(address => deps.client.shardOf(address))
   }
 
-  /** Also announces the new owner to clients, with the position from which it answers commands. */
+  /** Also announces the new owner to clients, with the position from which it answers commands, and tries changed code. */
   open(number: number, { service, shard }: MemberShard): void {
     const { client, verbsOf, bindings, about, clock, limits, logger } = this.#deps
     if (service === undefined || shard === undefined) return
@@ -107,6 +108,7 @@ export class ShardEndpoints {
     })
     const taken = shard.journal.taken().find(one => one.inbox === 'commands')
     client.ownershipNotices.announce(number, taken?.sequence ?? 0)
+    void logBrokenRuns(api, () => service.journal, { bindings, clock, logger, shards: client.shards })
   }
 
   shut(number: number): void {

@@ -1,0 +1,124 @@
+/**
+ * What the trial of changed code (code-trial.ts) needs of one active actor, and how it gets that from the actor's owner. The verb
+ * `waitingRun` serves it. For owners of earlier releases it is put together from the verbs that they have.
+ */
+
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { WaitingRun } from '../../../actors/contract/views.js'
+import { hasFailedTimer } from '../../../actors/contract/views.js'
+import { type Address, childAddress, parentOf, typeOf } from '../../../actors/model/address.js'
+import type { ActorLogic, ReplayProblem } from '../../../actors/model/logic.js'
+import type { Child } from '../../../actors/model/record.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { hasRecordedSteps } from '../../../machines/index.js'
+import type { Bindings } from '../step/bindings.js'
+
+export type RunReader = Pick<Api, 'waitingRun' | 'get' | 'restorePoint' | 'history' | 'timeline'>
+
+/** Of the children that one actor has started under one name. */
+const CHILDREN_MAX = 8
+
+/** The logic of a root, or of a child with that path of names. Undefined if the definitions lack it. */
+export function logicAt(
+  bindings: Bindings,
+  address: Address,
+  { version, srcs }: Pick<WaitingRun, 'version' | 'srcs'>,
+): ActorLogic | undefined {
+  const type = typeOf(address)
+  if (!bindings.hasVersion(type, version)) return undefined
+  let { logic } = bindings.definitionOf(type, version)
+  for (const src of srcs) {
+    const source = logic.source(src)
+    if (source?.kind !== 'child') return undefined
+    logic = source.logic
+  }
+  return logic
+}
+
+/** Whether actors of the logic, or their descendants, are restored by a replay. */
+export function mayReplay(logic: ActorLogic, seen = new Set<ActorLogic>()): boolean {
+  if (logic.replayProblem !== undefined) return true
+  if (seen.has(logic)) return false
+  seen.add(logic)
+  return (logic.sourceNames ?? []).some(name => {
+    const source = logic.source(name)
+    return source?.kind === 'child' && mayReplay(source.logic, seen)
+  })
+}
+
+export function replayProblemOf(
+  logic: ActorLogic,
+  address: Address,
+  state: Uint8Array | undefined,
+): ReplayProblem | undefined {
+  return state && logic.replayProblem?.(logic.decode(state), address)
+}
+
+/** The verb `waitingRun`. It reads the journal, so that a trial fills no cache. */
+export function waitingRunOf(
+  { address, withReplay }: Input<'waitingRun'>,
+  { journal, bindings }: { readonly journal: Journal; readonly bindings: Bindings },
+): WaitingRun | undefined {
+  const record = journal.read(address)?.record
+  if (record?.status !== 'active') return undefined
+  const run = { version: record.version, srcs: record.child?.srcs ?? [] }
+  const state = hasRecordedSteps(record.state) ? record.state : undefined
+  if (withReplay !== true) return { ...run, state, children: someChildren(address, record.children) }
+  const logic = logicAt(bindings, address, run)
+  const problem = logic && replayProblemOf(logic, address, state)
+  const isBroken = logic === undefined || (problem !== undefined && problem.isWarning !== true)
+  return { ...run, children: [], isBroken }
+}
+
+function someChildren(parent: Address, children: readonly Child[]): Address[] {
+  return [...new Set(children.map(({ src }) => src))]
+    .flatMap(src => evenlySpaced(children.filter(child => child.src === src)))
+    .map(({ id }) => childAddress(parent, id))
+}
+
+/** Includes the first and the last. */
+function evenlySpaced<Item>(items: readonly Item[]): readonly Item[] {
+  if (items.length <= CHILDREN_MAX) return items
+  const step = (items.length - 1) / (CHILDREN_MAX - 1)
+  return Array.from({ length: CHILDREN_MAX }, (_, index) => items[Math.round(index * step)]!)
+}
+
+/** Undefined if the actor is not active. */
+export function readRun(owner: RunReader, address: Address): Promise<WaitingRun | undefined> {
+  return owner.waitingRun({ address }).catch(() => readOfEarlierRelease(owner, address))
+}
+
+/** `get` leaves out long recorded steps, and `restorePoint` serves only roots. So a child with a long history has no state here. */
+async function readOfEarlierRelease(owner: RunReader, address: Address): Promise<WaitingRun | undefined> {
+  const view = await owner.get({ address })
+  if (view?.status !== 'active' || view.state === undefined) return undefined
+  const isRoot = parentOf(address) === undefined
+  const { state } = isRoot && !hasRecordedSteps(view.state) ? await owner.restorePoint({ address }) : view
+  const srcs = isRoot ? [] : await namesOfChild(owner, address)
+  if (srcs === undefined) return undefined
+  const children = evenlySpaced(view.children ?? [])
+  return { version: view.version, srcs, state: hasRecordedSteps(state!) ? state : undefined, children }
+}
+
+async function namesOfChild(owner: RunReader, address: Address): Promise<readonly string[] | undefined> {
+  const command = (await owner.history({ address, limit: 1 }))[0]?.command
+  return command?.kind === 'operator' && command.order.type === 'spawn' ? command.order.srcs : undefined
+}
+
+/** Whether the run does not replay with the code of its owner either. */
+export function isBrokenAt(owner: RunReader, address: Address): Promise<boolean> {
+  return owner.waitingRun({ address, withReplay: true }).then(
+    run => run?.isBroken === true,
+    () => isBrokenAtEarlierRelease(owner, address),
+  )
+}
+
+/** Either a step has failed already, or the owner's code does not reproduce the history, from which it builds a timeline. */
+async function isBrokenAtEarlierRelease(owner: RunReader, address: Address): Promise<boolean> {
+  const view = await owner.get({ address })
+  if (view === undefined) return false
+  if (hasFailedTimer(view) || view.pending?.some(({ state }) => state === 'parked')) return true
+  // Releases before format 5 have no timeline.
+  const timeline = await owner.timeline({ address, limit: 1 }).catch(() => undefined)
+  return timeline?.incomplete?.includes('has another result with the present code') === true
+}

@@ -1,0 +1,55 @@
+/** A member tries its code on the runs that wait at the owners of the shards, before it joins. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { activity, workflow } from '../../../runtime/index.js'
+import { deployments, owningAll } from '../../support/deployments.js'
+import { parcelWith, shipped, startParcels } from '../../support/parcels.js'
+import { until } from '../../support/until.js'
+
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
+
+test('a member whose code breaks waiting runs is refused unless it accepts that; a rollback joins', async t => {
+  const deploy = await deployments(t)
+  const [first, second] = [parcelWith(['charge']).parcel, parcelWith(['mail', 'charge']).parcel]
+  const old = await deploy('old', [first])
+  await owningAll(old)
+  await startParcels(old, first, KEYS)
+  await assert.rejects(deploy('new', [second]), {
+    code: 'InvalidDefinition',
+    message: /6 of 6 waiting runs.*\nparcel\/.*'charge.*'mail/,
+  })
+  assert.equal(old.membership.members().length, 1)
+  assert.deepEqual(await shipped(old, first, ['a']), ['a'])
+
+  const forced = await deploy('new', [second], { options: { acceptBrokenRuns: true } })
+  await old.stop()
+  await owningAll(forced)
+  await startParcels(forced, second, ['g'])
+  const back = await deploy('old', [first])
+  await forced.stop()
+  assert.deepEqual(await shipped(back, first, KEYS.slice(1)), KEYS.slice(1))
+})
+
+test('the first member of a stopped cluster starts, and names the runs that its functions break', async t => {
+  const deploy = await deployments(t)
+  const { parcel } = parcelWith(['charge'])
+  const old = await deploy('only', [parcel])
+  await owningAll(old)
+  await startParcels(old, parcel, KEYS)
+  await old.stop()
+
+  const edited = workflow({
+    type: 'parcel',
+    version: '1',
+    actors: { charge: activity(async () => {}), mail: activity(async () => {}) },
+    *run({ mail }) {
+      yield* mail()
+    },
+  })
+  const named = new Set<string>()
+  const error = ({ runs = [] }: { runs?: { actor: string }[] }) => {
+    for (const { actor } of runs) named.add(actor)
+  }
+  await deploy('only', [edited], { options: { logger: { warn() {}, error } } })
+  await until(() => named.size === KEYS.length || undefined)
+})
