@@ -33,6 +33,7 @@ export { machineLogic, referenceLogic } from './statechart/machine-logic.js'
 export { type Relocated, relocateMachine } from './statechart/migration/relocate.js'
 export type { StoreActorLogic, StoreActorSnapshot, StoreConfig } from './store/store-actor.js'
 export { storeLogic } from './store/store-logic.js'
+export { inputHash } from './workflow/input-hash.js'
 export { isWorkflowMistake } from './workflow/steps.js'
 export {
   awaitedEventsIn,

@@ -94,7 +94,7 @@ export const documentedLimits = {
   activeActorsMax: 20_000,
   /** Idle time after which an actor is evicted from memory. */
   idleMsMax: 60_000,
-  /** Interval, in entries of an actor, at which a digest for `perdure verify` is stored. Entries with a persisted snapshot have one too. */
+  /** Interval, in entries of an actor, at which a digest of its state for `perdure verify` is stored. Entries with a persisted snapshot have one too. */
   digestEvery: 16,
   /**
    * Committed bytes that wait in memory to be materialized, in all journals of one writer thread, including states restored

@@ -93,7 +93,7 @@ export const FORMAT_OF = {
   /** Upgrades of workflows by replay, and at `continueAsNew`. */
   workflowUpgrades: 6,
 
-  /** A hash of the effects in every entry. */
+  /** A hash of the effects in the digest of every entry (runtime/engine/step/entry-digest.ts). */
   effectHashes: 6,
 
   /** `ref.send()` within the step of a machine, as in `assign`. A custom action sends plain messages, in any format. */

@@ -453,8 +453,10 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const lengths = listLengths(data)
     const hasLongLists = lengths[0] + lengths[1] >= LONG_LIST_ITEMS_MIN
     const isLarge = hasLongLists || recorded.length >= LONG_RECORDED_BYTES_MIN
+    // As values, so that a hash can ignore stack frames in the input of `continueAsNew`.
+    const steps = () => (mayUse({ formats }, FORMAT_OF.effectHashes) ? recorded.read() : recorded.bytes)
     if (!isLarge || formats?.mayUse(5) !== true)
-      return [recorded.bytes, data instanceof LongData ? data.plain : data]
+      return [steps(), data instanceof LongData ? data.plain : data]
     // Each pending step and each event becomes a recorded step, where the hash covers it.
     const { status, receives, context, ending, calls, output, error } = data
     const waits = hasLongLists ? namesIn(data) : data.waits

@@ -19,6 +19,7 @@ import { type ActorInstance, revive, snapshotOf } from '../../engine/step/actor-
 import type { Applied } from '../../engine/step/application.js'
 import { replay } from '../../engine/step/apply-command.js'
 import type { Bindings } from '../../engine/step/bindings.js'
+import { digestDifference } from '../../engine/step/entry-digest.js'
 import { isStartEntry, pinned } from '../../engine/step/history.js'
 import { lastSeqOf } from './history-window.js'
 import { type KnownActor, TimelineRows } from './timeline-rows.js'
@@ -140,7 +141,7 @@ class Replayer {
     const applied = this.#attempt(() => {
       const again = replay(before, pinned(entry, journal()), bindings, limits)
       if (again.kind === 'applied' && again.entry.outcome === entry.outcome)
-        if (entry.digest === undefined || again.entry.digest === entry.digest) return again
+        if (digestDifference(entry, again.entry) === undefined) return again
       throw new Error(
         `entry ${entry.seq} has another result with the present code: 'perdure verify' shows the difference`,
       )

@@ -20,7 +20,7 @@ export function verifyCommand(): Command {
   const command = new Command('verify')
     .summary('replay a journal and compare')
     .description(
-      "Replay a journal, entry by entry, and compare the states with the committed ones. Try 'migrate' on each active actor of an older version.",
+      "Replay a journal, entry by entry, and compare the states and effects with the committed ones. Try 'migrate' on each active actor of an older version.",
     )
     .argument('<dir>', 'the data directory of a runtime or of a demo')
     .option(
@@ -71,7 +71,7 @@ async function verify(directory: string, flags: Flags): Promise<void> {
     )
   if (effects.compared < effects.entries)
     printLine(
-      `effects (activities, messages, timers) compared at ${effects.compared} of the ${effects.entries} entries that had any`,
+      `effects (activities, messages, timers) compared at ${effects.compared} of the ${effects.entries} entries that had any: earlier releases recorded them for a sample`,
     )
   printLine(
     `${actors} actors, ${entries} entries, ${digests} digests compared: ${differences.length} differences`,

@@ -29,7 +29,7 @@ export interface StepDeps {
   readonly sendsBytesMax: number
   /** Finds a command in the journal's index of ids. Absent: only the record is searched. */
   readonly olderId?: OlderIds
-  /** Whether the entry gets a digest; when absent, sampling decides. */
+  /** Whether the entry's digest covers its state; when absent, sampling decides. */
   readonly digest?: boolean
   /** Whether the actor was started for this very message. */
   readonly isJustStarted?: boolean

@@ -6,7 +6,6 @@
  */
 
 import { normalize, toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
-import { digest } from '../../../actors/codec/digest.js'
 import { stackOf } from '../../../actors/codec/error-value.js'
 import {
   AlreadyStartedError,
@@ -39,6 +38,7 @@ import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
 import { childCreation, mayReopen, rootCreation } from './create-actor.js'
 import { type Creation, DELAYED, Draft, type Writable } from './draft.js'
+import { coversState, digestOf } from './entry-digest.js'
 import { failed } from './failed-step.js'
 import { duringQuarantine, hold, isForSuccessor } from './held-commands.js'
 import { parseCommand } from './parse-command.js'
@@ -241,7 +241,7 @@ export function replay(
     format: entry.format ?? FIRST_FORMAT,
     sendsMax: Number.POSITIVE_INFINITY,
     sendsBytesMax: Number.POSITIVE_INFINITY,
-    digest: entry.digest !== undefined,
+    digest: coversState(entry),
     isReplay: true,
     patches: entry.patches ?? [],
     policies: entry.policies ?? {},
@@ -420,7 +420,8 @@ function applied(
     value === undefined
       ? { address, seq, position, at, command: recorded, outcome }
       : { address, seq, position, at, command: recorded, outcome, value }
-  if (withDigest) entry.digest = stepDigest(draft)
+  const digest = digestOf(draft, withDigest)
+  if (digest !== undefined) entry.digest = digest
   const endedIn =
     draft.status === 'error' && (before?.record.status !== 'error' || isRetryOf(command))
       ? endingError(draft, command)
@@ -464,27 +465,10 @@ function endingError(draft: Draft, command: Command): TracedErrorValue {
   return { ...error, stack: (isPassedOn ? failure.stack : undefined) ?? stackOf(draft.thrown ?? error) }
 }
 
-/** Entries at which the record is stored always have a digest, the others by sampling. */
+/** Entries at which the record is stored always have a digest of their state, the others by sampling. */
 function needsDigest({ address, seq, limits, binding }: Draft): boolean {
   if (binding.hasNoCode) return false
   return seq % binding.behavior.snapshotEvery === 0 || isSampled(address, seq, limits.digestEvery)
-}
-
-function stepDigest(draft: Draft): string {
-  const effects = draft.effects.map(effect => {
-    if (effect.type === 'act') return { type: 'act', name: effect.name }
-    return effect.type === 'log' ? { ...effect, value: loggedDigest(effect.value) } : effect
-  })
-  return digest({ state: draft.binding.logic.canonical(draft.state, draft), effects })
-}
-
-/** Logged values are not stored, so one that cannot be encoded must not fail the command. */
-function loggedDigest(value: unknown): string {
-  try {
-    return digest(value)
-  } catch {
-    return typeof value
-  }
 }
 
 function stateValueOf(instance: ActorInstance | undefined): unknown {

@@ -9,20 +9,23 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import { inputHash } from '../../../machines/index.js'
 import type { Difference } from '../shared/observer.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Applied } from '../step/application.js'
 import { replay, versionBegunBy } from '../step/apply-command.js'
 import type { Bindings } from '../step/bindings.js'
+import { coversEffects, coversState, digestDifference } from '../step/entry-digest.js'
 import { entriesOf, isStartEntry, lastEntryLost, pinned } from '../step/history.js'
 
 export interface VerifyReport {
   readonly actors: number
   readonly entries: number
-  /** Entries whose digest of state and effects was compared. */
+  /** Entries whose digest of the state was compared. */
   readonly digests: number
   /**
-   * Entries that had effects, such as an activity, a message or a timer; and those of them whose digest was compared.
+   * Entries that had effects, such as an activity, a message or a timer; and those of them whose effects were compared. Before
+   * format 6 only a sample of entries has a hash of them.
    */
   readonly effects: { readonly entries: number; readonly compared: number }
   readonly differences: readonly Difference[]
@@ -109,7 +112,7 @@ function verifyActor(address: Address, journal: Journal, bindings: Bindings, lim
 export class VerifyingReplay {
   entries = 0
   digests = 0
-  /** Entries that had effects, and those of them with a digest. */
+  /** Entries that had effects, and those of them with a hash of these. */
   effects = 0
   effectsCompared = 0
   readonly #address: Address
@@ -154,9 +157,9 @@ export class VerifyingReplay {
       if (what !== undefined) return this.#differs(entry.seq, what)
       const hadEffects = hasEffects(application, this.#instance)
       if (hadEffects) this.effects++
-      if (entry.digest !== undefined) {
+      if (hadEffects && coversEffects(entry)) this.effectsCompared++
+      if (coversState(entry)) {
         this.digests++
-        if (hadEffects) this.effectsCompared++
         this.#agreedUntil = entry.seq
       }
       this.#instance = application.instance
@@ -237,15 +240,15 @@ function difference(was: JournalEntry, is: JournalEntry): string | undefined {
   if (is.seq !== was.seq) return `the entry number is ${is.seq} now, and was ${was.seq}`
   if (digest(is.value) !== digest(was.value))
     return `it leads to state ${formatState(is.value)} now, and led to ${formatState(was.value)}`
-  if (is.digest !== was.digest && was.digest !== undefined) return 'the digest of state and effects differs'
-  return undefined
+  return digestDifference(was, is)
 }
 
-function recordDigest({ record, state, binding }: ActorInstance, idsMax: number): string {
+/** Ignores stack frames, which differ between a live step and its replay. */
+function recordDigest({ record, state, binding }: ActorInstance, idsMax: number): number {
   // Attributes and `hasOlderIds` depend on the definition and limits at the time of the step, so they are not compared.
   const { state: _, recent, attributes: __, hasOlderIds: ___, ...rest } = record
   const newest = recent.slice(recent.length - idsMax)
-  return digest({ ...rest, recent: newest, state: binding.logic.canonical(state) })
+  return inputHash({ ...rest, recent: newest, state: binding.logic.canonical(state) })
 }
 
 /** New invocations and children raise `epoch`, new timers raise `timer`. All other effects are dispatched. */

@@ -5,14 +5,14 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import Database from 'better-sqlite3'
 import fc from 'fast-check'
-import { assign, setup } from 'xstate'
+import { assign, enqueueActions, setup } from 'xstate'
 import { QuarantinedError } from '../../../../actors/errors/errors.js'
 import { limits } from '../../../../actors/limits/limits.js'
 import { openJournal } from '../../../../journal/index.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { instanceAt } from '../../../../runtime/engine/step/history.js'
 import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
-import { activity, defineActor } from '../../../../runtime/index.js'
+import { activity, defineActor, workflow } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { runs } from '../../../support/effort.js'
 import { pal, type RichEvent, rich } from '../../../support/engine-rich.js'
@@ -148,37 +148,76 @@ test('different limits at replay cause no difference: neither the id window nor 
   }
 })
 
-test('reports how many effects were compared; without digests a changed effect is missed', async () => {
-  const machineAsking = (times: number) =>
-    setup({
-      types: { events: {} as { type: 'PAY' } },
-      actors: { pay: activity(async ({ input }: { input: { amount: number } }) => input.amount) },
-    }).createMachine({
-      id: 'payer',
-      initial: 'idle',
-      states: {
-        idle: { on: { PAY: 'paying' } },
-        paying: { invoke: { src: 'pay', input: () => ({ amount: times }), onDone: 'idle' } },
+/** At each `PAY` it invokes an activity with that input, and at each `NOTE` it emits those events. */
+function payerWith(input: () => unknown, notes: readonly string[] = [], action = () => {}) {
+  const machine = setup({ actors: { pay: activity(async () => {}) } }).createMachine({
+    id: 'payer',
+    initial: 'idle',
+    states: {
+      idle: { on: { PAY: { target: 'paying', actions: action } } },
+      paying: { invoke: { src: 'pay', input: input as () => never, onDone: 'idle' } },
+    },
+    on: {
+      NOTE: {
+        actions: enqueueActions(({ enqueue }) => {
+          for (const type of notes) enqueue.emit({ type })
+        }),
+      },
+    },
+  })
+  return defineActor({ machine, version: '1', create: () => undefined })
+}
+
+test('effects are compared at every entry: changed, added and removed ones are reported', async () => {
+  for (const [before, after, seq, what] of [
+    [payerWith(() => 1), payerWith(() => 100), 2, /its effects differ/],
+    [payerWith(() => 1), payerWith(() => 1, ['PAID']), 4, /it has effects now, and had none/],
+    [payerWith(() => 1, ['PAID']), payerWith(() => 1), 4, /it has no effects now/],
+  ] as const) {
+    await using rt = await engineWorld([before], { digestEvery: 1_000_000 })
+    await rt.actor(before, 'p').send({ type: 'PAY' })
+    await rt.advance(1)
+    await rt.actor(before, 'p').send({ type: 'NOTE' })
+    const { journal } = rt.engine.shard
+    const { effects, differences } = verifyJournal(journal, rt.engine.bindings, limits)
+    assert.deepEqual([effects.compared, differences], [effects.entries, []])
+    const [difference] = verifyJournal(journal, new Bindings([after]), limits).differences
+    assert.equal(difference?.seq, seq)
+    assert.match(difference.what, what)
+  }
+})
+
+test('stack frames, the order of keys and the names of inline actions are no difference', async () => {
+  const traced = () =>
+    workflow({
+      type: 'traced',
+      version: '1',
+      context: { lastError: '' as string | undefined },
+      actors: { report: activity(async (_: { input: unknown }) => {}) },
+      *run({ report, context, sleep, continueAsNew }, before: string | undefined) {
+        context.lastError = new Error('declined').stack
+        yield* report({ stack: context.lastError, before })
+        yield* sleep(before === undefined ? 1 : '1d')
+        yield* continueAsNew(context.lastError)
       },
     })
-  const payer = (times: number) =>
-    defineActor({ machine: machineAsking(times), version: '1', create: () => undefined })
-  for (const [digestEvery, compared, differences] of [
-    [1_000_000, 0, 0],
-    [1, 2, 1],
-  ] as const) {
-    await using rt = await engineWorld([payer(1)], { digestEvery })
-    const handle = rt.actor(payer(1), 'p')
-    for (let n = 0; n < 2; n++) {
-      await handle.send({ type: 'PAY' })
-      await rt.advance(1)
-    }
-    const { journal } = rt.engine.shard
-    const same = verifyJournal(journal, rt.engine.bindings, limits)
-    assert.deepEqual([same.effects, same.differences], [{ entries: 2, compared }, []])
-    const changed = verifyJournal(journal, new Bindings([payer(100)]), limits)
-    assert.equal(changed.differences.length, differences)
-  }
+  const payer = payerWith(
+    () => ({ to: 'ann', stack: new Error('late').stack }),
+    [],
+    function notify() {},
+  )
+  const rebuilt = payerWith(
+    () => ({ stack: new Error('late').stack, to: 'ann' }),
+    [],
+    function n() {},
+  )
+  const failing = traced()
+  await using rt = await engineWorld([payer, failing], { digestEvery: 1 })
+  await rt.actor(failing, 't').start(undefined)
+  await rt.actor(payer, 'p').send({ type: 'PAY' })
+  await rt.advance(10)
+  const report = verifyJournal(rt.engine.shard.journal, new Bindings([rebuilt, traced()]), limits)
+  assert.deepEqual([report.entries, report.digests, report.differences], [7, 7, []])
 })
 
 test('a sample of entries carries digests, even for short-lived actors', async () => {
