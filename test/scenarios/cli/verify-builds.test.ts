@@ -29,7 +29,7 @@ const runtime = await createRuntime({ actors: [invoice], path: 'data' })
 await runtime.actor(invoice, 'i').start(5)
 await runtime.stop()`
 
-const skip = !process.features.typescript && 'this Node.js does not strip types'
+const skip = !Object(process.features).typescript && 'this Node.js does not strip types'
 
 test('verify names a version as edited only if it was', { skip }, t => {
   const cwd = mkdtempSync(join(tmpdir(), 'perdure-builds-'))
