@@ -558,6 +558,15 @@ export const contract = {
     http: get('/events/:type', { id: 'type' }),
     stream: { event: 'page', id: 'offset' },
   },
+  remembers: {
+    summary: 'Whether the actor has applied a command with this id, and still remembers it.',
+    role: 'view',
+    input: object({ address, id: string }),
+    response: typed<boolean>({ type: 'boolean' }),
+    http: post(`${ACTOR}/remembers`, { ...body('remembersBody', ['id']), reply: 'remembers', open: 'local' }),
+    servedBy: 'owner',
+    isRead: true,
+  },
   select: {
     summary: 'Runs a selector of the definition on the current state.',
     role: 'view',

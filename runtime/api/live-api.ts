@@ -320,6 +320,11 @@ export class LiveApi implements Api {
     return waitingRunOf(request, { journal: this.#deps.service.journal, bindings: this.#deps.bindings })
   }
 
+  async remembers({ address, id }: Input<'remembers'>): Promise<boolean> {
+    this.#assertKnown(address)
+    return this.#deps.service.remembers(address, id)
+  }
+
   async upgrade(request: Input<'upgrade'>): Promise<AskReply> {
     const applied = await this.#inOrder(request, () => this.#deps.service.revisions.upgrade(request))
     return this.#askReply(request.address, applied, applied)

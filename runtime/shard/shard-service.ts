@@ -49,6 +49,7 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { isHeartbeat } from '../engine/step/external-attempts.js'
 import { foldTowards, instanceAfter, instanceAt } from '../engine/step/history.js'
 import { awaitSchemas } from '../engine/step/parse-command.js'
+import { rememberedCommand } from '../engine/step/recent-commands.js'
 import type { Load } from '../observe/load.js'
 import type { Tracing } from '../observe/tracing.js'
 import { eraseActor } from './erasure.js'
@@ -167,6 +168,10 @@ export class ShardService implements ActorService {
   get blobs(): BlobStore {
     const { blobs, journal } = this.#open()
     return blobs ?? journal.blobs
+  }
+
+  remembers(address: Address, commandId: string): boolean {
+    return rememberedCommand(this, address, commandId) !== undefined
   }
 
   #submitNow(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {

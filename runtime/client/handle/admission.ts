@@ -18,6 +18,10 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import { A_DURATION, type Duration, toMs } from '../../../actors/options/duration.js'
 import type { WarningLogger } from '../../../actors/options/option-names.js'
 import { isReservedType } from '../../../machines/index.js'
+import { mapMaybePromise } from '../../util/map-maybe-promise.js'
+
+/** Whether the command was applied before. Then no schema refuses it, though one may have changed or depend on the time. */
+export type IsRepeat = () => boolean | Promise<boolean>
 
 /** @throws InvalidEventError, TooLargeError */
 export function admitEvent(
@@ -26,6 +30,7 @@ export function admitEvent(
   of: Behavior,
   limits: Limits,
   logger?: WarningLogger,
+  isRepeat?: IsRepeat,
 ): ActorEvent | Promise<ActorEvent> {
   if (typeof event !== 'object' || event === null || Array.isArray(event))
     throw new InvalidEventError(
@@ -44,7 +49,7 @@ export function admitEvent(
     of.packEvent?.(event as ActorEvent) ?? event,
     limits,
   ) as ActorEvent
-  return checked(actor, stored, `'${type}' to match its schema`, of.checkEvent(stored, logger))
+  return checked(actor, stored, `'${type}' to match its schema`, of.checkEvent(stored, logger), isRepeat)
 }
 
 /** @throws InvalidEventError, TooLargeError */
@@ -54,21 +59,26 @@ export function admitInput(
   of: Behavior,
   limits: Limits,
   logger?: WarningLogger,
+  isRepeat?: IsRepeat,
 ): unknown {
   const stored = admitPayload(actor, 'the input', of.packInput?.(input) ?? input, limits)
-  return checked(actor, stored, 'the input to match its schema', of.checkInput(stored, logger))
+  return checked(actor, stored, 'the input to match its schema', of.checkInput(stored, logger), isRepeat)
 }
 
-/** The value, once its schema has accepted it. Synchronous unless the schema is asynchronous. */
+/** The value, once its schema has accepted it. Synchronous unless the schema is asynchronous, or has refused it and a runtime must be asked. */
 function checked<Given>(
   actor: Address,
   given: Given,
   expected: string,
   wrong: string | undefined | Promise<string | undefined>,
+  isRepeat: IsRepeat | undefined,
 ): Given | Promise<Given> {
-  if (wrong instanceof Promise) return wrong.then(found => checked(actor, given, expected, found))
-  if (wrong !== undefined) throw new InvalidEventError(actor, expected, wrong)
-  return given
+  if (wrong instanceof Promise) return wrong.then(found => checked(actor, given, expected, found, isRepeat))
+  if (wrong === undefined) return given
+  return mapMaybePromise(isRepeat?.() ?? false, isApplied => {
+    if (!isApplied) throw new InvalidEventError(actor, expected, wrong)
+    return given
+  })
 }
 
 /** @throws InvalidKeyError */

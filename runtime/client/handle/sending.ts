@@ -16,7 +16,15 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import type { Duration } from '../../../actors/options/duration.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { mapMaybePromise } from '../../util/map-maybe-promise.js'
-import { admitCommandId, admitDelay, admitEvent, admitInput, admitReason, admitWait } from './admission.js'
+import {
+  admitCommandId,
+  admitDelay,
+  admitEvent,
+  admitInput,
+  admitReason,
+  admitWait,
+  type IsRepeat,
+} from './admission.js'
 import { firstSince, type StateCondition } from './first-state.js'
 import { awaitReply } from './replies.js'
 import type { ActorService, SubmitUntil } from './service.js'
@@ -46,8 +54,10 @@ export function startCommand(
 ): StartCommand | Promise<StartCommand> {
   const { address, behavior, service } = to
   const id = commandIdOf(to, options.id)
-  return mapMaybePromise(admitInput(address, input, behavior, service.limits, service.logger), input =>
-    toStartCommand({ address, id, input, trace: options.trace, caller: options.caller }),
+  const isRepeat = repeatCheck(to, options.id)
+  return mapMaybePromise(
+    admitInput(address, input, behavior, service.limits, service.logger, isRepeat),
+    input => toStartCommand({ address, id, input, trace: options.trace, caller: options.caller }),
   )
 }
 
@@ -71,10 +81,11 @@ export function messageCommand(
   const { start, trace, isCall, caller } = options
   const id = commandIdOf(to, options.id)
   const delayMs = options.delayMs === undefined ? undefined : admitDelay(address, options.delayMs)
-  return mapMaybePromise(admitEvent(address, event, behavior, limits, service.logger), event =>
+  const isRepeat = repeatCheck(to, options.id)
+  return mapMaybePromise(admitEvent(address, event, behavior, limits, service.logger, isRepeat), event =>
     start === undefined
       ? toMessageCommand({ address, id, event, delayMs, trace, isCall, caller })
-      : mapMaybePromise(admitInput(address, start.input, behavior, limits, service.logger), input =>
+      : mapMaybePromise(admitInput(address, start.input, behavior, limits, service.logger, isRepeat), input =>
           toMessageCommand({ address, id, event, delayMs, trace, isCall, caller, start: { input } }),
         ),
   )
@@ -263,4 +274,8 @@ function timeoutOf(
 
 function commandIdOf({ address, service }: Recipient, id: string | undefined): string {
   return id === undefined ? service.mintId() : admitCommandId(address, id)
+}
+
+function repeatCheck(to: Recipient, id: string | undefined): IsRepeat | undefined {
+  return id === undefined ? undefined : () => to.service.remembers(to.address, id)
 }

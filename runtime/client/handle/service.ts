@@ -91,6 +91,8 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
    * @throws PerdureError
    */
   submit(command: Command, until?: SubmitUntil): Promise<AppliedCommand & Pick<CommittedState, 'outline'>>
+  /** Whether the actor has applied a command with this id. False if the runtime cannot be asked that. @throws UnavailableError while it is away */
+  remembers(address: Address, commandId: string): boolean | Promise<boolean>
   /** Runs a selector where the actor is. Absent: the caller runs it on the result of `getState`. @throws PerdureError */
   select?(address: Address, selector: string, argument: unknown): Promise<unknown>
   /** The actor as last committed, or as it was after entry `atSeq`. @throws LaterEntryError */

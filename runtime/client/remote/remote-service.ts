@@ -286,6 +286,16 @@ export class RemoteService implements ActorService {
     return this.api.compact()
   }
 
+  async remembers(address: Address, id: string): Promise<boolean> {
+    try {
+      return await this.#reconnecting.retry(() => this.#deps.api.remembers({ address, id }))
+    } catch (error) {
+      // Otherwise the runtime is of an earlier release, lacks the type, or does not let this client read.
+      if (isAway(error)) throw error
+      return false
+    }
+  }
+
   async select(address: Address, selector: string, argument: unknown): Promise<unknown> {
     await this.#subscriptionBarrier.passed(address)
     const { api } = this.#deps

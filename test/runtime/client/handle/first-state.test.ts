@@ -24,6 +24,7 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
     erase: request => service.erase(request),
     compact: () => service.compact(),
     mintId: () => service.mintId(),
+    remembers: (address, id) => service.remembers(address, id),
     submit: command => service.submit(command),
     follow: (address, listener) => service.follow(address, listener),
     watch(address, listener) {

@@ -1,0 +1,81 @@
+/** An id that has left its actor's record is still known wherever the actor goes, and to every kind of client. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { z } from 'zod'
+import { type Client, connect, defineActor } from '../../../runtime/index.js'
+import { BackupWorld, report } from '../../support/bank.js'
+import { serverFor } from '../../support/nats/nats-world.js'
+import { testLimits } from '../../support/timeouts.js'
+
+let centsMax = 100
+const purse = defineActor({
+  type: 'purse',
+  version: '1',
+  create: () => undefined,
+  schemas: { events: { add: z.object({ cents: z.number().refine(cents => cents <= centsMax) }) } },
+  store: {
+    context: { cents: 0 },
+    on: { add: ({ cents }, event: { cents: number }) => ({ cents: cents + event.cents }) },
+  },
+})
+
+const KEYS = ['ann', 'bob', 'cy']
+type Sender = Pick<Client, 'actor'>
+
+const pay = (from: Sender, key: string, id: string) =>
+  from.actor(purse, key).send({ type: 'add', cents: 100 }, { id })
+
+test('ids stay known through a failover, restores between both modes, and a stricter schema', async t => {
+  const world = await BackupWorld.open(t, [purse])
+  const { url: servers } = await serverFor(t)
+  const paid: string[] = []
+  const payAndFlood = async (from: Sender, id: string) => {
+    centsMax = 100
+    paid.push(id)
+    for (const key of KEYS) {
+      await pay(from, key, id)
+      const sends = Array.from({ length: 70 }, () => from.actor(purse, key).send({ type: 'add', cents: 0 }))
+      await Promise.all(sends)
+    }
+    centsMax = 50
+  }
+  const assertKnown = async (from: Sender) => {
+    for (const key of KEYS) {
+      for (const id of paid) assert.equal((await pay(from, key, id)).duplicate, true, `${key} ${id}`)
+      await assert.rejects(pay(from, key, 'new'), { code: 'InvalidEvent' })
+      assert.equal((await from.actor(purse, key).getSnapshot())?.context.cents, 100 * paid.length)
+    }
+  }
+
+  await payAndFlood(await world.start('first'), 'embedded')
+  {
+    await using client = await connect({ actors: [purse], path: world.path('first'), limits: testLimits })
+    await assertKnown(client)
+  }
+  await report('backup', world.path('up'), '--path', world.path('first'))
+  await world.stopAll()
+
+  await report('restore', world.path('up'), '--nats', servers, '--shards', '2')
+  const a = await world.start('a', { cluster: { servers } })
+  await assertKnown(a)
+  await payAndFlood(a, 'cluster')
+  const b = await world.start('b', { cluster: { servers } })
+  await a.stop()
+  await assertKnown(b)
+  const posted = await b.fetch(
+    new Request('http://localhost/actors/purse/ann/send', {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', 'idempotency-key': 'cluster' },
+      body: JSON.stringify({ type: 'add', cents: 100 }),
+    }),
+  )
+  assert.equal(posted.status, 200, await posted.text())
+  await report('backup', world.path('down'), '--nats', servers)
+  await world.stopAll()
+
+  await report('restore', world.path('down'), world.path('last'))
+  await assertKnown(await world.start('last'))
+  await world.stopAll()
+  world.verify('last')
+  assert.deepEqual(world.errors, [])
+})
