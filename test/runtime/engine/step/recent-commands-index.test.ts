@@ -12,6 +12,7 @@ import { defineActor, workflow } from '../../../../runtime/index.js'
 import { commitOperation } from '../../../../runtime/shard/offline-operations.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { mintCommandId, mintLocalCommandId } from '../../../../runtime/util/command-id.js'
+import { SystemClock } from '../../../../runtime/util/system-clock.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { assertRefolds, engineWorld, listeningLogger } from '../../../support/engine-world.js'
 import { noBlobs } from '../../../support/no-blobs.js'
@@ -222,10 +223,7 @@ suite('a generated id', () => {
     return new RemoteService({
       api: { ...forwardingApi(verb => assert.fail(`unexpected request: ${verb}`)), blobs: noBlobs, ask },
       bindings,
-      clock: Object.create(service.clock, {
-        elapsed: { value: () => service.clock.now() },
-        after: { value: (_: number, then: () => void) => service.clock.soon(then) },
-      }),
+      clock: Object.assign(new SystemClock(), { elapsed: () => service.clock.now() }),
       limits: { ...service.limits, remoteAwayMsMax: 24 * 3600_000 },
       logger: console,
       mintId: mintCommandId,
