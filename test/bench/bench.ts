@@ -11,7 +11,7 @@ export interface BenchOptions {
   readonly orders?: number
   /** The number of existing actors: idle ones, or orders of which a tenth is active. The default depends on the bench. */
   readonly actors?: number
-  /** Entries of the one actor of the history bench. */
+  /** Entries of the one actor of the benches history and ids. */
   readonly entries: number
   /** For the growth bench: the dimension to vary (all if absent), and the largest size to measure. */
   readonly dimension?: string

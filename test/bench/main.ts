@@ -20,6 +20,7 @@ import { groupsBench } from './groups.js'
 import { growthBench } from './growth.js'
 import { historyBench } from './history.js'
 import { idleBench } from './idle.js'
+import { idsBench } from './ids.js'
 import { journalBench } from './journal.js'
 import { maintenanceBench } from './maintenance.js'
 import { migrateBench } from './migrate.js'
@@ -37,6 +38,7 @@ const benches: readonly Bench[] = [
   decisionBench,
   idleBench,
   historyBench,
+  idsBench,
   recoveryBench,
   growthBench,
   executorBench,
@@ -77,7 +79,7 @@ await new Command('bench')
     'actors that are there (idle, search: 1000000), children of one parent (children), orders of which a tenth is live (cold: 1000000, cluster: 0)',
     positive,
   )
-  .option('--entries <n>', 'entries of one actor (history)', positive, 1_000_000)
+  .option('--entries <n>', 'entries of one actor (history, ids)', positive, 1_000_000)
   .addOption(
     new Option('--dimension <name>', 'what grows (growth); all when absent').choices([
       'orders',

@@ -15,7 +15,7 @@ import { runningMember } from '../support/running-member.js'
 import { testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
-const jobOf = (type: string, retention: { retainMs?: number }) =>
+const jobOf = (type: string, retention: { retainMs?: number; rememberIdsMs?: number }) =>
   workflow({
     type,
     version: '1',
@@ -26,8 +26,13 @@ const jobOf = (type: string, retention: { retainMs?: number }) =>
       return 7
     },
   })
-const [brief, kept] = [jobOf('brief', { retainMs: 0 }), jobOf('kept', {})]
-const light = defineActor({ machine: createMachine({ id: 'light' }), version: '1', retainMs: 0 })
+const [brief, kept] = [jobOf('brief', { retainMs: 0, rememberIdsMs: 0 }), jobOf('kept', {})]
+const light = defineActor({
+  machine: createMachine({ id: 'light' }),
+  version: '1',
+  retainMs: 0,
+  rememberIdsMs: 0,
+})
 const actors = [brief, kept, light]
 const { askTimeoutMs } = limitsWith({})
 const notFound = (wait: Promise<unknown>) => assert.rejects(wait, { code: 'NotFound' })
