@@ -98,6 +98,8 @@ export interface ActorLogic<State = unknown> {
    * Runs user code, but has no effects and no logs.
    */
   replayProblem?(state: State, self: Address): ReplayProblem | undefined
+  /** Absent if a call may get another input than it was recorded with. */
+  readonly calls?: RecordedCalls<State> | undefined
   /** Why an event must not be stored, if so. Not asked in a replay. Only a logic with this method takes calls. */
   refusal?(state: State, stimulus: EventStimulus, context: StepContext): PerdureError | undefined
   /** Only for an `each` of children: the ids of those that have failed, and the step that resumes them. */
@@ -119,6 +121,14 @@ export interface ActorLogic<State = unknown> {
   readonly sourceNames?: readonly string[] | undefined
   /** Plain data that are equal for equal states, for digests. With `formats`, a running hash may stand for a large part. */
   canonical(state: State, formats?: FormatGate): unknown
+}
+
+/** Compares a state that was rebuilt from an actor's history with its present one, which shows the calls that it has made. */
+export interface RecordedCalls<State> {
+  /** Whether the present state still has the recorded steps with which the other one begins. */
+  isSameRun(rebuilt: State, present: State): boolean
+  /** The id of the first call that has another input in the rebuilt state. */
+  changed(rebuilt: State, present: State, which: 'finished' | 'all'): string | undefined
 }
 
 /** A state as users see it. Machines add `matches`, `hasTag` and `can`. */

@@ -22,7 +22,7 @@ import type { AnySchemas } from '../common/schema-types.js'
 import { parseNow, schemaFor } from '../common/schemas.js'
 import { Join, type JoinRequest } from './join.js'
 import type { Claim, Mailbox } from './mailbox.js'
-import { PendingWaits, type Wait } from './pending-waits.js'
+import { PendingWaits, stepId, type Wait } from './pending-waits.js'
 import { type InputRun, type RecordedInputs, withInput } from './recorded-inputs.js'
 import type { Outcome, Recorded, Rules } from './recorded-steps.js'
 import { type CallKind, CHILD, INVOCATION, type QueuedTimer, StepQueue } from './step-queue.js'
@@ -813,7 +813,7 @@ export class Body {
   #idOf(name: string): string {
     const uses = (this.#uses.get(name) ?? 0) + 1
     this.#uses.set(name, uses)
-    return uses === 1 ? name : `${name}.${uses}`
+    return stepId(name, uses)
   }
 
   #stepsOf(key: string, patched: BodyStart['patched']): object {

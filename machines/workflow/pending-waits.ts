@@ -85,6 +85,11 @@ export class PendingWaits<Waiting extends Wait> {
   }
 }
 
+/** @param use which use of that name the step is, from 1 */
+export function stepId(name: string, use: number): string {
+  return use === 1 ? name : `${name}.${use}`
+}
+
 /** The name of a step without its number: `charge` for `charge.2`. */
 export function nameOf(id: string): string {
   return id.includes('.') ? id.replace(/\.\d+$/, '') : id

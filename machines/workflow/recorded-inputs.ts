@@ -36,7 +36,11 @@ export class RecordedInputs {
 
   /** False for a call that has no hash. */
   differs(name: string, use: number, input: unknown): boolean {
-    const recorded = this.#hashes.get(name)?.[use]
+    const recorded = this.hashOf(name, use)
     return recorded !== undefined && recorded !== inputHash(input)
+  }
+
+  hashOf(name: string, use: number): number | undefined {
+    return this.#hashes.get(name)?.[use]
   }
 }

@@ -40,6 +40,7 @@ import type { StoredCall } from './calls.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { idBytes } from './pending-waits.js'
+import { recordedCalls } from './recorded-calls.js'
 import { RecordedInputs } from './recorded-inputs.js'
 import { type Outcome, type Recorded, RecordedSteps, type Rules } from './recorded-steps.js'
 import { locatingForgotten, WorkflowMistake } from './steps.js'
@@ -163,9 +164,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   readonly #definition: WorkflowDefinition
   readonly #body: BodyDefinition
   readonly copiesValues = true
+  readonly calls: ActorLogic<WorkflowState>['calls']
 
   constructor(definition: WorkflowDefinition) {
     this.#definition = definition
+    this.calls = definition.changedInput === 'warn' ? undefined : recordedCalls
     const kinds = [...definition.sources].map(([name, source]) => [name, kindOf(source)] as const)
     this.#body = { run: definition.run, replies: definition.replies, actors: new Map(kinds) }
   }

@@ -30,9 +30,11 @@ import { cancellationInProgress, continuing } from '../engine/step/apply-revisio
 import type { Bindings } from '../engine/step/bindings.js'
 import { isStartEntry, pinned, startOf } from '../engine/step/history.js'
 import { rememberedCommand } from '../engine/step/recent-commands.js'
+import { assertSameCalls } from './changed-calls.js'
+import type { History } from './retry/last-steps.js'
 
 interface RevisionDeps {
-  readonly service: ActorService & { readonly journal: Journal }
+  readonly service: ActorService & { readonly journal: Journal; readonly history: History }
   readonly bindings: Bindings
   /** As last committed. */
   instance(address: Address): ActorInstance | undefined
@@ -166,8 +168,11 @@ export class OwnerRevisions implements Revisions {
     const now = this.#record(address)
     const seq = atSeq ?? now.seq
     if (seq > now.seq) throw new LaterEntryError(address, seq, now.seq)
-    const then = seq === now.seq ? now : (await this.#deps.instanceAt(address, seq))?.record
+    const rebuilt = seq === now.seq ? undefined : await this.#deps.instanceAt(address, seq)
+    const then = seq === now.seq ? now : rebuilt?.record
     if (then?.seq !== seq) throw this.#notKept(now, seq)
+    const present = this.#deps.instance(address)
+    if (rebuilt && present) await assertSameCalls(rebuilt, present, this.#deps.service.history)
     const { incarnation, version, at, status, state, invocations, terminated, cancelled } = then
     const pending = new Set(now.incarnation === incarnation ? now.timers.map(({ number }) => number) : [])
     const timers = then.timers.map(timer =>

@@ -62,11 +62,24 @@ export function coversEffects(entry: JournalEntry): boolean {
   return entry.digest !== undefined || !isLegacy(entry)
 }
 
+/** False for an entry before format 6, whose digest does not tell effects from state. */
+export function effectsDiffer(was: JournalEntry, is: JournalEntry): boolean {
+  return !isLegacy(was) && effectsIn(was) !== effectsIn(is)
+}
+
+export function hadNoEffects(entry: JournalEntry): boolean {
+  return !isLegacy(entry) && effectsIn(entry) === ''
+}
+
+function effectsIn({ digest = '' }: JournalEntry): string {
+  return digest.split(SEPARATOR)[0]!
+}
+
 /** What the digest of a replayed entry shows to differ, if anything. */
 export function digestDifference(was: JournalEntry, is: JournalEntry): string | undefined {
   if (is.digest === was.digest || !coversEffects(was)) return undefined
   if (isLegacy(was)) return 'the digest of state and effects differs'
-  const [before, now] = [was, is].map(entry => entry.digest?.split(SEPARATOR)[0] ?? '')
+  const [before, now] = [was, is].map(effectsIn)
   if (before === now) return 'the digest of its state differs'
   if (before === '') return 'it has effects now, and had none'
   return now === ''

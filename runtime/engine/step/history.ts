@@ -167,7 +167,7 @@ export function isStartEntry(entry: JournalEntry): boolean {
  * The oldest retained entry at or after a position of the shard. Uses binary search, since the key may have been used
  * before.
  */
-function entryFrom(
+export function entryFrom(
   journal: Journal,
   address: Address,
   position: number,

@@ -104,10 +104,8 @@ export function whyNotUndone(undone: readonly ReplayedStep[], ended: ActorRecord
     const begun = later.map(resultIn).find(result => result !== undefined && result.token.epoch > epoch)
     return `${begun ? `'${begun.token.id}'` : 'a step'} began after the failure, and may have taken effect`
   }
-  for (const { entry, sends, after, differs } of undone) {
-    // Corrected code sends what the failed step did not.
-    const isCorrected = entry === undone.at(-1)!.entry && (differs || after?.record.status !== ended.status)
-    const sent = isCorrected ? undefined : sends.find(({ kind }) => kind === 'message' || kind === 'start')
+  for (const { entry, sends } of undone) {
+    const sent = sends.find(({ kind }) => kind === 'message' || kind === 'start')
     if (sent === undefined) continue
     const what = sent.kind === 'message' ? `'${sent.event.type}' was sent to` : 'it started'
     return `${what} ${sent.target} after the failure, in entry ${entry.seq}`

@@ -10,6 +10,7 @@ import type { Journal } from '../../../actors/ports/journal.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { replay } from '../../engine/step/apply-command.js'
 import type { Bindings } from '../../engine/step/bindings.js'
+import { effectsDiffer, hadNoEffects } from '../../engine/step/entry-digest.js'
 import { pinned } from '../../engine/step/history.js'
 
 export interface History {
@@ -28,8 +29,10 @@ export interface ReplayedStep {
   readonly before: ActorInstance | undefined
   readonly after: ActorInstance | undefined
   readonly sends: readonly Command[]
-  /** Whether today's code does something else in this step than was recorded. */
+  /** Whether today's code fails in this step or ignores its command, and the recorded one did not, or the reverse. */
   readonly differs: boolean
+  /** False if the entry does not show its effects. */
+  readonly hasOtherEffects: boolean
 }
 
 /** The actor is left as it is. */
@@ -89,13 +92,12 @@ export async function* stepsBetween(
     const application = replay(instance, pinned(entry, journal), bindings, limits)
     const applied = application.kind === 'applied' ? application : undefined
     instance = applied?.instance ?? instance
-    const differs = applied === undefined || hasOtherOutcome(entry, applied.entry)
-    yield { entry, before, after: instance, sends: applied?.sends ?? [], differs }
+    const differs = applied === undefined || entry.outcome !== applied.entry.outcome
+    const hasOtherEffects = applied !== undefined && effectsDiffer(entry, applied.entry)
+    // Corrected code may send what the recorded step did not.
+    const sends = applied === undefined || hadNoEffects(entry) ? [] : applied.sends
+    yield { entry, before, after: instance, sends, differs, hasOtherEffects }
   }
-}
-
-function hasOtherOutcome(recorded: JournalEntry, replayed: JournalEntry): boolean {
-  return recorded.outcome !== replayed.outcome
 }
 
 /** Entries from `seq` down to the oldest that is kept. */

@@ -45,6 +45,10 @@ export async function planOf(
   const changed = steps.slice(0, index).find(step => step.differs)
   if (changed !== undefined) throw leave(`its code does not do what entry ${changed.entry.seq} has recorded`)
   const undone = steps.slice(index)
+  const { before } = undone[0]!
+  const call = before?.binding.logic.calls?.changed(before.state, state, 'all')
+  if (call !== undefined)
+    throw leave(`its code now gives the step '${call}' another input than its history has`)
   const why = whyNoPoint(undone[0]!, waiter) ?? whyNotUndone(undone, record)
   if (why !== undefined) throw leave(why)
   const repeated = index === failure ? commandToRepeat(steps, index, history) : undefined
