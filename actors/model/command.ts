@@ -233,7 +233,14 @@ export interface UpgradeOperation {
   readonly start?: { readonly input: unknown }
   /** Only in entries: what `migrate` returned, so that a replay does not need that function. */
   readonly migrated?: unknown
+  /** Only in entries, in place of `migrated`: the workflow has kept its recorded steps. */
+  readonly isReplayed?: true
+  /** Only in entries. */
+  readonly reparsed?: ReparsedValues
 }
+
+/** The stored values that the schemas of a new version have changed, each with its number among all that were parsed. */
+export type ReparsedValues = readonly (readonly [index: number, value: unknown])[]
 
 export type Command = StartCommand | MessageCommand | ResultCommand | TimerCommand | OperatorCommand
 

@@ -11,7 +11,7 @@ import type { ErrorValue, TracedErrorValue } from '../errors/errors.js'
 import type { Address } from './address.js'
 import type { Attributes } from './attributes.js'
 import type { AuditRecord } from './audit.js'
-import type { ActorEvent, Command } from './command.js'
+import type { ActorEvent, Command, ReparsedValues } from './command.js'
 import type { IndexedId } from './command-id.js'
 import type { Capacity } from './formats.js'
 import type { RecordLists } from './large-record.js'
@@ -95,6 +95,15 @@ export interface JournalEntry {
   readonly capacity?: Capacity
   /** Those of the invocations that the step started, in their order. */
   readonly keyHashes?: string
+  /** Set if a workflow continued as new on another version in this step. */
+  readonly upgrade?: RestartUpgrade
+}
+
+export interface RestartUpgrade {
+  readonly version: string
+  readonly reparsed?: ReparsedValues
+  /** Those that the step read on the old version. The entry has those of the new one. */
+  readonly policies?: Policies
 }
 
 export interface RecordChange {

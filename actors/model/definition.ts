@@ -5,7 +5,15 @@
 
 import type { WarningLogger } from '../options/option-names.js'
 import type { ActorEvent } from './command.js'
-import type { ActorLogic, ActorSnapshot, DeclaredSchemas, Effect, Parser, StepContext } from './logic.js'
+import type {
+  ActorLogic,
+  ActorSnapshot,
+  DeclaredSchemas,
+  Effect,
+  Parser,
+  StepContext,
+  Stimulus,
+} from './logic.js'
 import type { ActorRecord } from './record.js'
 import type { StartInput } from './revision.js'
 
@@ -80,6 +88,33 @@ export interface Migration {
   run(old: OldActor, start: StartInput | undefined): unknown
   /** @param migrated the result of `run`, live or from an entry */
   resume(migrated: unknown, old: OldActor, context: StepContext): Resumed
+  /** Only of a definition from `workflow`. */
+  readonly workflow?: WorkflowMigration | undefined
+}
+
+export interface WorkflowMigration {
+  /** The definition's own logic, also where a test has wrapped it. */
+  readonly logic: ActorLogic
+  /** Whether runs of older versions continue on this one at `continueAsNew`. */
+  readonly isAtContinueAsNew: boolean
+  /** Lets the code continue from the recorded steps, without giving it anything. */
+  readonly resumption: Stimulus
+  /** The state with converted events in its mailbox. @param isReplayed also converts its input and the events that it has received */
+  convert(old: OldActor, conversion: Conversion, isReplayed: boolean): Uint8Array
+  /** Throws unless this version takes the recorded steps, and can continue the work in progress. @param state from `convert` */
+  assertReplays(old: OldActor, state: Uint8Array): void
+}
+
+/** Turns what an older version has stored into what the new one expects. */
+export interface Conversion {
+  input(input: unknown): unknown
+  /** @param where completes "the event 'PAY' …" in an error */
+  event(event: ActorEvent, where: string): ActorEvent
+}
+
+/** Whether `upgrade` keeps the recorded steps of an actor. */
+export function upgradesByReplay(from: Behavior, { migration }: Behavior): boolean {
+  return !migration.isDefined && migration.workflow !== undefined && from.migration.workflow !== undefined
 }
 
 export interface OldActor {

@@ -90,7 +90,7 @@ export const FORMAT_OF = {
   /** `JournalEntry.unreceived`. */
   unreceivedEvents: 6,
 
-  /** Upgrades of workflows by replay, and at `continueAsNew`. */
+  /** Upgrades of workflows by replay, and at `continueAsNew`: `JournalEntry.upgrade`; `isReplayed` and `reparsed` of the operation. */
   workflowUpgrades: 6,
 
   /** A hash of the effects in the digest of every entry (runtime/engine/step/entry-digest.ts). */

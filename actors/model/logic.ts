@@ -41,6 +41,18 @@ export interface StepContext {
   readonly epoch?: number
   /** What the step may write. Absent: everything. */
   readonly formats?: FormatGate
+  /** Asked at `continueAsNew`. Undefined: the workflow stays on its version. */
+  readonly upgrader?:
+    | { nextRun(input: unknown, mailbox: () => readonly ActorEvent[]): NextRun | undefined }
+    | undefined
+}
+
+/** The run with which a workflow continues on another version. */
+export interface NextRun {
+  readonly logic: ActorLogic
+  readonly input: unknown
+  /** In place of those in its mailbox, one for one. */
+  readonly events: readonly ActorEvent[]
 }
 
 export interface EventStimulus {
@@ -346,6 +358,8 @@ export type Effect =
   | { readonly type: 'publish'; readonly event: ActorEvent }
   /** A custom action. It runs at most once, after the commit, and never in a replay. */
   | { readonly type: 'act'; readonly name: string; readonly run: () => void }
+  /** The effects that follow are those of the `NextRun`, whose version the actor has from here on. */
+  | { readonly type: 'upgrade' }
   | { readonly type: 'log'; readonly label?: string; readonly value: unknown }
 
 /** The fields of an activity's policy, and of an ask, that may change within a version. */

@@ -103,6 +103,7 @@ export const entryFields = fields<JournalEntry>()(
   'generation',
   'capacity',
   'keyHashes',
+  'upgrade',
 )
 export const publishedFields = fields<PublishedEvent>()(
   'address',

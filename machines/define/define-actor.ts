@@ -438,7 +438,7 @@ export function createDefinition(
       attributes: { of: attributes as AttributeFunction['of'], fingerprint: sourcesFingerprint(attributes) },
     }),
     previous: previous.map(older => older[behavior]),
-    migration: executed.migration ?? migrationOf(kind, executed.logic, definition.migrate),
+    migration: executed.migration ?? migrationOf(kind, executed.logic, definition),
     ...(definition.reopen !== undefined && { reopen: definition.reopen }),
     unhandled,
     ...(definition.cancelEvent !== undefined && {

@@ -15,6 +15,7 @@ import {
 } from '../statechart/migration/resume-machine.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'
 import type { WorkflowActorLogic } from '../workflow/workflow-logic.js'
+import { workflowMigration } from './workflow-migration.js'
 
 /** The argument of `migrate`: the snapshot of an actor of an older version, that version, and the input it was started with. */
 export type OldSnapshot<Previous extends readonly AnyDefinition[]> = {
@@ -32,9 +33,16 @@ type StartedWith<Of extends AnyDefinition> =
 export function migrationOf(
   kind: Behavior['kind'],
   logic: ActorLogic,
-  migrate: ((old: never) => unknown) | undefined,
+  {
+    migrate,
+    upgradeAt,
+  }: { readonly migrate?: (old: never) => unknown; readonly upgradeAt?: 'continueAsNew' },
 ): Migration {
   return {
+    workflow:
+      kind === 'workflow'
+        ? workflowMigration(logic as WorkflowActorLogic, upgradeAt !== undefined)
+        : undefined,
     isDefined: migrate !== undefined,
     run(old, start) {
       const { address, invocations, children } = old.record

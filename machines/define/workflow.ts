@@ -1,6 +1,6 @@
 /** Sequential code as an actor: `workflow({ type, actors, *run(steps, input) { … } })`. */
 
-import { types } from 'node:util'
+import { inspect, types } from 'node:util'
 import { type AnyActorLogic, createMachine, type EventObject, type MachineContext } from 'xstate'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { DeclaredAttributes } from '../../actors/model/attributes.js'
@@ -95,7 +95,12 @@ export type WorkflowOptions<
     /** Schemas that only check an input or event: the workflow gets the value as it was sent. See `input` and `events`. */
     readonly schemas?: DefinitionOptions<unknown, Event>['schemas']
     readonly type: string
-    /** The input with which `upgrade` begins an actor of an older version again, once it only waits for events and timers. */
+    /** Runs of older versions continue on this one at their next `continueAsNew`, whose input passes the schema `input`. */
+    readonly upgradeAt?: 'continueAsNew'
+    /**
+     * The input with which `upgrade` begins an actor of an older version again, once it only waits for events and timers.
+     * Without it, `upgrade` replays the recorded steps under this version, and is refused if they differ.
+     */
     readonly migrate?: (old: OldSnapshot<Previous>) => NoInfer<SchemaType<InputSchema, 'output', Input>>
     /** Only types, as in XState's `setup`. */
     readonly types?: { readonly events?: Event; readonly context?: Context; readonly emitted?: Emitted }
@@ -155,6 +160,7 @@ export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
     ),
     ...DEFINITION_NAMES,
     migrate: true,
+    upgradeAt: true,
     addedActors: true,
     changedInput: true,
     accepts: true,
@@ -260,6 +266,7 @@ type UncheckedOptions = DefinitionOptions<never, EventObject> &
     readonly type: string
     readonly actors?: WorkflowActors
     readonly addedActors?: readonly string[]
+    readonly upgradeAt?: 'continueAsNew'
     readonly context?: object
     readonly accepts?: WorkflowDefinition['accepts']
     readonly changedInput?: WorkflowDefinition['changedInput']
@@ -278,6 +285,8 @@ function checkWorkflow(options: UncheckedOptions): void {
       'run',
       'expected a generator function, found an async function: write *run, and yield* in place of await',
     )
+  if (options.upgradeAt !== undefined && options.upgradeAt !== 'continueAsNew')
+    problems.add('upgradeAt', `expected 'continueAsNew', found ${inspect(options.upgradeAt)}`)
   for (const name of addedActors)
     if (!Object.hasOwn(actors, name))
       problems.add('addedActors', `expected names under actors, found '${name}'`)

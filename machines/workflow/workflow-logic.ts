@@ -76,7 +76,7 @@ const EVENTS_MAX = 1_000
 const RESTARTS_MAX = 100
 /** A step delivers no more events once it has that many deliveries and effects. The timer `RESUME` continues with the rest. */
 const DELIVERIES_MAX = 100
-const RESUME = 'xstate.resume'
+export const RESUME = 'xstate.resume'
 const RESUMING: readonly Effect[] = [
   { type: 'cancel', id: RESUME },
   { type: 'timer', id: RESUME, delayMs: 0, event: { type: RESUME } },
@@ -243,6 +243,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     }
   }
 
+  /** The body after the recorded steps, for inspection. @throws as a replay does */
+  replayedBody(state: WorkflowState, self: string): Body {
+    return this.#runAgain(state, { self }).body
+  }
+
   #proceed(state: WorkflowState, context: StepContext, input: BodyInput): Step<WorkflowState> {
     const running = this.#takeBody(state, context)
     running.adopter = context.formats
@@ -321,6 +326,13 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
           `continueAsNew was called ${RESTARTS_MAX} times in a row without waiting for an activity, a timer or an event: check the workflow for an endless loop`,
         )
       mailbox.restart()
+      const next =
+        progress.beginning > 1 ? own.upgrader?.nextRun(input, () => mailbox.data.events) : undefined
+      if (next !== undefined) {
+        progress.effects = [...progress.effects, { type: 'upgrade' }]
+        const converted = new Mailbox({ ...mailbox.data, events: next.events })
+        return (next.logic as WorkflowActorLogic).#begin(next.input, converted, own, progress)
+      }
       // In a replay, the random numbers of each restart begin with the first.
       if (progress.beginning > 1) own = { ...own, seed: seedAfter(own.seed, progress.beginning - 1) }
       const step = runDeterministically(own, () => {

@@ -30,6 +30,7 @@ import { cancellationInProgress, continuing } from '../engine/step/apply-revisio
 import type { Bindings } from '../engine/step/bindings.js'
 import { isStartEntry, pinned, startOf } from '../engine/step/history.js'
 import { rememberedCommand } from '../engine/step/recent-commands.js'
+import { awaitReparsing } from '../engine/step/reparse.js'
 import { assertSameCalls } from './changed-calls.js'
 import type { History } from './retry/last-steps.js'
 
@@ -120,7 +121,8 @@ export class OwnerRevisions implements Revisions {
     const { service, bindings } = this.#deps
     const { clock, limits } = service
     const { address, version: needed, timeoutMs = limits.askTimeoutMs } = request
-    const { type, version } = bindings.current(typeOf(address))
+    const newest = bindings.current(typeOf(address))
+    const { type, version } = newest
     if (needed !== undefined && !bindings.hasVersion(type, needed))
       throw new UnavailableError(
         `its runtime does not have ${type}@${needed}: deploy that version first`,
@@ -132,6 +134,7 @@ export class OwnerRevisions implements Revisions {
     const deadline = clock.elapsed() + waitMs
     for (;;) {
       const record = this.#record(address)
+      if (newest.parser !== undefined) await awaitReparsing(this.#deps.instance(address)!, newest)
       const start = record.version === version ? undefined : startOf(record, service.journal)
       try {
         return await this.#submit(

@@ -1,6 +1,7 @@
 /** Two versions of an order, for tests of upgrade, reset and fork. Version 2 renames both states and adds a reminder. */
 import { assign, setup } from 'xstate'
 import { activity, defineActor } from '../../runtime/index.js'
+import type { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
 
 export const HOUR = 3_600_000
 
@@ -58,3 +59,8 @@ export const orderV2 = defineActor({
     return { value: renamed[value], context: { cents: context.euros * 100 } }
   },
 })
+
+/** Starts an actor on version 1, as a runtime did before version 2 was deployed. */
+export async function startOld(rt: VirtualTimeRuntime, target: string, input?: unknown): Promise<void> {
+  await rt.engine.service.submit({ kind: 'start', commandId: 'start', target, input, version: '1' })
+}

@@ -193,7 +193,7 @@ function pairWork({ from, to, record, step, resolve }: Change, stored: readonly 
 }
 
 /** Equal for sources whose tasks go through the same states. */
-function kindOf(source: Source | undefined): string | undefined {
+export function kindOf(source: Source | undefined): string | undefined {
   if (source?.kind === 'each') return `each ${kindOf(source.of)}`
   if (source?.kind !== 'activity') return source?.kind
   return `activity ${source.policy.once} ${queueName(source.policy)} ${isQueued(source.policy)}`

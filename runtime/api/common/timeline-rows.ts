@@ -124,6 +124,9 @@ export class TimelineRows {
     const wait = command.kind === 'message' && this.#open.get(`wait.${command.event.type}`)
     if (wait && outcome === 'applied' && command.delayMs === undefined) this.#end(wait, 'done')
     if (command.kind === 'operator') this.#operation(command.order, isReplayed)
+    const version = entry.upgrade?.version
+    if (version !== undefined)
+      this.#end(this.#row(`upgrade.${entry.seq}`, 'operation', 'upgrade', { version }), 'done')
   }
 
   #hasRow({ seq, command, outcome }: JournalEntry): boolean {

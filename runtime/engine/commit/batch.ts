@@ -518,6 +518,7 @@ export class Batch {
     if (
       isRevision(entry.command) ||
       isResumption(entry.command) ||
+      entry.upgrade !== undefined ||
       replaced?.version !== version ||
       replaced.generation !== generation
     )

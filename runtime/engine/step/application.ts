@@ -4,7 +4,12 @@ import type { PerdureError, TracedErrorValue } from '../../../actors/errors/erro
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { DeadLetter, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import type {
+  DeadLetter,
+  JournalEntry,
+  PublishedEvent,
+  RestartUpgrade,
+} from '../../../actors/model/commit.js'
 import type { Capacity } from '../../../actors/model/formats.js'
 import type { Policies } from '../../../actors/model/logic.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
@@ -47,6 +52,7 @@ export interface StepDeps {
   readonly keyHashes?: string | undefined
   /** The identity of the store, for idempotency keys. Absent in a replay. */
   readonly storeId?: string | undefined
+  readonly upgrade?: RestartUpgrade | undefined
 }
 
 export interface Applied {

@@ -45,6 +45,7 @@ import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withoutId, withSentHash } from './recent-commands.js'
 import { isOwnTimer } from './timer-command.js'
 import { undeliveredAtStart } from './undelivered.js'
+import { restartUpgrader } from './upgrade-at-restart.js'
 
 export function applyCommand(
   before: ActorInstance | undefined,
@@ -72,8 +73,10 @@ export function applyCommand(
     capacity,
     keyHashes: deps.keyHashes,
     storeId: deps.storeId,
+    upgrade: deps.upgrade,
   })
   if (before !== undefined && draft.isStartEntry) inheritIds(draft, before.record)
+  draft.upgrader = restartUpgrader(draft, deps)
   let parsed = command
   try {
     if (deps.isReplay !== true && draft.status === 'active')
@@ -247,6 +250,7 @@ export function replay(
     policies: entry.policies ?? {},
     capacity: entry.capacity,
     keyHashes: entry.keyHashes,
+    upgrade: entry.upgrade,
   }
   const version = versionBegunBy(entry)
   if (version !== undefined)
@@ -261,7 +265,8 @@ export function replay(
 }
 
 /** The version that the actor has from this entry on, if the entry sets one. */
-export function versionBegunBy({ command }: JournalEntry): string | undefined {
+export function versionBegunBy({ command, upgrade }: JournalEntry): string | undefined {
+  if (upgrade !== undefined) return upgrade.version
   if (command.kind !== 'operator') return command.kind === 'start' ? command.version : undefined
   return 'version' in command.order ? command.order.version : undefined
 }

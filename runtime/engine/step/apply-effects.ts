@@ -96,6 +96,8 @@ function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefin
       const { address, incarnation, seq, at, trace } = draft
       return draft.act({ address, incarnation, seq, at, trace, name: effect.name, run: effect.run })
     }
+    case 'upgrade':
+      return draft.upgrader!.apply()
     case 'log':
       return
   }

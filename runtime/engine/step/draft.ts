@@ -11,7 +11,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
 import type { ActorEvent, Command, InvocationToken } from '../../../actors/model/command.js'
-import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import type { JournalEntry, PublishedEvent, RestartUpgrade } from '../../../actors/model/commit.js'
 import { type Capacity, FIRST_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
 import {
   areShared,
@@ -72,14 +72,20 @@ export interface MovedId {
   readonly leftMs: number
 }
 
+/** See upgrade-at-restart.ts. */
+export interface RestartUpgrader extends NonNullable<StepContext['upgrader']> {
+  /** Carries out the effect `upgrade`. */
+  apply(): void
+}
+
 const NO_BYTES = new Uint8Array()
 const NONE: readonly never[] = []
 
 export class Draft implements FormatGate {
   readonly address: Address
-  readonly binding: Binding
+  binding: Binding
   readonly incarnation: number
-  readonly version: string
+  version: string
   readonly seq: number
   readonly position: number
   readonly at: number
@@ -128,6 +134,9 @@ export class Draft implements FormatGate {
   readonly storeId: string | undefined
   readonly recordedKeyHashes: string | undefined
   keyHashes = ''
+  upgrader: RestartUpgrader | undefined
+  #upgrade: RestartUpgrade | undefined
+  readonly #recordedUpgrade: RestartUpgrade | undefined
   readonly #format: number
   #formatUsed = FIRST_FORMAT
   readonly #recordedPatches: readonly string[] | undefined
@@ -154,6 +163,7 @@ export class Draft implements FormatGate {
       capacity?: Capacity | undefined
       keyHashes?: string | undefined
       storeId?: string | undefined
+      upgrade?: RestartUpgrade | undefined
     },
   ) {
     const before = 'record' in of ? of.record : of
@@ -171,6 +181,7 @@ export class Draft implements FormatGate {
     this.#recordedCapacity = step.capacity
     this.storeId = step.storeId
     this.recordedKeyHashes = step.keyHashes
+    this.#recordedUpgrade = step.upgrade
     this.trace = step.trace
     this.#before = 'record' in of ? of : undefined
     if ('record' in of) {
@@ -223,6 +234,7 @@ export class Draft implements FormatGate {
       parentIncarnation: (this.child?.token ?? this.link)?.incarnation,
       epoch: this.epoch,
       formats: this,
+      upgrader: this.upgrader,
     }
   }
 
@@ -279,14 +291,25 @@ export class Draft implements FormatGate {
     const source = taskSource(this.binding.logic.source(src))
     const changed = this.binding.changedPolicies?.get(src)
     if (source === undefined) return undefined
-    if (this.#recordedPolicies !== undefined)
-      return withValues(source, { ...changed?.original, ...this.#recordedPolicies[src] })
+    if (this.#recordedPolicies !== undefined) {
+      const isBeforeUpgrade = this.#recordedUpgrade !== undefined && this.#upgrade === undefined
+      const recorded = isBeforeUpgrade ? this.#recordedUpgrade!.policies : this.#recordedPolicies
+      return withValues(source, { ...changed?.original, ...recorded?.[src] })
+    }
     const read = changed && fields.filter(field => changed.fields.includes(field))
     if (changed === undefined || !read?.length) return source
     // Older members could not replay the new values.
     if (!this.mayUse(5)) return withValues(source, changed.original)
     this.#policies = { ...this.#policies, [src]: { ...this.#policies?.[src], ...pickValues(source, read) } }
     return source
+  }
+
+  /** The rest of the step runs on another version. */
+  changeVersion(binding: Binding, upgrade: RestartUpgrade): void {
+    this.binding = binding
+    this.version = upgrade.version
+    this.#upgrade = { ...upgrade, ...defined({ policies: this.#policies }) }
+    this.#policies = undefined
   }
 
   /** Starts the actor with the initial state of its logic. Returns the effects, which the caller applies. */
@@ -465,6 +488,7 @@ export class Draft implements FormatGate {
     if (this.binding.generation !== undefined) entry.generation = this.binding.generation
     if (this.#capacity !== undefined) entry.capacity = this.#capacity
     if (this.keyHashes !== '') entry.keyHashes = this.keyHashes
+    if (this.#upgrade !== undefined) entry.upgrade = this.#upgrade
     return entry
   }
 

@@ -63,7 +63,7 @@ export async function awaitSchemas(command: Command, bindings: Bindings, isCopy:
     await one?.checkEvent(command.event, isCopy)
 }
 
-function storable(target: string, what: string, value: unknown, { payloadBytesMax }: Limits): unknown {
+export function storable(target: string, what: string, value: unknown, { payloadBytesMax }: Limits): unknown {
   try {
     const copy = takePayload(value)
     if (copy.bytes > payloadBytesMax) throw new TooLargeError(target, what, copy.bytes, payloadBytesMax)

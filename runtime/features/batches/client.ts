@@ -109,7 +109,7 @@ async function admitOperation(
 ): Promise<BatchOperation> {
   if ('send' in order) return { send: await admitEvent(batch, order.send, of, limits) }
   if ('terminate' in order) return { terminate: admitReason(batch, order.terminate, limits) }
-  if ('retry' in order || of.migration.isDefined) return order
+  if ('retry' in order || of.migration.isDefined || of.migration.workflow !== undefined) return order
   throw new InvalidEventError(
     batch,
     `a 'migrate' function in the definition of ${of.type}@${of.version}`,

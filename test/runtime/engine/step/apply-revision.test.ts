@@ -7,12 +7,7 @@ import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
 import { activity, defineActor, workflow } from '../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { assertRefolds, deadLetters, engineWorld, gate } from '../../../support/engine-world.js'
-import { HOUR, machineV2, orderV2 as order } from '../../../support/versioned-orders.js'
-
-/** Starts an actor on version 1, as a runtime did before version 2 was deployed. */
-async function startOld(rt: VirtualTimeRuntime, target: string, input?: unknown): Promise<void> {
-  await rt.engine.service.submit({ kind: 'start', commandId: 'start', target, input, version: '1' })
-}
+import { HOUR, machineV2, orderV2 as order, startOld } from '../../../support/versioned-orders.js'
 
 suite('upgrade', () => {
   test('a timer keeps its due time in a renamed state, new timers start, reset undoes it', async () => {

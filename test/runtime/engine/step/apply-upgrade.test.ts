@@ -1,0 +1,263 @@
+/** The upgrade of a workflow by replay, and the stored values that an upgrade passes through the new schemas. */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { z } from 'zod'
+import { type ActivityArguments, activity, defineActor, workflow } from '../../../../runtime/index.js'
+import { assertRefolds, engineWorld, gate } from '../../../support/engine-world.js'
+import { HOUR, startOld } from '../../../support/versioned-orders.js'
+
+suite('an upgrade without migrate', () => {
+  function orders(shipped: Promise<void> = Promise.resolve()) {
+    const charge = activity(async ({ input }: ActivityArguments<number>) => `receipt ${input}`)
+    const shared = {
+      type: 'order',
+      actors: { charge, ship: activity(() => shipped) },
+      types: { events: {} as { type: 'RATE' | 'SKIP' } },
+    }
+    const v1 = workflow({
+      ...shared,
+      version: '1',
+      *run({ charge, ship, receive }, cents: number) {
+        yield* charge(cents)
+        yield* ship()
+        yield* receive('RATE')
+      },
+    })
+    return { ...shared, version: '2', previous: [v1] }
+  }
+
+  test('repeats no step, and the call in progress continues', async () => {
+    const shipped = gate()
+    const v2 = workflow({
+      ...orders(shipped.opened),
+      context: { receipt: '' },
+      *run({ charge, ship, context }, cents: number) {
+        context.receipt = yield* charge(cents)
+        yield* ship()
+        return `shipped with ${context.receipt}`
+      },
+    })
+    await using rt = await engineWorld([v2], { digestEvery: 1 })
+    const order = rt.actor(v2, 'o')
+    await startOld(rt, 'order/o', 900)
+    await order.waitFor('ship')
+    const { snapshot } = await order.upgrade()
+    assert.deepEqual([snapshot.version, snapshot.context], ['2', { receipt: 'receipt 900' }])
+    shipped.open()
+    assert.equal(await order.output(), 'shipped with receipt 900')
+    assert.deepEqual([rt.calls('charge').length, rt.calls('ship').length], [1, 1])
+    assertRefolds(rt)
+  })
+
+  test('is refused, and changes nothing, if a step or a time-out differs', async () => {
+    const v2 = workflow({
+      ...orders(),
+      *run({ charge, ship, receive }, cents: number) {
+        if (cents === 1) yield* ship()
+        yield* charge(cents)
+        yield* ship()
+        yield* cents === 2 ? receive('RATE', { timeoutMs: HOUR }) : receive('RATE')
+      },
+    })
+    await using rt = await engineWorld([v2])
+    const differences = [
+      /history has 'charge' next, but the code waits for 'ship'/,
+      /RATE without a time-out/,
+    ]
+    for (const [index, message] of differences.entries()) {
+      const order = rt.actor(v2, `${index + 1}`)
+      await startOld(rt, order.id, index + 1)
+      const { seq } = await order.waitFor('#RATE')
+      await assert.rejects(order.upgrade(), { code: 'StepFailed', message })
+      const after = await order.getSnapshot()
+      assert.deepEqual([after?.version, after?.seq], ['1', seq])
+    }
+    await startOld(rt, 'order/3', 3)
+    const batch = await rt.batch('to-2', v2, { version: '1' }, { upgrade: true })
+    assert.deepEqual(await batch.output(), { matched: 3, applied: 1, skipped: 0, failed: 2 })
+  })
+
+  test('waits for a call in progress that the new version runs in another way', async () => {
+    const shipped = gate()
+    const options = orders(shipped.opened)
+    const v2 = workflow({
+      ...options,
+      actors: { ...options.actors, ship: activity(async () => {}, { once: true }) },
+      *run({ charge, ship, receive }, cents: number) {
+        yield* charge(cents)
+        yield* ship()
+        yield* receive('RATE')
+      },
+    })
+    await using rt = await engineWorld([v2])
+    const order = rt.actor(v2, 'o')
+    await startOld(rt, 'order/o', 900)
+    await order.waitFor('ship')
+    await assert.rejects(order.upgrade({ timeoutMs: 0 }), { details: { running: ['ship'] } })
+    shipped.open()
+    assert.equal((await order.upgrade()).snapshot.version, '2')
+  })
+
+  test('keeps the due time of a sleep, and the running child', async () => {
+    const child = (text: string) =>
+      workflow({
+        type: 'child',
+        *run({ sleep }) {
+          yield* sleep(2 * HOUR)
+          return text
+        },
+      })
+    const version = (name: string, sleepMs: number, previous: readonly never[] = []) =>
+      workflow({
+        type: 'parent',
+        version: name,
+        previous,
+        actors: { child: child(`child ${name}`) },
+        *run({ child, sleep, all }) {
+          const [first] = yield* all([child(), sleep(sleepMs)])
+          return [name, first, yield* child()]
+        },
+      })
+    const v2 = version('2', 100 * HOUR, [version('1', HOUR) as never])
+    await using rt = await engineWorld([v2])
+    await startOld(rt, 'parent/p')
+    await rt.actor(v2, 'p').upgrade()
+    await rt.crash()
+    await rt.advance(4 * HOUR)
+    assert.deepEqual((await rt.actor(v2, 'p').getSnapshot())?.output, ['2', 'child 1', 'child 2'])
+    assertRefolds(rt)
+  })
+})
+
+for (const migrate of [undefined, () => undefined])
+  suite(`the schemas in an upgrade ${migrate ? 'with' : 'without'} migrate`, () => {
+    function bills(oldPay: z.ZodType, newPay: z.ZodType) {
+      const version = (name: string, PAY: z.ZodType, previous: readonly never[] = []) =>
+        workflow({
+          type: 'bill',
+          version: name,
+          previous,
+          ...(migrate && { migrate }),
+          events: { PAY: PAY as z.ZodType<object, object>, OPEN: z.object({}) },
+          *run({ receive }) {
+            yield* receive('OPEN')
+            return [yield* receive('PAY'), yield* receive('PAY')]
+          },
+        })
+      return version('2', newPay, [version('1', oldPay) as never])
+    }
+
+    /** With one event in the mailbox, and an equal one in a timer. */
+    async function waiting(definition: ReturnType<typeof bills>, fields: object) {
+      const rt = await engineWorld([definition], { digestEvery: 1 })
+      const bill = rt.actor(definition, 'b')
+      await startOld(rt, 'bill/b')
+      await bill.send({ type: 'PAY', ...fields })
+      await bill.send({ type: 'PAY', ...fields }, { delayMs: HOUR })
+      const received = async () => {
+        await bill.send({ type: 'OPEN' })
+        await rt.advance(HOUR)
+        const output = await bill.output()
+        assertRefolds(rt)
+        return output
+      }
+      return { bill, received, [Symbol.asyncDispose]: () => rt.stop() }
+    }
+
+    const cents = z.object({ cents: z.number() })
+    const tip = z.number().default(0)
+    const inCents = (factor: number) => z.number().transform(euros => euros * factor)
+    const twice = (fields: object) => [1, 2].map(() => ({ type: 'PAY', ...fields }))
+
+    test('give waiting events their new defaults', async () => {
+      await using one = await waiting(bills(cents, cents.extend({ tip })), { cents: 900 })
+      await one.bill.upgrade()
+      assert.deepEqual(await one.received(), twice({ cents: 900, tip: 0 }))
+    })
+
+    test('may be asynchronous', async () => {
+      const checked = cents.extend({ tip }).refine(async () => true)
+      await using one = await waiting(bills(cents, checked), { cents: 900 })
+      await one.bill.upgrade()
+      assert.deepEqual(await one.received(), twice({ cents: 900, tip: 0 }))
+    })
+
+    test('refuse the upgrade for an event that does not pass', async () => {
+      await using one = await waiting(bills(cents, cents.extend({ tip: z.number() })), { cents: 900 })
+      await assert.rejects(one.bill.upgrade(), {
+        code: 'InvalidEvent',
+        message: /the event 'PAY' in its mailbox to match its schema in version 2, found tip/,
+      })
+      assert.deepEqual(await one.received(), twice({ cents: 900 }))
+    })
+
+    test('do not convert a value a second time', async () => {
+      const old = z.object({ amount: inCents(100) })
+      await using same = await waiting(bills(old, z.object({ amount: inCents(100), tip })), { amount: 9 })
+      await same.bill.upgrade()
+      assert.deepEqual(await same.received(), twice({ amount: 900, tip: 0 }))
+      await using other = await waiting(bills(old, z.object({ amount: inCents(1000) })), { amount: 9 })
+      await assert.rejects(other.bill.upgrade(), /would convert a second time/)
+      const dated = z.object({ on: z.string().transform(text => new Date(text)) })
+      await using shared = await waiting(bills(dated, dated), { on: '2030-01-01' })
+      await shared.bill.upgrade()
+      assert.deepEqual(await shared.received(), twice({ on: new Date('2030-01-01') }))
+    })
+  })
+
+test('a replay gives the new code the input and the received events as its schemas return them', async () => {
+  const v1 = workflow({
+    type: 'bill',
+    version: '1',
+    events: { PAY: z.object({ cents: z.number() }) },
+    *run({ receive, sleep }) {
+      yield* receive('PAY')
+      yield* sleep(HOUR)
+    },
+  })
+  const v2 = workflow({
+    type: 'bill',
+    version: '2',
+    previous: [v1],
+    input: z.object({ fee: z.number().default(30) }),
+    events: { PAY: z.object({ cents: z.number(), tip: z.number().default(5) }) },
+    *run({ receive, sleep }, { fee }) {
+      const { cents, tip } = yield* receive('PAY')
+      yield* sleep(HOUR)
+      return cents + tip + fee
+    },
+  })
+  await using rt = await engineWorld([v2], { digestEvery: 1 })
+  const bill = rt.actor(v2, 'b')
+  await startOld(rt, 'bill/b', {})
+  await bill.send({ type: 'PAY', cents: 900 })
+  await bill.upgrade()
+  await rt.crash()
+  await rt.advance(HOUR)
+  assert.equal(await bill.output(), 935)
+  assertRefolds(rt)
+})
+
+test('a delayed event of a store passes the new schema too', async () => {
+  const store = {
+    context: { last: {} },
+    on: { PAY: (_: object, last: object) => ({ last }) },
+  }
+  const v1 = defineActor({ type: 'till', version: '1', store })
+  const v2 = defineActor({
+    type: 'till',
+    version: '2',
+    previous: [v1],
+    migrate: ({ context }) => ({ context }),
+    events: { PAY: z.object({ tip: z.number().default(0) }) },
+    store,
+  })
+  await using rt = await engineWorld([v2])
+  const till = rt.actor(v2, 't')
+  await startOld(rt, 'till/t')
+  await till.send({ type: 'PAY' }, { delayMs: HOUR })
+  await till.upgrade()
+  await rt.advance(HOUR)
+  assert.deepEqual((await till.getSnapshot())?.context.last, { type: 'PAY', tip: 0 })
+  assertRefolds(rt)
+})
