@@ -93,6 +93,9 @@ export const FORMAT_OF = {
   /** Upgrades of workflows by replay, and at `continueAsNew`: `JournalEntry.upgrade`; `isReplayed` and `reparsed` of the operation. */
   workflowUpgrades: 6,
 
+  /** A store applies the events that were sent to it with a delay. */
+  delayedStoreEvents: 6,
+
   /** A hash of the effects in the digest of every entry (runtime/engine/step/entry-digest.ts). */
   effectHashes: 6,
 

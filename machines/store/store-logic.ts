@@ -10,7 +10,7 @@ import * as codec from '../../actors/codec/codec.js'
 import { ownCopy } from '../../actors/codec/own-copy.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { mayUse } from '../../actors/model/formats.js'
+import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type { ActorLogic, Effect, StepContext } from '../../actors/model/logic.js'
 import { runDeterministically } from '../common/deterministic-window.js'
 import { isReservedType } from '../common/reserved-events.js'
@@ -61,7 +61,10 @@ export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState>
       return { state: { ...instance.getInitialSnapshot(), context: made }, effects: [], handled: true }
     },
     step: (state, stimulus, context) => {
-      const own = stimulus.type === 'event' && types.has(stimulus.event.type)
+      const isEvent =
+        stimulus.type === 'event' ||
+        (stimulus.type === 'timer' && mayUse(context, FORMAT_OF.delayedStoreEvents))
+      const own = isEvent && types.has(stimulus.event.type)
       if (!own || isReservedType(stimulus.event.type)) return { state, effects: [], handled: false }
       return apply(state, stimulus.event, context)
     },
