@@ -1,10 +1,14 @@
 /** What an upgrade to a workflow needs besides `migrate`: the values that its state holds, and the check of a replay. */
 
+import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { Conversion, OldActor, WorkflowMigration } from '../../actors/model/definition.js'
+import { FORMAT_OF } from '../../actors/model/formats.js'
+import type { Timer } from '../../actors/model/record.js'
 import { assertNotRunning, kindOf } from '../statechart/migration/resume-machine.js'
-import { BEGINNING } from '../workflow/body.js'
+import { BEGINNING, type Body } from '../workflow/body.js'
 import { nameOf } from '../workflow/pending-waits.js'
+import { InferredInputs } from '../workflow/recorded-inputs.js'
 import { type Outcome, RecordedSteps } from '../workflow/recorded-steps.js'
 import { readWorkflowState, writeWorkflowState } from '../workflow/stored-workflow.js'
 import { RESUME, type WorkflowActorLogic } from '../workflow/workflow-logic.js'
@@ -35,50 +39,59 @@ function convertSteps(recorded: RecordedSteps, conversion: Conversion): Recorded
     if (nameOf(id) !== 'receive' || output === undefined) return outcome
     return { ...outcome, output: conversion.event(output as ActorEvent, 'that it has received') }
   }
-  return recorded
-    .read()
-    .reduce(
-      (steps, row) => steps.with({ ...row, outcomes: row.outcomes.map(converted) }),
-      RecordedSteps.none(),
-    )
+  const rows = recorded.read()
+  return rows.reduce((before, row, index) => {
+    const steps = before.with({ ...row, outcomes: row.outcomes.map(converted) })
+    return row.key === undefined || row.key === rows[index + 1]?.key ? steps : steps.forkedFrom(row.key)
+  }, RecordedSteps.none())
 }
 
-function assertReplays(logic: WorkflowActorLogic, { behavior, record }: OldActor, bytes: Uint8Array): void {
-  const { address, invocations, children, timers } = record
-  const state = logic.decode(bytes)
-  const difference =
-    logic.replayProblem(state, address)?.message.replace(CONTEXT_OF_DIFFERENCE, '') ??
-    timeOutDifference(logic, state, address, new Set(timers.map(({ id }) => id)))
-  if (difference !== undefined)
+function assertReplays(logic: WorkflowActorLogic, old: OldActor, bytes: Uint8Array): void {
+  const { address, invocations, children } = old.record
+  try {
+    const state = logic.decode(bytes)
+    const problem = logic.replayProblem(state, address)
+    if (problem !== undefined) throw problem
+    assertSameTimeOuts(logic.replayedBody(state, address, inferredInputs(old)), old.record.timers)
+  } catch (cause) {
+    const difference = toErrorValue(cause).message.replace(AROUND_DIFFERENCE, '')
     throw new Error(
       `its steps differ under the new version: ${difference}. Guard the change with patched('…'), ` +
         "or give the new version upgradeAt: 'continueAsNew' or a 'migrate'",
+      { cause },
     )
-  assertNotRunning(
-    address,
-    [...invocations, ...children].filter(
-      ({ src }) => kindOf(logic.source(src)) !== kindOf(behavior.logic.source(src)),
-    ),
-  )
+  }
+  const isChanged = ({ src }: { readonly src: string }): boolean =>
+    kindOf(logic.source(src)) !== kindOf(old.behavior.logic.source(src))
+  assertNotRunning(address, [...invocations, ...children].filter(isChanged))
 }
 
 /** What a replay says before and after the difference is about code that was changed within its version. */
-const CONTEXT_OF_DIFFERENCE =
+const AROUND_DIFFERENCE =
   /^the code of this workflow changed while it was running: |\. Guard the change .*$/gs
 
+/** Undefined if all rows have the hashes of their inputs. */
+function inferredInputs({ behavior, record }: OldActor): InferredInputs | undefined {
+  const state = readWorkflowState(record.state)
+  const rows = state.recorded.read()
+  if (rows.every(({ rules }) => rules >= FORMAT_OF.inputHashes)) return undefined
+  const inputs = new InferredInputs(rows.flatMap(row => row.inputs ?? []))
+  const logic = behavior.migration.workflow!.logic as WorkflowActorLogic
+  try {
+    logic.replayedBody(state, record.address, inputs)
+  } catch {
+    // The upgrade may be the repair of old code that was edited. Its inputs count as far as it replays.
+  }
+  inputs.isComplete = true
+  return inputs
+}
+
 /** The timers of the record stay as they are, so a pending `receive` can neither gain nor lose its time-out. */
-function timeOutDifference(
-  logic: WorkflowActorLogic,
-  state: ReturnType<WorkflowActorLogic['decode']>,
-  self: string,
-  timers: ReadonlySet<string>,
-): string | undefined {
-  if (state.data.receives.length === 0) return undefined
-  const { waits } = logic.replayedBody(state, self)
-  const changed = waits.all.find(
-    ({ id, types, timer }) => types !== undefined && timers.has(id) !== (timer?.effect !== undefined),
-  )
-  if (changed === undefined) return undefined
-  const [was, is] = timers.has(changed.id) ? ['with', 'without'] : ['without', 'with']
-  return `it waits for ${changed.types!.join(', ')} ${was} a time-out, but the code waits ${is} one`
+function assertSameTimeOuts({ waits }: Body, timers: readonly Timer[]): void {
+  const set = new Set(timers.map(({ id }) => id))
+  for (const { id, types, timer } of waits.all) {
+    if (types === undefined || set.has(id) === (timer?.effect !== undefined)) continue
+    const [was, is] = set.has(id) ? ['with', 'without'] : ['without', 'with']
+    throw new Error(`it waits for ${types.join(', ')} ${was} a time-out, but the code waits ${is} one`)
+  }
 }

@@ -397,7 +397,8 @@ export class Body {
     if ('error' in outcome) return this.#turn(branch, this.#failureOf(outcome.error))
     const event = types && (outcome.output as ActorEvent | undefined)
     // The input of a `receive` is its types. They may change, as long as they include that of the recorded event.
-    if (event !== undefined && this.#comparesInputs && !types!.includes(event.type)) this.#changedStep ??= id
+    const isCompared = this.#comparesInputs || this.#recordedInputs?.coversAllRows === true
+    if (event !== undefined && isCompared && !types!.includes(event.type)) this.#changedStep ??= id
     if (event !== undefined) branch.claims = [{ id, event }]
     if (this.#rules === 1) this.#consume(branch.claims)
     // A copy, since the body may change the value. In a replay no other code has a reference to a result.

@@ -243,9 +243,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     }
   }
 
-  /** The body after the recorded steps, for inspection. @throws as a replay does */
-  replayedBody(state: WorkflowState, self: string): Body {
-    return this.#runAgain(state, { self }).body
+  /** The body after the recorded steps, for inspection. @throws WorkflowMistake, also for an input of which the definition only warns */
+  replayedBody({ recorded, data }: WorkflowState, self: string, inputs?: RecordedInputs): Body {
+    const { body, changedStep } = this.#replay(recorded.read(), data, keyOf(self), undefined, inputs)
+    if (changedStep !== undefined) throw changedInput(changedStep)
+    return body
   }
 
   #proceed(state: WorkflowState, context: StepContext, input: BodyInput): Step<WorkflowState> {
@@ -422,10 +424,10 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     mailbox: MailboxData,
     key: string,
     recordedBy: string | undefined,
+    inputs = new RecordedInputs(groups.flatMap(one => (one.key === recordedBy && one.inputs) || NONE)),
   ): Running {
     const patches = new Set(groups.flatMap(one => one.patches))
     const adopter: Adopter = { adoptsChange: change => patches.has(change) }
-    const inputs = new RecordedInputs(groups.flatMap(one => (one.key === recordedBy && one.inputs) || NONE))
     const { output: input } = groups[0]!.outcomes[0] as { readonly output: unknown }
     let running: Running | undefined
     for (const group of groups)

@@ -2,6 +2,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { z } from 'zod'
+import { limits } from '../../../../actors/limits/limits.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
+import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
+import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { type ActivityArguments, activity, defineActor, workflow } from '../../../../runtime/index.js'
 import { assertRefolds, engineWorld, gate } from '../../../support/engine-world.js'
 import { HOUR, startOld } from '../../../support/versioned-orders.js'
@@ -49,20 +54,22 @@ suite('an upgrade without migrate', () => {
     assertRefolds(rt)
   })
 
-  test('is refused, and changes nothing, if a step or a time-out differs', async () => {
+  test('is refused, and changes nothing, if a step, an input or a time-out differs', async () => {
     const v2 = workflow({
       ...orders(),
-      *run({ charge, ship, receive }, cents: number) {
-        if (cents === 1) yield* ship()
-        yield* charge(cents)
+      changedInput: 'warn',
+      *run({ charge, ship, receive, sleep }, cents: number) {
+        if (cents === 1) yield* sleep(HOUR)
+        yield* charge(cents === 3 ? 4 : cents)
         yield* ship()
         yield* cents === 2 ? receive('RATE', { timeoutMs: HOUR }) : receive('RATE')
       },
     })
     await using rt = await engineWorld([v2])
     const differences = [
-      /history has 'charge' next, but the code waits for 'ship'/,
+      /history has 'charge' next, but the code waits for 'sleep'/,
       /RATE without a time-out/,
+      /differ under the new version: it gives the step 'charge' another input/,
     ]
     for (const [index, message] of differences.entries()) {
       const order = rt.actor(v2, `${index + 1}`)
@@ -72,9 +79,33 @@ suite('an upgrade without migrate', () => {
       const after = await order.getSnapshot()
       assert.deepEqual([after?.version, after?.seq], ['1', seq])
     }
-    await startOld(rt, 'order/3', 3)
+    await startOld(rt, 'order/4', 4)
     const batch = await rt.batch('to-2', v2, { version: '1' }, { upgrade: true })
-    assert.deepEqual(await batch.output(), { matched: 3, applied: 1, skipped: 0, failed: 2 })
+    assert.deepEqual(await batch.output(), { matched: 4, applied: 1, skipped: 0, failed: 3 })
+  })
+
+  test('keeps what a fork has from its original', async () => {
+    const version = (name: string, previous: readonly never[] = []) =>
+      workflow({
+        type: 'order',
+        version: name,
+        previous,
+        actors: { charge: activity(async (_: ActivityArguments<string>) => {}) },
+        *run({ charge, sleep, key }) {
+          yield* charge(key)
+          yield* sleep(HOUR)
+          return name
+        },
+      })
+    const v2 = version('2', [version('1') as never])
+    await using rt = await engineWorld([v2])
+    await startOld(rt, 'order/o')
+    await rt.actor(v2, 'o').waitFor('sleep')
+    await rt.actor(v2, 'o').fork('copy')
+    await rt.actor(v2, 'copy').upgrade()
+    await rt.crash()
+    await rt.advance(HOUR)
+    assert.equal(await rt.actor(v2, 'copy').output(), '2')
   })
 
   test('waits for a call in progress that the new version runs in another way', async () => {
@@ -260,4 +291,61 @@ test('a delayed event of a store passes the new schema too', async () => {
   await rt.advance(HOUR)
   assert.deepEqual((await till.getSnapshot())?.context.last, { type: 'PAY', tip: 0 })
   assertRefolds(rt)
+})
+
+suite('a workflow that ran in format 5', () => {
+  const shared = { type: 'order', actors: { charge: activity(async (_: ActivityArguments<number>) => {}) } }
+  const events = { PAY: z.object({}), GIFT: z.object({}), NEXT: z.object({}) }
+  const v1 = workflow({
+    ...shared,
+    version: '1',
+    events,
+    *run({ charge, receive, race, continueAsNew }) {
+      yield* receive('PAY')
+      yield* race({ paid: charge(900), next: receive('NEXT') })
+      yield* continueAsNew()
+    },
+  })
+
+  /** The workflow while it charges, with a further payment in its mailbox. */
+  function charging(cents: number, awaited: 'PAY' | 'GIFT', options: object = {}) {
+    const v2 = workflow({
+      ...shared,
+      version: '2',
+      previous: [v1],
+      events: { ...events, PAY: z.object({ tip: z.number().default(0) }) },
+      ...options,
+      *run({ charge, receive, race }) {
+        yield* receive(awaited)
+        yield* race({ paid: charge(cents), next: receive('NEXT') })
+      },
+    })
+    const deps = { now: 0, limits, bindings: new Bindings([v2]), sendsMax: 10, sendsBytesMax: 1_000 }
+    let [instance, position] = [undefined as ActorInstance | undefined, 0]
+    const apply = (format: number, body: object): string => {
+      const command = { commandId: `${++position}`, target: 'order/o', ...body } as Command
+      const application = applyCommand(instance, command, { ...deps, position, format })
+      if (application.kind === 'refused') throw application.error
+      assert.equal(application.kind, 'applied')
+      instance = application.instance
+      return instance.record.version
+    }
+    const send = (format: number, type: string) => apply(format, { kind: 'message', event: { type } })
+    apply(5, { kind: 'start', version: '1' })
+    for (const _ of [1, 2]) send(5, 'PAY')
+    const order = { type: 'upgrade', version: '2' }
+    return { send, upgrade: (format: number) => apply(format, { kind: 'operator', order }) }
+  }
+
+  test('has no hashes, so its inputs are compared with those of the old code', () => {
+    assert.throws(() => charging(901, 'PAY').upgrade(6), /gives the step 'charge' another input/)
+    assert.throws(() => charging(900, 'GIFT').upgrade(6), /gives the step 'receive' another input/)
+    assert.equal(charging(900, 'PAY').upgrade(6), '2')
+  })
+
+  test('stays on its version while a member could not replay the upgrade', () => {
+    assert.throws(() => charging(900, 'PAY').upgrade(5), { code: 'Unavailable', message: /newer Perdure/ })
+    const { send } = charging(900, 'PAY', { upgradeAt: 'continueAsNew' })
+    assert.deepEqual([send(5, 'NEXT'), send(6, 'NEXT')], ['1', '2'])
+  })
 })
