@@ -46,6 +46,7 @@ import {
 } from './schema.js'
 import { Finding, SystemView } from './system.js'
 import { Timeline } from './timeline.js'
+import { UpgradePreview } from './upgrade.js'
 import {
   ActorView,
   AskReply,
@@ -425,8 +426,19 @@ export const contract = {
     servedBy: 'owner',
     isRead: true,
   },
+  previewUpgrade: {
+    summary:
+      'Tries the upgrade of the actor, and names the finished activities that would run again. Changes nothing.',
+    role: 'operate',
+    input: object({ address }),
+    response: UpgradePreview,
+    http: get(`${ACTOR}/upgrade-preview`, { reply: 'preview' }),
+    servedBy: 'owner',
+    isRead: true,
+  },
   upgrade: {
-    summary: "Moves the actor to the newest version, by that version's `migrate`.",
+    summary:
+      "Moves the actor to the newest version, by that version's `migrate`; a workflow without one, by a replay of its steps.",
     role: 'operate',
     input: object(
       { address },

@@ -103,6 +103,14 @@ export interface WorkflowMigration {
   convert(old: OldActor, conversion: Conversion, isReplayed: boolean): Uint8Array
   /** Throws unless this version takes the recorded steps, and can continue the work in progress. @param state from `convert` */
   assertReplays(old: OldActor, state: Uint8Array): void
+  /** Runs user code, without effects. @param restarted the decoded state after an upgrade by `migrate` */
+  repeatedSteps(old: OldActor, restarted: unknown, context: StepContext): RepeatedSteps
+}
+
+/** The names of a workflow's finished calls that it would make again, and of those for which that depends on what happens later. */
+export interface RepeatedSteps {
+  readonly repeats: readonly string[]
+  readonly mayRepeat: readonly string[]
 }
 
 /** Turns what an older version has stored into what the new one expects. */

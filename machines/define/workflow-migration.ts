@@ -11,7 +11,8 @@ import { nameOf } from '../workflow/pending-waits.js'
 import { InferredInputs } from '../workflow/recorded-inputs.js'
 import { type Outcome, RecordedSteps } from '../workflow/recorded-steps.js'
 import { readWorkflowState, writeWorkflowState } from '../workflow/stored-workflow.js'
-import { RESUME, type WorkflowActorLogic } from '../workflow/workflow-logic.js'
+import { RESUME, type WorkflowActorLogic, type WorkflowState } from '../workflow/workflow-logic.js'
+import { repeatedSteps } from './repeated-steps.js'
 
 export function workflowMigration(logic: WorkflowActorLogic, isAtContinueAsNew: boolean): WorkflowMigration {
   return {
@@ -20,6 +21,7 @@ export function workflowMigration(logic: WorkflowActorLogic, isAtContinueAsNew: 
     resumption: { type: 'timer', id: RESUME, event: { type: RESUME } },
     convert,
     assertReplays: (old, state) => assertReplays(logic, old, state),
+    repeatedSteps: (old, state, context) => repeatedSteps(logic, old, state as WorkflowState, context),
   }
 }
 

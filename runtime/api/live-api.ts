@@ -17,6 +17,7 @@ import type {
 import type { LeasedTask, ReportResult } from '../../actors/contract/queues.js'
 import type { Finding, SystemView } from '../../actors/contract/system.js'
 import type { Timeline } from '../../actors/contract/timeline.js'
+import type { UpgradePreview } from '../../actors/contract/upgrade.js'
 import type {
   ActorView,
   AskReply,
@@ -323,6 +324,10 @@ export class LiveApi implements Api {
   async remembers({ address, id }: Input<'remembers'>): Promise<boolean> {
     this.#assertKnown(address)
     return this.#deps.service.remembers(address, id)
+  }
+
+  previewUpgrade({ address }: Input<'previewUpgrade'>): Promise<UpgradePreview> {
+    return this.#deps.service.revisions.previewUpgrade(address)
   }
 
   async upgrade(request: Input<'upgrade'>): Promise<AskReply> {

@@ -6,6 +6,7 @@
 import { encode } from '../../actors/codec/codec.js'
 import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Input } from '../../actors/contract/contract.js'
+import type { UpgradePreview } from '../../actors/contract/upgrade.js'
 import {
   InvalidEventError,
   LaterEntryError,
@@ -31,6 +32,7 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { isStartEntry, pinned, startOf } from '../engine/step/history.js'
 import { rememberedCommand } from '../engine/step/recent-commands.js'
 import { awaitReparsing } from '../engine/step/reparse.js'
+import { previewUpgrade } from '../engine/verify/upgrade-trial.js'
 import { assertSameCalls } from './changed-calls.js'
 import type { History } from './retry/last-steps.js'
 
@@ -149,6 +151,12 @@ export class OwnerRevisions implements Revisions {
         if (this.#record(address).seq === record.seq) await this.#nextStep(address, leftMs)
       }
     }
+  }
+
+  async previewUpgrade(address: Address): Promise<UpgradePreview> {
+    const { service, bindings } = this.#deps
+    const { journal, limits, clock } = service
+    return previewUpgrade(this.#record(address), { journal, bindings, limits, now: clock.now() })
   }
 
   #nextStep(address: Address, withinMs: number): Promise<void> {

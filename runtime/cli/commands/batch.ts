@@ -83,7 +83,7 @@ function retrySubcommand(): Command {
 
 function upgradeSubcommand(): Command {
   const command = new Command('upgrade')
-    .description("Move each matching actor to the newest version, by that version's 'migrate'.")
+    .description("Move each matching actor to the newest version, as 'upgrade' does.")
     .argument('<type>', 'the actor type')
     .action((type: string, flags: Flags) => run(type, { upgrade: true }, flags))
   return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [

@@ -86,7 +86,7 @@ export function upgradeCommand(): Command {
   const command = new Command('upgrade')
     .summary('move an actor to the newest version')
     .description(
-      "Move an active actor to the newest version, by that version's 'migrate'. For many: 'batch upgrade'.",
+      "Move an active actor to the newest version, by that version's 'migrate', or a workflow without one by a replay of its steps. For many: 'batch upgrade'.",
     )
     .argument('<actor>', 'TYPE/KEY', address)
     .option(...ID)

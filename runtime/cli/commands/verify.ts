@@ -20,7 +20,7 @@ export function verifyCommand(): Command {
   const command = new Command('verify')
     .summary('replay a journal and compare')
     .description(
-      "Replay a journal, entry by entry, and compare the states and effects with the committed ones. Try 'migrate' on each active actor of an older version.",
+      "Replay a journal, entry by entry, and compare the states and effects with the committed ones. Try the upgrade of each active actor of an older version, and name the finished activities that 'migrate' would run again.",
     )
     .argument('<dir>', 'the data directory of a runtime or of a demo')
     .option(
@@ -53,9 +53,19 @@ async function verify(directory: string, flags: Flags): Promise<void> {
     printLine(
       `${flags.quarantine ? 'quarantined: ' : ''}${actor} differs at entry ${seq} (agreed until ${agreedUntil}): ${what}`,
     )
-  for (const { type, from, to, ready, busy, failed, failures } of upgrades) {
+  for (const { type, from, to, ready, busy, failed, failures, repeats = [] } of upgrades) {
     for (const { what } of failures) printLine(what)
     printLine(`migrate of ${type} from ${from} to ${to}: ${ready} ready, ${busy} busy, ${failed} failed`)
+    for (const { activity, isCertain, actors, actor } of repeats)
+      printLine(
+        `  ${activity} has finished and ${isCertain ? 'would' : 'may'} run again in ${actors} of them, such as ${actor}`,
+      )
+  }
+  for (const { type, from, to, ready, busy, failed, failures } of report.upgradesByReplay ?? []) {
+    printLine(
+      `upgrade of ${type} from ${from} to ${to} by replay: ${ready} ready, ${busy} busy, ${failed} refused`,
+    )
+    if (failures[0] !== undefined) printLine(`  ${failures[0].what}`)
   }
   for (const version of edited)
     printLine(

@@ -8,13 +8,9 @@ import { limitsWith } from '../../../actors/limits/limits.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { eventTimeLimits } from '../../embedded/event-time.js'
 import { Bindings } from '../../engine/step/bindings.js'
+import { tryUpgrades, type UpgradeTrial } from '../../engine/verify/upgrade-trial.js'
 import { type VerifyReport, verifyJournal } from '../../engine/verify/verify.js'
-import {
-  assertVersioned,
-  checkDefinitions,
-  tryUpgrades,
-  type UpgradeTrial,
-} from '../../engine/verify/versions.js'
+import { assertVersioned, checkDefinitions } from '../../engine/verify/versions.js'
 import { builtInDefinitions } from '../../features/built-in.js'
 import { demoDefinitions } from '../../util/demo-program.js'
 import { SystemClock } from '../../util/system-clock.js'
@@ -26,6 +22,8 @@ export interface Verified extends VerifyReport {
   readonly edited: readonly string[]
   /** Absent when there is nothing to migrate. */
   readonly upgrades?: readonly UpgradeTrial[]
+  /** Of workflows whose newest version has no `migrate`. They may be meant to finish on theirs, so a failure is no fault. */
+  readonly upgradesByReplay?: readonly UpgradeTrial[]
 }
 
 /**
@@ -41,8 +39,15 @@ export async function verifyDirectory(path: string, module: string | undefined):
     const edited = module === undefined ? [] : assertStartable(bindings, journal)
     const limits = limitsWith(module === undefined ? eventTimeLimits : {})
     const report = verifyJournal(journal, bindings, limits)
-    const upgrades = tryUpgrades({ journal, bindings, limits, now: new SystemClock().now() })
-    return { ...report, edited, ...(upgrades.length > 0 && { upgrades }) }
+    const deps = { journal, bindings, limits, now: new SystemClock().now() }
+    const upgrades = await tryUpgrades('migrate', deps)
+    const upgradesByReplay = await tryUpgrades('replay', deps)
+    return {
+      ...report,
+      edited,
+      ...(upgrades.length > 0 && { upgrades }),
+      ...(upgradesByReplay.length > 0 && { upgradesByReplay }),
+    }
   } finally {
     journal.close()
   }

@@ -215,9 +215,10 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
    */
   fork(key: string, from?: { atSeq?: number; rerun?: boolean; id?: string }): Promise<Applied<L>>
   /**
-   * Moves it to the newest version by that version's `migrate`; changes nothing if it has that version. Waits up to `timeoutMs` for the end of
-   * work that the new version cannot take over.
-   * @throws PerdureError `StepFailed` when `migrate` fails; `NotHandled` when the actor has ended, or that work is still running
+   * Moves it to the newest version by that version's `migrate`, or a workflow without one by a replay of its steps; changes nothing if it
+   * has that version. Waits up to `timeoutMs` for the end of work that the new version cannot take over.
+   * @throws PerdureError `StepFailed` when `migrate` fails or the steps differ; `InvalidEvent` when a stored event does not pass the new
+   * schemas; `NotHandled` when the actor has ended, or that work is still running
    */
   upgrade(options?: { timeoutMs?: Duration; id?: string }): Promise<Applied<L>>
 }

@@ -13,6 +13,7 @@ import { problemTasks } from './problems.js'
 import { servingTasks } from './serving.js'
 import { systemTasks } from './system.js'
 import { typeTasks } from './types.js'
+import { upgradeTasks } from './upgrade.js'
 
 /** Each runs on a cluster too, where it leaves out what `world.isCluster` makes no difference to. */
 const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
@@ -21,6 +22,7 @@ const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
   find: findTasks,
 
   actor: actorTasks,
+  upgrade: upgradeTasks,
 
   types: typeTasks,
   system: systemTasks,

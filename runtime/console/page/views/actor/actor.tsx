@@ -75,7 +75,7 @@ function Existing({ actor }: { actor: Actor }) {
         </Button>
       )}
       <InspectLink address={address} />
-      <Operations actor={actor} />
+      <Operations actor={actor} newest={definition?.versions[0]} />
     </>
   )
   return (

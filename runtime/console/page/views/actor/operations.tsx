@@ -6,13 +6,19 @@ import { href, navigate } from '../../links.js'
 import { Button } from '../../ui/controls.js'
 import { confirm } from '../../ui/dialog.js'
 import { addressText, plural } from '../../ui/text.js'
+import { UpgradeOfActor } from '../upgrade-preview.js'
 
-export function Operations({ actor }: { actor: ActorView }) {
+export function Operations({ actor, newest }: { actor: ActorView; newest: string | undefined }) {
   const isActive = actor.status === 'active'
   const isRoot = parentOf(actor.id) === undefined
   const isRunning = isActive && actor.quarantine === undefined
   return (
     <>
+      {isRunning && isRoot && newest !== undefined && newest !== actor.version && (
+        <Button verb="upgrade" onClick={() => upgrade(actor)}>
+          Upgrade
+        </Button>
+      )}
       {isRunning && isRoot && (
         <Button verb="quarantine" onClick={() => quarantine(actor)}>
           Quarantine
@@ -45,6 +51,18 @@ function workOf({ pending = [], timers = [], children = [] }: ActorView): string
     ...(children.length > 0 ? [plural(children.length, 'child', 'children')] : []),
   ]
   return parts.length === 0 ? undefined : new Intl.ListFormat('en').format(parts)
+}
+
+function upgrade({ id: address }: ActorView): void {
+  const id = newId()
+  confirm({
+    title: `Upgrade ${addressText(address)}?`,
+    body: <UpgradeOfActor address={address} />,
+    action: 'Upgrade',
+    reason: 'optional',
+    run: reason => call('upgrade', { address, id, reason }),
+    done: 'The actor has the newest version.',
+  })
 }
 
 function cancel({ id: address }: ActorView): void {

@@ -13,6 +13,7 @@ import { Dialog } from '../../ui/dialog.js'
 import { Select, useTypeNames } from '../../ui/select.js'
 import { ActionError, Loaded, Notice } from '../../ui/states.js'
 import { formatCount, plural } from '../../ui/text.js'
+import { UpgradeOfBatch } from '../upgrade-preview.js'
 import type { Filter } from './search.js'
 
 export function StartDialog({ type: given, onClose }: { type: string | undefined; onClose(): void }) {
@@ -64,7 +65,8 @@ const OPERATIONS = {
   },
   upgrade: {
     label: 'Upgrade',
-    effect: "Each moves to the newest version, by that version's migrate function.",
+    effect:
+      "Each moves to the newest version: by that version's migrate function, or a workflow without one by a replay of its steps.",
   },
   terminate: {
     label: 'Terminate',
@@ -150,6 +152,7 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
         <strong>{plural(count, `${kind} actor`)}</strong> {count === 1 ? 'matches' : 'match'} now. {effect}
       </p>
       <p class="muted small">Each is checked against the search again when its turn comes.</p>
+      {operation === 'upgrade' && <UpgradeOfBatch {...{ query, count }} />}
       {operation === 'send' ? (
         <EventForm {...{ type, count, run, onClose }} />
       ) : (

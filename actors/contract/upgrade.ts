@@ -1,0 +1,22 @@
+/** What an upgrade would do to an actor. */
+
+import { array, type Described, described, object, oneOf, string } from './schema.js'
+
+export const UpgradePreview = object(
+  {
+    from: string,
+    to: described(string, 'The newest version.'),
+    by: described(
+      oneOf('migrate', 'replay'),
+      'A workflow is replayed if the newest version has no `migrate`.',
+    ),
+    status: described(
+      oneOf('ready', 'busy', 'failed', 'current'),
+      '`busy`: work in progress must end first. `current`: it has the newest version.',
+    ),
+    repeats: described(array(string), 'The finished activities of a workflow that would run again.'),
+    mayRepeat: described(array(string), 'Those for which that depends on later results and events.'),
+  },
+  { problem: described(string, 'Why it is busy, or would fail.') },
+)
+export type UpgradePreview = Described<typeof UpgradePreview>

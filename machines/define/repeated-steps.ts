@@ -1,0 +1,103 @@
+/**
+ * Predicts which of a workflow's finished calls it would make again after `migrate` has begun it anew. The new run is stepped in
+ * memory with the outcomes of the old one, matched by the names of their steps. Nothing is executed.
+ */
+
+import type { ActorEvent } from '../../actors/model/command.js'
+import type { OldActor, RepeatedSteps } from '../../actors/model/definition.js'
+import type { StepContext, Stimulus } from '../../actors/model/logic.js'
+import { nameOf } from '../workflow/pending-waits.js'
+import type { Outcome } from '../workflow/recorded-steps.js'
+import { readWorkflowState } from '../workflow/stored-workflow.js'
+import type { WorkflowData } from '../workflow/workflow-data.js'
+import type { WorkflowActorLogic, WorkflowState } from '../workflow/workflow-logic.js'
+
+/** @param restarted the state after the upgrade */
+export function repeatedSteps(
+  logic: WorkflowActorLogic,
+  old: OldActor,
+  restarted: WorkflowState,
+  context: StepContext,
+): RepeatedSteps {
+  const { recorded, data: before } = readWorkflowState(old.record.state)
+  const outcomes = recorded.read().flatMap(row => row.outcomes)
+  const succeeded = outcomes.filter(one => 'output' in one).map(({ id }) => nameOf(id))
+  const open = new Set(succeeded.filter(name => old.behavior.logic.source(name) && logic.source(name)))
+  const unused = new UnusedOutcomes(outcomes)
+  const [repeats, mayRepeat]: [string[], string[]] = [[], []]
+  let [state, found] = [restarted, repeats]
+  while (state.data.status === 'active') {
+    const { data } = state
+    for (const name of data.waits.map(nameOf)) if (open.delete(name)) found.push(name)
+    if (open.size === 0) break
+    const hasCaughtUp = waitsAsBefore(data, before)
+    // From here on it may be the next round of a loop, which the old run would have had too.
+    if (hasCaughtUp) found = mayRepeat
+    const next = afterRound(logic, state, unused, context)
+    if (next === undefined) return { repeats, mayRepeat: hasCaughtUp ? mayRepeat : [...mayRepeat, ...open] }
+    state = next
+  }
+  const hasFailed = state.data.status === 'error'
+  return { repeats, mayRepeat: hasFailed ? [...mayRepeat, ...open] : mayRepeat }
+}
+
+/** Whether it waits only for events and timers, and for one that the old run waits for. */
+function waitsAsBefore(now: WorkflowData, before: WorkflowData): boolean {
+  const names = now.waits.map(nameOf)
+  if (names.some(name => name !== 'receive' && name !== 'sleep')) return false
+  if (now.receives.length > 0) return now.receives.some(type => before.receives.includes(type))
+  return before.waits.some(id => nameOf(id) === 'sleep')
+}
+
+/** Ends all pending calls that have an outcome, or else one other wait. Undefined if there is none, or if the code cannot take it. */
+function afterRound(
+  logic: WorkflowActorLogic,
+  state: WorkflowState,
+  unused: UnusedOutcomes,
+  context: StepContext,
+): WorkflowState | undefined {
+  const results = state.data.waits.flatMap(id => unused.result(id) ?? [])
+  const stimuli = results.length > 0 ? results : unused.eventOrTimer(state.data)
+  if (stimuli.length === 0) return undefined
+  try {
+    return stimuli.reduce((last, stimulus) => logic.step(last, stimulus, context).state, state)
+  } catch {
+    return undefined
+  }
+}
+
+class UnusedOutcomes {
+  /** Newest first: by the name of their step, and received events by `receive TYPE`. */
+  readonly #byName = new Map<string, Outcome[]>()
+
+  constructor(outcomes: readonly Outcome[]) {
+    for (const outcome of outcomes.toReversed()) {
+      const name = nameOf(outcome.id)
+      const event = name === 'receive' && 'output' in outcome ? (outcome.output as ActorEvent) : undefined
+      const key = event === undefined ? name : `receive ${event.type}`
+      if (!this.#byName.has(key)) this.#byName.set(key, [])
+      this.#byName.get(key)!.push(outcome)
+    }
+  }
+
+  result(id: string): Stimulus | undefined {
+    const name = nameOf(id)
+    const outcome = name === 'receive' || name === 'sleep' ? undefined : this.#byName.get(name)?.pop()
+    if (outcome === undefined) return undefined
+    return 'error' in outcome
+      ? { type: 'error', id, error: outcome.error }
+      : { type: 'done', id, output: outcome.output }
+  }
+
+  /** One stimulus, or none. */
+  eventOrTimer({ receives, waits }: WorkflowData): readonly Stimulus[] {
+    for (const type of receives) {
+      const outcome = this.#byName.get(`receive ${type}`)?.pop()
+      if (outcome !== undefined && 'output' in outcome)
+        return [{ type: 'event', event: outcome.output as ActorEvent }]
+    }
+    const timed = (name: string): boolean => name === 'receive' || name === 'sleep'
+    const id = waits.find(one => timed(nameOf(one)) && this.#byName.get(nameOf(one))?.pop() !== undefined)
+    return id === undefined ? [] : [{ type: 'timer', id, event: { type: id } }]
+  }
+}

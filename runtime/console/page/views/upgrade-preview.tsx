@@ -1,0 +1,91 @@
+/** What an upgrade would do, shown before it is confirmed: to one actor, and to the first actors of a batch. */
+import type { Input } from '../../../../actors/contract/contract.js'
+import type { UpgradePreview } from '../../../../actors/contract/upgrade.js'
+import { call } from '../api/client.js'
+import { useLoaded, useQuery } from '../api/queries.js'
+import { Loaded, messageOf, Notice } from '../ui/states.js'
+import { formatCount, plural, Text } from '../ui/text.js'
+
+const SAMPLE_ACTORS = 50
+const EVERY_MS = 10_000
+
+export function UpgradeOfActor({ address }: { address: string }) {
+  return (
+    <Loaded query={useQuery('previewUpgrade', { address }, { everyMs: EVERY_MS })}>
+      {preview => (
+        <>
+          <p>
+            The actor moves from version <Text>{preview.from}</Text> to <Text>{preview.to}</Text>
+            {preview.by === 'replay'
+              ? '. Its recorded steps are replayed under the new code, and none runs again.'
+              : ", by that version's migrate function."}
+          </p>
+          <Repeats previews={[preview]} />
+          {preview.problem !== undefined && (
+            <Notice tone={preview.status === 'busy' ? 'neutral' : 'danger'}>
+              <Text lines>{messageOf(preview.problem)}</Text>
+            </Notice>
+          )}
+        </>
+      )}
+    </Loaded>
+  )
+}
+
+export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: number }) {
+  const load = async (signal: AbortSignal) => {
+    const actors = await call('list', { ...query, limit: SAMPLE_ACTORS }, signal)
+    return Promise.all(actors.map(({ id }) => call('previewUpgrade', { address: id }, signal)))
+  }
+  return (
+    <Loaded query={useLoaded(['upgrade', query], load, { everyMs: EVERY_MS })}>
+      {previews => {
+        const having = (status: UpgradePreview['status']) => previews.filter(one => one.status === status)
+        const [failed] = having('failed')
+        return (
+          <>
+            <p>
+              Tried on {previews.length < count ? `the first ${formatCount(previews.length)}` : 'all of them'}
+              : {having('ready').length} ready, {having('busy').length} busy, {having('failed').length} would
+              fail, {having('current').length} on the newest version.
+            </p>
+            <Repeats previews={previews} />
+            {failed && (
+              <Notice tone="danger">
+                <Text lines>{messageOf(failed.problem)}</Text>
+              </Notice>
+            )}
+          </>
+        )
+      }}
+    </Loaded>
+  )
+}
+
+function Repeats({ previews }: { previews: readonly UpgradePreview[] }) {
+  const lines = (field: 'repeats' | 'mayRepeat', verb: string) => {
+    const names = previews.flatMap(one => one[field])
+    return [...new Set(names)].map(name => (
+      <p key={`${field} ${name}`}>
+        <strong>
+          <Text>{name}</Text>
+        </strong>{' '}
+        has finished, and {verb} run again
+        {previews.length > 1 && ` in ${plural(names.filter(one => one === name).length, 'actor')}`}.
+      </p>
+    ))
+  }
+  const all = [...lines('repeats', 'would'), ...lines('mayRepeat', 'may')]
+  if (all.length === 0) return null
+  return (
+    <Notice tone="warning">
+      <div class="stack">
+        {all}
+        <p>
+          The workflow begins again, with new idempotency keys. What it does outside, such as a payment, can
+          happen twice.
+        </p>
+      </div>
+    </Notice>
+  )
+}

@@ -1,0 +1,74 @@
+/** Which finished activities an upgrade by `migrate` would run again. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { activity, workflow } from '../../../runtime/index.js'
+import { engineWorld } from '../../support/engine-world.js'
+import { HOUR, startOld } from '../../support/versioned-orders.js'
+
+const step = activity(async () => true)
+const shared = {
+  type: 'order',
+  actors: { reserve: step, charge: step, ship: step, audit: step },
+  types: { events: {} as { type: 'APPROVE' | 'RATE' } },
+}
+
+const v1 = workflow({
+  ...shared,
+  version: '1',
+  *run({ reserve, charge, ship, receive, sleep }) {
+    yield* reserve()
+    yield* receive('APPROVE')
+    yield* charge()
+    yield* sleep(HOUR)
+    yield* ship()
+    yield* receive('RATE')
+  },
+})
+
+interface Resuming {
+  readonly skips?: readonly string[]
+  readonly audits?: true
+}
+
+/** The preview for an order that waits for its rating. */
+async function previewOf(resuming: Resuming) {
+  const v2 = workflow({
+    ...shared,
+    version: '2',
+    previous: [v1],
+    migrate: () => resuming,
+    *run({ reserve, charge, ship, audit, receive, sleep }, { skips = [], audits }: Resuming) {
+      if (!skips.includes('reserve')) yield* reserve()
+      if (audits) yield* audit()
+      if (!skips.includes('charge')) {
+        yield* receive('APPROVE')
+        yield* charge()
+        yield* sleep(HOUR)
+      }
+      if (!skips.includes('ship')) yield* ship()
+      yield* receive('RATE')
+    },
+  })
+  await using rt = await engineWorld([v2])
+  const order = rt.actor(v2, 'o')
+  await startOld(rt, 'order/o')
+  await order.ask({ type: 'APPROVE' }, { until: 'sleep' })
+  await rt.advance(HOUR)
+  const { seq } = await order.waitFor('#RATE')
+  const { status, repeats, mayRepeat } = await rt.engine.service.revisions.previewUpgrade('order/o')
+  assert.deepEqual([status, (await order.getSnapshot())?.seq, rt.calls('reserve').length], ['ready', seq, 1])
+  return { repeats, mayRepeat }
+}
+
+test('names them also behind events and timers', async () => {
+  assert.deepEqual(await previewOf({}), { repeats: ['reserve', 'charge', 'ship'], mayRepeat: [] })
+})
+
+test('leaves out those that the new input skips', async () => {
+  assert.deepEqual(await previewOf({ skips: ['reserve', 'charge'] }), { repeats: ['ship'], mayRepeat: [] })
+  assert.deepEqual(await previewOf({ skips: ['reserve', 'charge', 'ship'] }), { repeats: [], mayRepeat: [] })
+})
+
+test('cannot tell behind a new activity, whose result is not known', async () => {
+  assert.deepEqual(await previewOf({ audits: true }), { repeats: ['reserve'], mayRepeat: ['charge', 'ship'] })
+})
