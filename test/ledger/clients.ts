@@ -60,11 +60,11 @@ function isRefusal(error: unknown, { verb }: Request, isToFailed: boolean): bool
   return error.code === 'NotFound' || error.details?.quarantined !== undefined
 }
 
-/** More commands than an actor's record remembers, half of them with ids. */
-export async function flood(scene: Scene, account: Actor): Promise<void> {
-  const handle = scene.handle(account)
-  const sends = Array.from({ length: 70 }, (_, index) =>
-    handle.send({ type: 'NOISE' }, index % 2 === 0 ? { id: scene.newId('noise-') } : {}),
+/** More commands than an actor's record remembers, most of them with ids. */
+export async function flood(scene: Scene, actor: Actor): Promise<void> {
+  const handle = scene.handle(actor)
+  const sends = Array.from({ length: 75 }, (_, index) =>
+    handle.send({ type: 'NOISE' }, index % 10 === 0 ? {} : { id: scene.newId('noise-') }),
   )
   await scene.host.awaited(Promise.allSettled(sends))
 }

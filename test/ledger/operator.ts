@@ -1,12 +1,11 @@
 /** What an operator does, and the notes that the judge needs of it. Each function resolves with what the operator was told. */
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { PerdureError } from 'perdure'
 import type { Code } from './actors/parts.js'
 import { isPartOf } from './actors/programs.js'
 import { isAcknowledged } from './clients.js'
 import type { DirectoryHost } from './hosts.js'
-import { type Actor, idOf, type Scene, secretOf } from './scene.js'
+import { noteRemains, noteRemainsIn } from './promises.js'
+import { type Actor, type Scene } from './scene.js'
 
 /** Resolves with `done`, or with the code of the refusal. */
 export async function outcomeOf(scene: Scene, request: Promise<unknown>): Promise<string> {
@@ -85,7 +84,9 @@ export async function erase(scene: Scene, actor: Actor): Promise<string> {
     await outcomeOf(scene, scene.handle(actor).ask({ type: 'NOISE' }))
   scene.skippedCleanups.push(step => isPartOf(step, actor.key))
   const outcome = await outcomeOf(scene, scene.handle(actor).erase())
-  if (outcome === 'done') scene.erased.add(actor)
+  if (outcome !== 'done') return outcome
+  scene.erased.add(actor)
+  await noteRemains(scene)
   return outcome
 }
 
@@ -95,7 +96,7 @@ export async function backUp(scene: Scene): Promise<string> {
   const acknowledged = requests.filter(isAcknowledged)
   scene.backup = { path, code: host.code, calls: outside.calls.length, acknowledged, erased: erased.size }
   await host.awaited(host.client.backup(path))
-  findSecrets(scene, path)
+  noteRemainsIn(path, scene)
   return 'done'
 }
 
@@ -114,16 +115,4 @@ export async function restore(scene: Scene, backup: NonNullable<Scene['backup']>
   scene.skippedCleanups.push(step => isLater(step) && later.some(call => call.step === step))
   for (const request of requests) request.isUndone ||= !backup.acknowledged.includes(request)
   return 'done'
-}
-
-function findSecrets(scene: Scene, directory: string): void {
-  for (const file of readdirSync(directory, { recursive: true, withFileTypes: true })) {
-    if (!file.isFile() || scene.erased.size === 0) continue
-    const bytes = readFileSync(join(file.parentPath, file.name))
-    for (const actor of scene.erased)
-      if (bytes.includes(secretOf(actor)))
-        scene.findings.push(
-          `promise 6: ${idOf(actor)} is erased, but ${file.name} of a later backup has its data`,
-        )
-  }
 }

@@ -5,7 +5,7 @@ import { ClusterHost, DirectoryHost, type Host, VirtualHost } from './hosts.js'
 import { outcomeOf, retryAll } from './operator.js'
 import { Outside } from './outside.js'
 import type { Move, Plan } from './plan.js'
-import { judge, listed } from './promises.js'
+import { judge, listed, noteRemains } from './promises.js'
 import { ROWS } from './rows.js'
 import { type Actor, Scene } from './scene.js'
 
@@ -68,6 +68,7 @@ async function finish(
   options: PlayOptions,
 ): Promise<readonly string[]> {
   const { host } = scene
+  await noteRemains(scene)
   await repair(scene, plan)
   const elapsed = stopwatch()
   const tried = new Set<string>()

@@ -1,4 +1,6 @@
 /** The judge. It knows the six promises, what clients were told, what operators asked for, and what the public API shows. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { inspect } from 'node:util'
 import type { DeadLetter, HistoryEntry } from 'perdure'
 import { ACCOUNT } from './actors/parts.js'
@@ -20,6 +22,7 @@ export interface Verdict {
 }
 
 export async function judge(scene: Scene): Promise<Verdict> {
+  await noteRemains(scene)
   const unended = await unendedActors(scene)
   const states = new Map<Actor, State>()
   for (const actor of scene.actors) {
@@ -41,7 +44,6 @@ export async function judge(scene: Scene): Promise<Verdict> {
       ...of(4, [...unended, ...unsettled(scene)]),
       ...of(1, await listed(lostCommands(scene, view))),
       ...of(5, missingMails(scene, view)),
-      ...of(6, await listed(remains(scene, view))),
     ],
   }
 }
@@ -195,21 +197,28 @@ function* mailsOutOfOrder({ outside, restoredAtMails }: Scene): Generator<string
   }
 }
 
-// Promise 6: of an erased actor nothing can be read. operator.ts searches backups.
+// Promise 6: of an erased actor nothing can be read. This is also checked during a run, since a repair removes dead letters.
 
-async function* remains(scene: Scene, { states, letters }: View): AsyncGenerator<string> {
+export async function noteRemains(scene: Scene): Promise<void> {
   for (const actor of scene.erased) {
     const places = {
-      'its state': states.get(actor),
-      'its history': await listed(scene.handle(actor).history()).catch(() => []),
-      'a dead letter': letters,
+      'its state': await scene.stateOf(actor),
+      'its history': await listed(scene.handle(actor).history()),
+      'a dead letter': await listed(scene.host.client.deadLetters.list()),
       'the list of problems': await scene.http('/problems'),
       'the audit log': await scene.http('/audit'),
     }
     for (const [place, found] of Object.entries(places))
       if (place === 'its state' ? found : JSON.stringify(found).includes(secretOf(actor)))
-        yield `${idOf(actor)} is erased, but ${place} has its data`
+        scene.findings.push(`promise 6: ${idOf(actor)} is erased, but ${place} has its data`)
   }
+}
+
+export function noteRemainsIn(backup: string, { erased, findings }: Scene): void {
+  for (const actor of erased)
+    for (const file of readdirSync(backup, { recursive: true, withFileTypes: true }))
+      if (file.isFile() && readFileSync(join(file.parentPath, file.name)).includes(secretOf(actor)))
+        findings.push(`promise 6: ${idOf(actor)} is erased, but ${file.name} of a later backup has its data`)
 }
 
 const mentions = (value: unknown, name: string) => JSON.stringify(value).includes(`"name":"${name}"`)

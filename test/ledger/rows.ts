@@ -61,6 +61,55 @@ async function repeat(scene: Scene, requests: readonly Request[]): Promise<strin
 const repeatable = ({ requests, erased }: Scene) =>
   requests.filter(({ verb, actor }) => verb !== 'batch' && !erased.has(actor))
 
+const sends = client(0, 'send').run
+
+const repeatsToActor: Row['run'] = (scene, { actor }) =>
+  repeat(
+    scene,
+    repeatable(scene).filter(request => request.actor === actor),
+  )
+
+const floods: Row['run'] = async (scene, { actor }) => {
+  await flood(scene, actor)
+  return `clients flood ${idOf(actor)}`
+}
+
+function timePasses(choices: readonly number[]): Row['run'] {
+  return async (scene, { pick }) => {
+    const hours = pick(choices)!
+    if (scene.passedMs + hours * HOUR_MS > PASSED_MS_MAX) return undefined
+    scene.passedMs += hours * HOUR_MS
+    await scene.withoutConsumers(() => scene.host.pass(hours * HOUR_MS))
+    return `${hours} h pass`
+  }
+}
+
+/** For things that matter in one order, which chance would rarely bring. */
+function inTurn(...runs: readonly Row['run'][]): Row['run'] {
+  return async (scene, draw) => {
+    const lines = []
+    for (const run of runs) {
+      lines.push(await run(scene, draw))
+      await scene.host.settle()
+    }
+    return lines.filter(line => line !== undefined).join('; ')
+  }
+}
+
+const backsUp: Row['run'] = async scene => `an operator makes a backup: ${await operator.backUp(scene)}`
+
+const restores: Row['run'] = async scene =>
+  scene.backup?.erased === scene.erased.size
+    ? `an operator restores the backup: ${await operator.restore(scene, scene.backup)}`
+    : undefined
+
+const erases = operation(0, 'erases', operator.erase).run
+
+const mailIsDown: Row['run'] = async ({ outside, groups }) => {
+  outside.isMailDown = true
+  return groups.length > 0 ? 'the mail server is down' : undefined
+}
+
 function gateway(weight: number, fault: Fault, text: string, hosts?: Row['hosts']): Row {
   const run: Row['run'] = async ({ outside }, { step }) => {
     outside.inject(step, fault)
@@ -128,13 +177,12 @@ const clients = {
       return `a client ${request.verb}s ${idOf(actor)} with ${request.name}, and does not wait`
     },
   },
-  flood: {
-    weight: 1.5,
-    async run(scene) {
-      const account = scene.actors.find(({ key }) => key === ACCOUNT)!
-      await flood(scene, account)
-      return `clients flood ${idOf(account)}`
-    },
+  flood: { weight: 0.3, run: floods },
+  repeatAfterFlood: { weight: 0.7, run: inTurn(sends, floods, repeatsToActor) },
+  repeatDaysLater: {
+    weight: 1,
+    hosts: ['virtual'],
+    run: inTurn(sends, timePasses([30, 70]), sends, repeatsToActor),
   },
 } satisfies Record<string, Row>
 
@@ -144,13 +192,7 @@ const outsideWorld = {
   lost: gateway(2, 'lost', 'acts, and its response is lost'),
   late: gateway(3, 'late', 'acts, and responds late'),
   callback: gateway(1.5, 'callback', 'acts, and calls back late', ['virtual', 'cluster']),
-  mailDown: {
-    weight: 1,
-    async run({ outside, groups }) {
-      outside.isMailDown = true
-      return groups.length > 0 ? 'the mail server is down' : undefined
-    },
-  },
+  mailDown: { weight: 1, run: mailIsDown },
   recover: {
     weight: 2,
     async run({ outside, host }) {
@@ -178,7 +220,9 @@ const operators = {
     operator.outcomeOf(scene, scene.handle(actor).cancel('by the plan')),
   ),
   terminate: operation(0.7, 'terminates', operator.terminate),
-  erase: operation(0.5, 'erases', operator.erase),
+  erase: { weight: 0.3, run: erases },
+  eraseAndBackUp: { weight: 0.1, run: inTurn(erases, backsUp) },
+  eraseWithUnreadEvent: { weight: 0.4, run: inTurn(mailIsDown, sends, erases) },
   quarantine: {
     weight: 1.5,
     run: async (scene, { actor }) =>
@@ -194,6 +238,14 @@ const operators = {
     run: async (scene, { actor }) =>
       `a batch sends to each ${actor.type}: ${await operator.sendToAll(scene, actor)}`,
   },
+  upgradeAll: {
+    weight: 4,
+    hosts: REAL,
+    run: async (scene, { actor }) =>
+      scene.host.code.version === 1
+        ? undefined
+        : `a batch upgrades each ${actor.type}: ${await operator.upgradeAll(scene, actor)}`,
+  },
   upgrade: {
     weight: 10,
     hosts: REAL,
@@ -203,23 +255,9 @@ const operators = {
       return `an operator upgrades ${idOf(actor)}: ${outcome}`
     },
   },
-  backUp: {
-    weight: 0.3,
-    hosts: ['virtual', 'cluster'],
-    run: async scene =>
-      scene.erased.size > 0 ? `an operator makes a backup: ${await operator.backUp(scene)}` : undefined,
-  },
-  backUpOrRestore: {
-    weight: 8,
-    hosts: ['directory'],
-    async run(scene) {
-      const { backup } = scene
-      if (backup?.erased !== scene.erased.size)
-        return `an operator makes a backup: ${await operator.backUp(scene)}`
-      scene.backup = undefined
-      return `an operator restores the backup: ${await operator.restore(scene, backup)}`
-    },
-  },
+  backUp: { weight: 3, hosts: ['directory'], run: backsUp },
+  restore: { weight: 3, hosts: ['directory'], run: restores },
+  loseEventsAfterBackup: { weight: 4, hosts: ['directory'], run: inTurn(backsUp, sends, restores, sends) },
 } satisfies Record<string, Row>
 
 const deploys = {
@@ -252,17 +290,7 @@ const machine = {
       ]
     },
   },
-  timePasses: {
-    weight: 4,
-    hosts: ['virtual'],
-    async run(scene, { pick }) {
-      const hours = pick([1, 1, 30, 70])!
-      if (scene.passedMs + hours * HOUR_MS > PASSED_MS_MAX) return undefined
-      scene.passedMs += hours * HOUR_MS
-      await scene.withoutConsumers(() => scene.host.pass(hours * HOUR_MS))
-      return `${hours} h pass`
-    },
-  },
+  timePasses: { weight: 3, hosts: ['virtual'], run: timePasses([1, 1, 30, 70]) },
 } satisfies Record<string, Row>
 
 const table = { ...clients, ...outsideWorld, ...operators, ...deploys, ...machine }

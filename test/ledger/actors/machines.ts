@@ -27,6 +27,11 @@ const nodeOf = ({ context }: Arguments) => context.program[0]!
 const noteOf = (state: Arguments) => ({ type: 'NOTE', name: nodeOf(state).name }) as const
 const bodyOf = (state: Arguments) => ({ program: nodeOf(state).body })
 
+function sendByRef(state: Arguments): Partial<Context> {
+  account().send(noteOf(state))
+  return {}
+}
+
 /** The transition that ends a node. */
 function toNext<Output>(receiptsOf: (node: Node, output: Output) => Receipts) {
   const actions = assign(({ context, event }: Arguments & { event: AnyEventObject }) => ({
@@ -79,7 +84,7 @@ export function shipmentMachine(actors: Parts) {
         },
       },
       send: { entry: sendTo(account, noteOf), always: afterSend },
-      sendByRef: { entry: state => account().send(noteOf(state)), always: afterSend },
+      sendByRef: { entry: assign(sendByRef), always: afterSend },
       wait: {
         always: {
           guard: ({ context }) => context.isClosed || context.booked.length % 2 === 1,

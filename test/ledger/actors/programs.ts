@@ -40,7 +40,7 @@ const KINDS = {
   payout: { weight: 3, by: WORKFLOWS },
   /** A message to the account. */
   send: { weight: 2, by: ANY },
-  /** The same by `send` of its reference, in an action. */
+  /** The same by `send` of its reference, in `assign`. */
   sendByRef: { weight: 2, by: ['shipment'] },
   /** The same by `asks`. */
   ask: { weight: 1, by: WORKFLOWS },
