@@ -1,0 +1,124 @@
+/** A step runs once. To yield it again is a mistake, except in a run that has done so before format 6. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
+import { deadLetters, engineWorld, entriesAt } from '../../support/engine-world.js'
+import { SteppedWorkflow } from '../../support/stepped-workflow.js'
+
+const charge = activity(
+  async () => {
+    throw new Error('declined')
+  },
+  { retry: { attempts: 1 } },
+)
+const types = { events: {} as { type: 'BID' } }
+type Steps = WorkflowSteps<{ charge: typeof charge }, void, { type: 'BID' }>
+const defined = (run: (steps: Steps) => Step<unknown>) =>
+  workflow({ type: 'w', types, actors: { charge }, run })
+const AGAIN = /yielded a second time.*yield\* begin\(/
+
+const retrying = defined(function* ({ charge }) {
+  const attempt = charge()
+  for (;;)
+    try {
+      yield* attempt
+      return 'paid'
+    } catch {}
+})
+
+const auction = defined(function* ({ race, receive, sleep }) {
+  const deadline = sleep('1d')
+  for (let bids = 0; ; bids++)
+    if ((yield* race({ bid: receive('BID'), deadline })).first === 'deadline') return bids
+})
+
+test('a declined charge that a retry loop yields again does not succeed, and the loop cannot catch the mistake', async () => {
+  await using runtime = await engineWorld([retrying])
+  const actor = runtime.actor(retrying, 'a')
+  await actor.start()
+  await assert.rejects(actor.output(), {
+    code: 'StepFailed',
+    message: /the step 'charge' was yielded a second time/,
+  })
+  assert.equal((await actor.getSnapshot())?.status, 'active')
+  assert.equal(deadLetters(runtime).length, 1)
+  assert.match(entriesAt(runtime, 'w/a').at(-1)?.error?.stack?.split('\n')[1] ?? '', /repeated-steps\.test/)
+})
+
+test('a sleep that has lost one race does not win the next', () => {
+  assert.throws(() => new SteppedWorkflow(auction).send('BID'), /the step 'sleep' was yielded a second time/)
+})
+
+test('a step that still runs cannot be given to a second branch', () => {
+  const twice = defined(function* ({ all, charge }) {
+    const step = charge()
+    yield* all([step, step])
+  })
+  assert.throws(() => new SteppedWorkflow(twice), AGAIN)
+})
+
+test('the call of a generator function that has been a branch cannot be used again', () => {
+  for (const isInRace of [true, false]) {
+    const own = defined(function* ({ race, receive, sleep }) {
+      const wait = (function* () {
+        yield* sleep('1d')
+      })()
+      yield* race({ bid: receive('BID'), wait })
+      yield* isInRace ? race({ wait }) : wait
+    })
+    assert.throws(() => new SteppedWorkflow(own).send('BID'), AGAIN)
+  }
+})
+
+test('a step that its all has never begun may still be yielded', () => {
+  const later = defined(function* ({ all, charge, receive }) {
+    const bid = receive('BID')
+    try {
+      yield* all([charge(), bid], { concurrency: 1 })
+    } catch {}
+    return (yield* bid).type
+  })
+  const run = new SteppedWorkflow(later)
+  run.step({ type: 'error', id: 'charge', error: { name: 'Error', message: 'declined' } })
+  run.send('BID')
+  assert.equal(run.snapshot.output, 'BID')
+})
+
+test('a task may be yielded any number of times', () => {
+  const withTask = defined(function* ({ begin, race, receive, sleep }) {
+    const deadline = yield* begin(sleep('1d'))
+    let bids = 0
+    while ((yield* race({ bid: receive('BID'), deadline })).first === 'bid') bids++
+    yield* deadline
+    return bids
+  })
+  const run = new SteppedWorkflow(withTask)
+  for (const _ of [1, 2, 3]) run.send('BID')
+  run.step({ type: 'timer', id: 'sleep', event: { type: 'sleep' } })
+  assert.equal(run.snapshot.output, 3)
+})
+
+test('a run of format 5 that has repeated a step goes on doing so, with a warning', () => {
+  const polling = defined(function* ({ charge, receive }) {
+    const once = charge()
+    for (let round = 0; round < 4; round++) {
+      yield* once
+      yield* receive('BID')
+    }
+    return 'over'
+  })
+  const run = new SteppedWorkflow(polling, 5)
+  run.finish('charge')
+  assert.deepEqual(run.send('BID').logs, [])
+  run.format = 6
+  assert.match(run.send('BID').logs![0]!.message, AGAIN)
+  for (const _ of [1, 2]) run.send('BID')
+  assert.equal(run.snapshot.output, 'over')
+})
+
+test('a run of format 5 that has not repeated its step yet is stopped when it does', () => {
+  const run = new SteppedWorkflow(retrying, 5)
+  run.format = 6
+  const error = { name: 'Error', message: 'declined' }
+  assert.throws(() => run.step({ type: 'error', id: 'charge', error }), AGAIN)
+})
