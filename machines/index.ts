@@ -40,6 +40,7 @@ export {
   callsIn,
   endingIn,
   hasRecordedSteps,
+  mailboxIn,
   relocateWorkflow,
   stepNamesIn,
   withoutRecordedSteps,

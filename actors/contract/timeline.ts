@@ -54,8 +54,19 @@ const TimelineRow = object(
     ),
     name: string,
     status: described(
-      oneOf('running', 'waiting', 'queued', 'done', 'failed', 'stopped', 'unhandled', 'held', 'unknown'),
-      'At the end of the window. `waiting`: for its next attempt.',
+      oneOf(
+        'running',
+        'waiting',
+        'queued',
+        'done',
+        'failed',
+        'stopped',
+        'unhandled',
+        'unreceived',
+        'held',
+        'unknown',
+      ),
+      'At the end of the window. `waiting`: for its next attempt. `unreceived`: a workflow ended without receiving the event.',
     ),
   },
   {

@@ -212,7 +212,13 @@ export const Entry = named(
         command: typed({ type: 'object' }),
         outcome: oneOf('applied', 'unhandled', 'failed', 'held'),
       },
-      { error: errorValue, value: withoutUserData(anything), digest: string, format: integer },
+      {
+        error: errorValue,
+        value: withoutUserData(anything),
+        digest: string,
+        format: integer,
+        unreceived: array(Event),
+      },
     ),
   ),
 )

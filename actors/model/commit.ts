@@ -97,6 +97,8 @@ export interface JournalEntry {
   readonly keyHashes?: string
   /** Set if a workflow continued as new on another version in this step. */
   readonly upgrade?: RestartUpgrade
+  /** For an entry that ends a workflow: the events that it had not received. Beyond 64 KiB in all, only their types. */
+  readonly unreceived?: readonly ActorEvent[]
 }
 
 export interface RestartUpgrade {

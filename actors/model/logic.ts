@@ -81,6 +81,8 @@ export interface Step<State> {
   /** What user code threw, if that ended the actor. Only its stack is used, for the log and the entry. */
   readonly thrown?: unknown
   readonly logs?: readonly LogLine[]
+  /** For a step that ends a workflow: the events that were still in its mailbox. */
+  readonly unreceived?: readonly ActorEvent[] | undefined
   /** For a large state: the bytes of `encode`, in a form that shares the unchanged parts with the state before. */
   readonly encoded?: SplitBytes | undefined
 }

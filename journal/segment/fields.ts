@@ -104,6 +104,7 @@ export const entryFields = fields<JournalEntry>()(
   'capacity',
   'keyHashes',
   'upgrade',
+  'unreceived',
 )
 export const publishedFields = fields<PublishedEvent>()(
   'address',

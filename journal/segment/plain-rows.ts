@@ -162,7 +162,8 @@ export function writePlainEntry(to: PlainWriter, entry: JournalEntry): boolean {
     (length <= VALUE_AT + 6 || to.item(entry.generation)) &&
     (length <= VALUE_AT + 7 || to.item(entry.capacity)) &&
     (length <= VALUE_AT + 8 || to.item(entry.keyHashes)) &&
-    (length <= VALUE_AT + 9 || to.item(entry.upgrade))
+    (length <= VALUE_AT + 9 || to.item(entry.upgrade)) &&
+    (length <= VALUE_AT + 10 || to.item(entry.unreceived))
   )
 }
 
@@ -186,6 +187,7 @@ function writePlainCommand(to: PlainWriter, entry: JournalEntry): boolean {
 /** Equivalent to `lengthOf`, without lookups by name. */
 function entryLength(entry: JournalEntry): number {
   const { value, error, digest, format, patches, policies, generation, capacity } = entry
+  if (entry.unreceived !== undefined) return VALUE_AT + 11
   if (entry.upgrade !== undefined) return VALUE_AT + 10
   if (entry.keyHashes !== undefined) return VALUE_AT + 9
   if (capacity !== undefined) return VALUE_AT + 8

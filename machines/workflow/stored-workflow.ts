@@ -169,6 +169,12 @@ export function endingIn(state: Uint8Array): readonly string[] {
   return (isWorkflowState(state) ? readWorkflowState(state).data.ending : undefined) ?? []
 }
 
+/** The events in a workflow's mailbox. Undefined for other states. */
+export function mailboxIn(state: StateBytes): readonly ActorEvent[] | undefined {
+  const bytes = withoutRecordedSteps(state)
+  return isWorkflowState(bytes) ? readWorkflowState(bytes).data.events : undefined
+}
+
 /** The types of the events that a workflow waits for. Undefined for other states, also for those of agents, which have the same form. */
 export function awaitedEventsIn(state: Uint8Array): readonly string[] | undefined {
   if (!isWorkflowState(state)) return undefined

@@ -201,7 +201,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const event = eventIn(stimulus, data)
     const isReserved = event !== undefined && isReservedType(event.type)
     if (data.status !== 'active' || isReserved) return { state, effects: [], handled: false }
-    if (stimulus.type === 'fatal') return quietStep(endedIn(stimulus.error, state))
+    if (stimulus.type === 'fatal')
+      return { ...quietStep(endedIn(stimulus.error, state)), unreceived: data.events }
     if (knownCall(data, stimulus) !== undefined)
       return { state, effects: [], handled: true, isUntouched: true }
     const call = newCall(stimulus)
@@ -381,6 +382,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       logs,
       handled: true,
       thrown: body.result?.ok === false ? body.result.error : undefined,
+      unreceived: body.result === undefined ? undefined : body.mailbox.data.events,
       encoded: splitWorkflowState(recorded, state.data),
     }
   }

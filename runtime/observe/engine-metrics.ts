@@ -59,6 +59,8 @@ export class EngineMetrics {
     const { commands, deadLetters, deadLetterCauses } = this.#counters
     for (const { type, kind, outcome, count } of counts.commands)
       commands.inc({ type: this.#label(type), kind, outcome }, count)
+    for (const { type, count } of counts.unreceived)
+      this.#counters.unreceived.inc({ type: this.#label(type) }, count)
     for (const lateMs of counts.lateMs) this.#histograms.timerLate.observe(lateMs / 1000)
     if (commit === undefined) return
     this.#histograms.step.observe(stepMs / 1000)
@@ -123,6 +125,11 @@ function countersIn(registry: Registry) {
       'perdure_dead_letter_causes_total',
       'Commands that became dead letters, by the name of their error',
       'cause',
+    ),
+    unreceived: counter(
+      'perdure_unreceived_events_total',
+      'Events that workflows had not received when they ended',
+      'type',
     ),
     attempts: counter(
       'perdure_activity_attempts_total',

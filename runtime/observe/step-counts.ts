@@ -17,6 +17,8 @@ export class StepCounts {
   readonly #lateMs: number[] = []
   /** When the timer was due that is being stepped. */
   #dueAt: number | undefined
+  /** For each workflow that has ended with events that it had not received. */
+  readonly unreceived: { readonly type: string; readonly count: number }[] = []
   total = 0
 
   get commands(): Iterable<CommandCount> {
@@ -40,6 +42,8 @@ export class StepCounts {
     const outcome = application.kind === 'applied' ? application.entry.outcome : application.kind
     this.total++
     this.#count(command, outcome)
+    if (application.kind === 'applied' && application.unreceivedCount)
+      this.unreceived.push({ type: typeOf(command.target), count: application.unreceivedCount })
     // A timer whose step has failed before is parked and has no due time any more.
     if (application.kind !== 'applied' || this.#dueAt === undefined || !Number.isFinite(this.#dueAt)) return
     this.#lateMs.push(application.entry.at - this.#dueAt)

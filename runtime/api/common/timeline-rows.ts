@@ -73,6 +73,8 @@ export class TimelineRows {
   take(entry: JournalEntry, after: KnownActor | undefined): void {
     this.#entry = entry
     this.#command(entry, after !== undefined)
+    for (const [index, event] of entry.unreceived?.entries() ?? [])
+      this.#end(this.#row(`unreceived.${entry.seq}.${index}`, 'event', event.type, event), 'unreceived')
     if (after !== undefined) this.reconcile(after)
     else {
       if (this.#hasStates && entry.value !== undefined) this.#states('state', stateLeaves(entry.value))

@@ -7,7 +7,7 @@ import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
-import type { Command } from '../../../actors/model/command.js'
+import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { cut } from './output.js'
 import { formatCaller, formatState, formatTime, formatValue } from './text.js'
@@ -25,7 +25,7 @@ export function entryLineHead(columns: number): string {
 export function entryLine(entry: JournalEntry, columns: number): string {
   const { seq, at, command, value } = entry
   const { type } = commandAsEvent(command)
-  const ending = `${attribution(command)}${outcome(entry)}`
+  const ending = `${attribution(command)}${unreceived(entry)}${outcome(entry)}`
   const state = value === undefined ? '' : formatState(value)
   const start = line([String(seq), formatTime(at), state, type], columns)
   const width = Math.max(DETAIL_COLUMNS_MIN, columns - start.length - ending.length)
@@ -42,6 +42,15 @@ function line([seq = '', time = '', state = '', event = '']: readonly string[], 
 function attribution({ caller }: Command): string {
   if (caller === undefined) return ''
   return `  ${formatCaller(caller)}${caller.reason === undefined ? '' : `: ${caller.reason}`}`
+}
+
+/** `(not received: EDIT ×2, CLOSE)` */
+function unreceived({ unreceived: events }: JournalEntry): string {
+  if (events === undefined) return ''
+  const counts = new Map<string, number>()
+  for (const { type } of events) counts.set(type, (counts.get(type) ?? 0) + 1)
+  const types = Array.from(counts, ([type, count]) => (count === 1 ? type : `${type} ×${count}`))
+  return `  (not received: ${types.join(', ')})`
 }
 
 function outcome({ outcome, error }: JournalEntry): string {
@@ -94,6 +103,8 @@ export interface HistoryLine {
   /** The state value after the entry, if it changed. */
   readonly state: unknown
   readonly error: ErrorValue | undefined
+  /** The events that a workflow had not received when this entry ended it. */
+  readonly unreceived?: readonly ActorEvent[]
   readonly commandId: string
   readonly position: number
 }
@@ -107,6 +118,7 @@ export function historyLine({
   outcome,
   value,
   error,
+  unreceived,
 }: JournalEntry): HistoryLine {
   const { type, ...payload } = commandAsEvent(command)
   return {
@@ -120,6 +132,7 @@ export function historyLine({
     outcome,
     state: value,
     error,
+    ...(unreceived && { unreceived }),
     commandId: command.commandId,
     position,
   }

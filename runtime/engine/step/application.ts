@@ -73,6 +73,8 @@ export interface Applied {
   /** For a step that ended the actor in an error: that error with its stack. */
   readonly endedIn?: TracedErrorValue | undefined
   readonly failedAttempt?: FailedAttempt | undefined
+  /** For a step that ended a workflow: how many events it had not received. */
+  readonly unreceivedCount?: number
 }
 
 export type Application =

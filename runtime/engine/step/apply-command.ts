@@ -45,6 +45,7 @@ import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withoutId, withSentHash } from './recent-commands.js'
 import { isOwnTimer } from './timer-command.js'
 import { undeliveredAtStart } from './undelivered.js'
+import { reportUnreceived } from './unreceived-events.js'
 import { restartUpgrader } from './upgrade-at-restart.js'
 
 export function applyCommand(
@@ -432,6 +433,7 @@ function applied(
       ? endingError(draft, command)
       : undefined
   if (endedIn !== undefined && draft.mayUse(5)) entry.error = endedIn
+  const unreceivedCount = before === undefined ? 0 : reportUnreceived(before.record, draft, entry)
   return {
     kind: 'applied',
     instance,
@@ -444,6 +446,7 @@ function applied(
     movedIds: draft.movedIds,
     endedIn,
     failedAttempt: draft.failedAttempt,
+    unreceivedCount,
   }
 }
 

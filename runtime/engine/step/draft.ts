@@ -127,6 +127,8 @@ export class Draft implements FormatGate {
   handled = true
   /** What the logic reports as thrown when it ends in an error. */
   thrown: unknown
+  /** The mailbox of a workflow that has ended in this step. */
+  unreceived: readonly ActorEvent[] | undefined
   /** Set when the command is a failed attempt of an activity. */
   failedAttempt: FailedAttempt | undefined
   outgoingBytes = 0
@@ -347,9 +349,18 @@ export class Draft implements FormatGate {
     if (commands.length > 0) this.released = [...commands, ...this.released]
   }
 
-  #take({ state, effects, isUntouched, thrown, logs, encoded }: Step<unknown>): readonly Effect[] {
+  #take({
+    state,
+    effects,
+    isUntouched,
+    thrown,
+    logs,
+    unreceived,
+    encoded,
+  }: Step<unknown>): readonly Effect[] {
     if (logs !== undefined) for (const line of logs) this.act({ address: this.address, line })
     this.thrown = thrown
+    this.unreceived = unreceived
     const { logic } = this.binding
     const before = this.#before
     if (state !== this.state) {

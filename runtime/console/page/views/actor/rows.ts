@@ -29,6 +29,7 @@ export const OUTCOMES: Readonly<
   lost: { label: 'Lost in a crash', tone: 'danger' },
   stopped: { label: 'Stopped', tone: 'neutral' },
   unhandled: { label: 'Not handled', tone: 'warning' },
+  unreceived: { label: 'Not received', tone: 'warning' },
   held: { label: 'Held', tone: 'warning' },
   unknown: { label: 'Ended', tone: 'neutral' },
 }

@@ -293,7 +293,8 @@ function Track({ row, scale, end }: { row: TimelineRow; scale: Scale; end: numbe
 function Length({ row, end }: { row: TimelineRow; end: number }) {
   const { seq, endSeq, startedAt, endedAt = end, dueAt, status } = row
   if (dueAt !== undefined && isOpen(row)) return <Countdown to={dueAt} />
-  if (status === 'unhandled' || status === 'held') return <>{OUTCOMES[status].label.toLowerCase()}</>
+  if (status === 'unhandled' || status === 'unreceived' || status === 'held')
+    return <>{OUTCOMES[status].label.toLowerCase()}</>
   if (startedAt === undefined || (seq !== undefined && seq === endSeq) || row.kind === 'end') return null
   return <>{formatDuration(endedAt - startedAt)}</>
 }
