@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { FORMAT_OF } from '../../actors/model/formats.js'
 import { Random } from '../simulation/random.js'
 import { isFull, runs } from '../support/effort.js'
 import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.js'
@@ -8,8 +9,10 @@ import { generateProgram } from './workflow-model/programs.js'
 
 const SEEDS = isFull ? 500 : 40
 
-test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point', () => {
-  for (let seed = 1; seed <= SEEDS; seed++) compareSeed(seed)
+test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', () => {
+  const tally = { runs: 0, again: 0, input: 0 }
+  for (let seed = 1; seed <= SEEDS; seed++) compareSeed(seed, tally)
+  assert.ok(tally.again > 0 && tally.input > 0, `no run has met a mistake: ${JSON.stringify(tally)}`)
 })
 
 test('a workflow that began by the rules of format 4 continues the same with and without crashes', () => {
@@ -28,6 +31,7 @@ test('a workflow that began by the rules of format 4 continues the same with and
       const input = number === cancelAt ? CANCEL : nextInput(actors, random, number)
       for (const world of worlds) {
         if (number === upgradeAt) world.format = 5
+        if (number === upgradeAt + (seed % 3)) world.format = FORMAT_OF.inputHashes
         input.give(world)
       }
     }

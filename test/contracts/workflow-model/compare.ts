@@ -6,20 +6,25 @@ import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import { Random } from '../../simulation/random.js'
 import { bindingsOf, EngineWorld } from './engine-world.js'
-import { type ActorView, ReferenceWorld, type World } from './interpreter.js'
+import { type ActorView, MISTAKES, ReferenceWorld, type World } from './interpreter.js'
 import { EVENT_TYPES, generateProgram, type Program, sourceOf } from './programs.js'
 
 const INPUTS_MAX = 24
 const INPUTS_AFTER_CANCEL_MAX = 12
+const DEPLOYS = 2
+
+/** The number of runs, and of those that each mistake has ended. */
+export type Tally = Record<'runs' | keyof typeof MISTAKES, number>
 
 /**
- * Runs the program of a seed with the same inputs: without a crash, with a crash before every step, and with a
- * cancellation before each input. Returns the number of runs.
+ * Runs the program of a seed with the same inputs: without a crash, with a crash before every step, with a
+ * cancellation before each input, and with deploys that change the input of an activity.
  */
-export function compareSeed(seed: number): number {
+export function compareSeed(seed: number, tally: Tally): void {
   const program = generateProgram(new Random(seed))
   const bindings = bindingsOf(program)
-  const run = (crashChance: number, cancelAt?: number): number => {
+  const run = (crashChance: number, cancelAt?: number, deploy?: Deploy): number => {
+    tally.runs++
     const random = new Random(seed + 1)
     const crashes = new Random(seed + (cancelAt ?? 0))
     const product = new EngineWorld(program, bindings, () => crashes.chance(crashChance))
@@ -32,16 +37,29 @@ export function compareSeed(seed: number): number {
         assert.fail(
           `seed ${seed}, after ${inputs.join('; ')}\nexpected ${JSON.stringify(expected)}\nfound    ${JSON.stringify(found)}\n${sourcesOf(program)}`,
         )
+      if (expected!.log.at(-1) === MISTAKES.again) tally.again++
+      if (expected!.log.at(-1) === MISTAKES.input) tally.input++
       if (expected!.actors.length === 0 || inputs.length === inputsMax) return inputs.length
       const input = inputs.length === cancelAt ? CANCEL : nextInput(expected!.actors, random, inputs.length)
-      inputs.push(input.text)
+      const deployed = inputs.length === deploy?.at ? deploy.changed : undefined
+      inputs.push(deployed === undefined ? input.text : `a deploy changes ${deployed}, ${input.text}`)
+      if (deployed !== undefined) for (const world of worlds) world.deploy(deployed)
       for (const world of worlds) input.give(world)
     }
   }
   const points = run(0)
   run(1)
   for (let cancelAt = 0; cancelAt < points; cancelAt++) run(0.25, cancelAt)
-  return points + 2
+  const labels = sourcesOf(program).match(/(?<=inputOf\(')\w+/g) ?? []
+  const deploys = new Random(seed, 'deploys')
+  for (let count = 0; count < DEPLOYS && points > 0 && labels.length > 0; count++)
+    run(0.25, undefined, { at: deploys.between(0, points - 1), changed: deploys.pick(labels) })
+}
+
+interface Deploy {
+  /** The number of inputs before it. */
+  readonly at: number
+  readonly changed: string
 }
 
 interface Input {
@@ -75,7 +93,10 @@ function sourcesOf(program: Program): string {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [seeds = 500, first = 1] = process.argv.slice(2).map(Number)
-  let runs = 0
-  for (let seed = first; seed < first + seeds; seed++) runs += compareSeed(seed)
-  console.log(`${seeds} programs, ${runs} runs: no difference`)
+  const tally = { runs: 0, again: 0, input: 0 }
+  for (let seed = first; seed < first + seeds; seed++) compareSeed(seed, tally)
+  const { runs, again, input } = tally
+  console.log(
+    `${seeds} programs, ${runs} runs, ${again} repeated steps, ${input} changed inputs: no difference`,
+  )
 }

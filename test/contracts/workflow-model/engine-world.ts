@@ -1,6 +1,7 @@
 /** Runs a generated program as real workflows, through the engine's step function. */
 import assert from 'node:assert/strict'
 import { decode, encode } from '../../../actors/codec/codec.js'
+import type { TracedErrorValue } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
@@ -11,7 +12,7 @@ import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { timerCommand } from '../../../runtime/engine/step/timer-command.js'
 import { type AnyDefinition, activity, starts, workflow } from '../../../runtime/index.js'
-import { type ActorView, type Event, isCall, type World } from './interpreter.js'
+import { type ActorView, type Event, isCall, MISTAKES, type World } from './interpreter.js'
 import { type Program, sourceOf } from './programs.js'
 
 const work = activity(async () => {})
@@ -25,7 +26,7 @@ const STARTER: InvocationToken = {
   attempt: 1,
 }
 
-export function bindingsOf(root: Program): Bindings {
+export function bindingsOf(root: Program, changed?: string): Bindings {
   const all: AnyDefinition[] = []
   const define = (program: Program): AnyDefinition => {
     const actors: Record<string, unknown> = { work, awaitedWork }
@@ -33,7 +34,7 @@ export function bindingsOf(root: Program): Bindings {
       const definition = define(child)
       Object.assign(actors, { [child.name]: definition, [`start_${child.name}`]: starts(definition) })
     }
-    const run = new Function(`return ${sourceOf(program)}`)()
+    const run = new Function(`return ${sourceOf(program, changed)}`)()
     all.push(workflow({ type: program.name, version: '1', actors: actors as never, run }))
     return all.at(-1)!
   }
@@ -42,7 +43,8 @@ export function bindingsOf(root: Program): Bindings {
 }
 
 export class EngineWorld implements World {
-  readonly #bindings: Bindings
+  readonly #program: Program
+  #bindings: Bindings
   readonly #crashes: () => boolean
   readonly #root: string
   readonly #instances = new Map<string, ActorInstance>()
@@ -51,13 +53,15 @@ export class EngineWorld implements World {
   readonly #pending: Command[] = []
   readonly #log: string[] = []
   #position = 0
+  #hasFailed = false
   format: number
 
   /** @param crashes whether the actor has lost all that is not in its record before the next step */
-  constructor({ name }: Program, bindings: Bindings, crashes: () => boolean, format = CURRENT_FORMAT) {
+  constructor(program: Program, bindings: Bindings, crashes: () => boolean, format = CURRENT_FORMAT) {
+    this.#program = program
     this.#bindings = bindings
     this.#crashes = crashes
-    this.#root = `${name}/root`
+    this.#root = `${program.name}/root`
     this.format = format
     this.#handle({ kind: 'start', target: this.#root, input: 0, link: STARTER })
   }
@@ -67,7 +71,7 @@ export class EngineWorld implements World {
       const record = this.#record(index)
       return {
         name: nameOf(record),
-        activities: activitiesOf(record).map(({ tasks }) => tasks[0]!.input),
+        activities: activitiesOf(record).map(({ tasks }) => Object(tasks[0]!.input).label),
         timers: record.timers.length,
         events: readWorkflowState(record.state).data.events.map(({ number }) => number as number),
         calls: callsOf(record),
@@ -110,6 +114,12 @@ export class EngineWorld implements World {
     this.#handle({ kind: 'operator', target: this.#root, order: { type: 'cancel', token: STARTER } })
   }
 
+  deploy(changed: string): void {
+    this.#bindings = bindingsOf(this.#program, changed)
+    for (const [address, { record }] of this.#instances)
+      this.#instances.set(address, revive(record, this.#bindings.of(record)))
+  }
+
   #record(actor: number): ActorRecord {
     return this.#instances.get([...this.#active][actor]!)!.record
   }
@@ -120,6 +130,7 @@ export class EngineWorld implements World {
   }
 
   #apply(command: Command): void {
+    if (this.#hasFailed) return
     const { target } = command
     let before = this.#instances.get(target)
     if (before !== undefined && this.#crashes())
@@ -135,10 +146,11 @@ export class EngineWorld implements World {
       digest: false,
     })
     if (application.kind === 'dropped') return
+    if (application.kind === 'startFailed') return this.#fail(application.error)
     if (application.kind !== 'applied')
       assert.fail(`${target}: ${application.kind} ${JSON.stringify(application)}`)
     const { instance, entry, published, sends, released } = application
-    assert.notEqual(entry.outcome, 'failed', entry.error?.stack)
+    if (entry.outcome === 'failed') return this.#fail(entry.error!)
     const { record } = instance
     this.#instances.set(target, instance)
     for (const { event } of published) this.#log.push(`${nameOf(record)} ${event.label} ${event.value}`)
@@ -149,12 +161,22 @@ export class EngineWorld implements World {
         `${nameOf(record)} ${record.status} ${JSON.stringify(error?.code ?? error?.message ?? output)}`,
       )
       this.#log.push(`${nameOf(record)} calls ${JSON.stringify(callsOf(record))}`)
+      const left = entry.unreceived?.map(({ number }) => number) ?? []
+      this.#log.push(`${nameOf(record)} unreceived ${JSON.stringify(left)}`)
       this.#active.delete(target)
     }
     this.#pending.push(...sends)
     for (const held of released) this.#apply(held)
     const resume = record.timers.find(({ id }) => id === 'xstate.resume')
     if (resume !== undefined) this.#apply(timerCommand(record, resume))
+  }
+
+  #fail({ message, stack }: TracedErrorValue): void {
+    const isAgain = /yielded a second time.*begin/.test(message)
+    assert.ok(isAgain || message.includes('another input'), stack)
+    this.#log.push(isAgain ? MISTAKES.again : MISTAKES.input)
+    this.#hasFailed = true
+    this.#active.clear()
   }
 }
 

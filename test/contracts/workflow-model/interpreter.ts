@@ -15,11 +15,18 @@ export interface World {
   fire(actor: number, timer: number): void
   /** Cancels the first actor. */
   cancel(): void
+  /** From now on the code gives the activity with that label another input. */
+  deploy(changed: string): void
 }
+
+/** The last line of a log. The step that has it takes no effect, and no actor is looked at afterwards. */
+export const MISTAKES = { again: 'mistake: a step was yielded again', input: 'mistake: an input has changed' }
+
+class Mistake extends Error {}
 
 export interface ActorView {
   name: string
-  /** The inputs of those in progress, in the order in which they began. */
+  /** The labels in the inputs of those in progress, in the order in which they began. */
   activities: unknown[]
   timers: number
   /** The numbers of the events that no code has received. */
@@ -91,6 +98,8 @@ interface TaskWait {
 interface Wait {
   thread: Thread
   operation: Operation
+  /** For an activity. */
+  input?: string
   child?: Actor
   isCancelled?: boolean
 }
@@ -111,6 +120,9 @@ export class ReferenceWorld implements World {
   readonly active: Actor[] = []
   readonly messages: (() => void)[] = []
   log: string[] = []
+  /** The length of the log when the present step began. */
+  committed = 0
+  changed: string | undefined
   readonly #root: Actor
 
   constructor(program: Program) {
@@ -146,8 +158,21 @@ export class ReferenceWorld implements World {
     this.#handle(() => this.#root.cancel())
   }
 
+  deploy(changed: string): void {
+    this.changed = changed
+  }
+
   #handle(first: () => void): void {
-    for (let next: (() => void) | undefined = first; next !== undefined; next = this.messages.shift()) next()
+    try {
+      for (let next: (() => void) | undefined = first; next !== undefined; next = this.messages.shift()) {
+        this.committed = this.log.length
+        next()
+      }
+    } catch (error) {
+      if (!(error instanceof Mistake)) throw error
+      this.log = [...this.log.slice(0, this.committed), error.message]
+      this.active.length = 0
+    }
   }
 }
 
@@ -158,6 +183,8 @@ class Actor {
   /** The last child under each id. An id is used again after `continueAsNew`. */
   readonly #children = new Map<string, Actor>()
   #uses = new Map<string, number>()
+  /** The inputs that activities have got in this round. */
+  #inputs = new Set<string | undefined>()
   #status: 'new' | 'active' | 'ended' = 'new'
   /** The child that starts when this one has ended. */
   #successor: Actor | undefined
@@ -200,7 +227,7 @@ class Actor {
   view(): ActorView {
     return {
       name: this.#program.name,
-      activities: this.activities.map(({ operation }) => (operation as { label: string }).label),
+      activities: this.activities.map(({ input }) => input),
       timers: this.timers.length,
       events: [...this.#unreceived].map(({ number }) => number),
       calls: [...this.#calls].map(([{ number }, status]) => `${number} ${status}`),
@@ -208,6 +235,7 @@ class Actor {
   }
 
   start(round: number): void {
+    this.#world.committed = this.#world.log.length
     this.#status = 'active'
     this.#world.active.push(this)
     this.#beginRound(round)
@@ -215,6 +243,8 @@ class Actor {
   }
 
   take(event: Event): void {
+    if (this.#waits.some(({ operation: one }) => one.kind === 'receive' && one.types.includes(event.type)))
+      this.#assertSameInputs()
     if (isCall(event)) this.#calls.set(event, 'pending')
     this.#unreceived.add(event)
     this.#free.push(event)
@@ -223,6 +253,7 @@ class Actor {
 
   complete(wait: Wait, completion: Completion, isOfCleanUp = false): void {
     if (!this.#waits.includes(wait)) return
+    this.#assertSameInputs()
     if (wait.isCancelled && isOfCleanUp && completion.type === 'throw') wait.thread.failure = completion.error
     this.#resume(wait, wait.isCancelled ? { type: 'stop' } : completion)
     this.#run()
@@ -235,12 +266,18 @@ class Actor {
       this.#report({ type: 'stop' }, false)
     }
     if (this.#status !== 'active') return
+    this.#assertSameInputs()
     this.#isCancelled = true
     this.#stop(this.#main)
     this.#run()
   }
 
+  #assertSameInputs(): void {
+    if (this.#inputs.has(this.#world.changed)) throw new Mistake(MISTAKES.input)
+  }
+
   #beginRound(round: number): void {
+    this.#inputs = new Set()
     this.#round = round
     this.#isRestarting = false
     this.#uses = new Map()
@@ -309,6 +346,7 @@ class Actor {
 
   #turn(thread: Thread): void {
     const { first, resumed } = thread
+    if (first?.kind === 'again') throw new Mistake(MISTAKES.again)
     thread.first = thread.resumed = undefined
     thread.isFailureDue = false
     let completion = resumed ?? this.#perform(thread, first!)
@@ -378,6 +416,9 @@ class Actor {
         this.#schedule(thread, NORMAL)
         return undefined
       }
+      case 'keep':
+        thread.stack.push({ kind: 'block', block: [statement.first, ...statement.block], next: 0 })
+        return NORMAL
       case 'stop': {
         const task = namesIn(thread)[statement.name]!
         this.#toStop.push(task)
@@ -437,6 +478,7 @@ class Actor {
   }
 
   #perform(thread: Thread, operation: Operation): Completion | undefined {
+    if (operation.kind === 'again') throw new Mistake(MISTAKES.again)
     if (operation.kind === 'call') return enter(thread, { kind: 'function' }, operation.block)
     if (operation.kind === 'task')
       return this.#awaitTask({ thread, task: namesIn(thread)[operation.name]!, wantsResult: true })
@@ -451,6 +493,10 @@ class Actor {
     const wait: Wait = { thread, operation }
     thread.wait = wait
     this.#waits.push(wait)
+    if (operation.kind === 'activity') {
+      wait.input = operation.label === this.#world.changed ? `${operation.label} changed` : operation.label
+      this.#inputs.add(wait.input)
+    }
     if ('program' in operation) this.#startChild(wait, operation)
     return undefined
   }
@@ -585,6 +631,7 @@ class Actor {
       'calls',
       this.view().calls.filter(call => !call.endsWith('pending')),
     )
+    this.#log('unreceived', this.view().events)
     this.#report(completion, this.#isCancelled)
     this.#successor?.start(ROUNDS - 1)
   }

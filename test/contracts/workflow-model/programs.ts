@@ -10,6 +10,8 @@ export type Operation =
   | { kind: 'sleep' }
   | { kind: 'receive'; types: string[]; timeoutMs: number | undefined }
   | { kind: 'task'; name: string }
+  /** A step that a `keep` has yielded before. */
+  | { kind: 'again'; name: string }
   | { kind: 'child'; program: Program }
   | { kind: 'start'; program: Program; cancel: Cancel }
   /** The call of a generator function of the workflow's own. */
@@ -21,6 +23,8 @@ export type Statement =
   | { kind: 'await'; label: string; operation: Operation; replies: boolean }
   /** Begins a task, whose name is visible in the block. */
   | { kind: 'begin'; name: string; operation: Operation; block: Block }
+  /** Awaits a step that it keeps under a name, which is visible in the block. */
+  | { kind: 'keep'; name: string; first: Extract<Statement, { kind: 'await' }>; block: Block }
   | { kind: 'stop'; name: string; isAwaited: boolean }
   | { kind: 'throw' | 'return'; label: string }
   | { kind: 'try'; label: string; block: Block; catch: Block | undefined; finally: Block | undefined }
@@ -43,6 +47,8 @@ interface Scope {
   depth: number
   /** The names of the visible tasks. */
   tasks: readonly string[]
+  /** The names of the visible steps that were yielded already. */
+  kept: readonly string[]
   /** The `finally` blocks around it in the same function. */
   finallyDepth: number
   /** Whether a `try` block with a `catch`, or a `finally` block that may return, could take an error from here. */
@@ -59,11 +65,12 @@ export function generateProgram(random: Random): Program {
   const label = (kind: string) => `${kind}${++labels}`
   const hasReturns = random.chance(0.2)
   const hasTasks = random.chance(0.5)
+  const hasRepeats = random.chance(0.2)
 
   function program(depth: number): Program {
     const made: Program = { name: label('w'), block: [], children: [] }
     made.block = block(
-      { program: made, depth, tasks: [], finallyDepth: 0, isCaught: hasReturns, throwsLate: false },
+      { program: made, depth, tasks: [], kept: [], finallyDepth: 0, isCaught: hasReturns, throwsLate: false },
       3,
     )
     return made
@@ -87,6 +94,7 @@ export function generateProgram(random: Random): Program {
         block: block({ ...scope, tasks: [...scope.tasks, name] }, 3),
       }
     }
+    if (scope.depth > 0 && hasRepeats && random.chance(0.25)) return keepStatement(scope)
     if (scope.depth > 0 && random.chance(0.4)) return tryStatement(scope)
     if (scope.depth > 0 && random.chance(0.08)) return { kind: 'twice', block: block(scope) }
     if (random.chance(0.04)) return { kind: 'continueAsNew' }
@@ -99,7 +107,15 @@ export function generateProgram(random: Random): Program {
       : thrown
   }
 
-  function awaiting(operation: Operation): Statement {
+  /** A task may be yielded again, and that a generator function's call is cannot always be detected. */
+  function keepStatement(scope: Scope): Statement {
+    const first = awaiting(operation(scope))
+    if (first.operation.kind === 'call' || first.operation.kind === 'task') return first
+    const name = label('k')
+    return { kind: 'keep', name, first, block: block({ ...scope, kept: [...scope.kept, name] }, 3) }
+  }
+
+  function awaiting(operation: Operation): Extract<Statement, { kind: 'await' }> {
     return {
       kind: 'await',
       label: label(operation.kind),
@@ -127,6 +143,7 @@ export function generateProgram(random: Random): Program {
   function operation(scope: Scope): Operation {
     if (scope.depth > 0 && random.chance(0.6)) return nested(scope)
     if (scope.tasks.length > 0 && random.chance(0.25)) return { kind: 'task', name: random.pick(scope.tasks) }
+    if (scope.kept.length > 0 && random.chance(0.3)) return { kind: 'again', name: random.pick(scope.kept) }
     if (random.chance(0.4)) return { kind: 'activity', label: label('a'), isAwaited: random.chance(0.3) }
     if (random.chance(0.25)) return { kind: 'sleep' }
     const types = [...new Set([random.pick(EVENT_TYPES), random.pick(EVENT_TYPES)])]
@@ -160,11 +177,16 @@ export function generateProgram(random: Random): Program {
   return program(random.between(3, 5))
 }
 
-/** The source of `run`. It logs by `emit`. */
-export function sourceOf({ block }: Program): string {
+/**
+ * The source of `run`. It logs by `emit`. The input of an activity has its label and the value that was logged last.
+ * @param changed the label of the activity whose input a deploy has changed
+ */
+export function sourceOf({ block }: Program, changed?: string): string {
   return `function* (steps, round) {
 const { work, awaitedWork, begin, shield, reply, sleep, receive, all, allSettled, race, continueAsNew, emit } = steps
-const log = (label, value) => emit({ type: 'LOG', label, value: JSON.stringify(value, (_, one) => (one instanceof Error ? (one.code ?? one.message) : one)) })
+let last
+const inputOf = label => ({ label: label === '${changed}' ? label + ' changed' : label, last })
+const log = (label, value) => emit({ type: 'LOG', label, value: JSON.stringify(last = value, (_, one) => (one instanceof Error ? (one.code ?? one.message) : one)) })
 const replying = (label, event) => (event && reply(event, label), event)
 const newKey = () => crypto.randomUUID()
 ${printBlock(block)}
@@ -184,6 +206,11 @@ function printStatement(statement: Statement): string {
     }
     case 'begin':
       return `{\nconst ${statement.name} = yield* begin(${printOperation(statement.operation)})\n${printBlock(statement.block)}\n}`
+    case 'keep': {
+      const { name, first, block } = statement
+      const awaited: Statement = { ...first, operation: { kind: 'again', name } }
+      return `{\nconst ${name} = ${printOperation(first.operation)}\n${printBlock([awaited, ...block])}\n}`
+    }
     case 'stop':
       return `${statement.isAwaited ? 'yield* ' : ''}${statement.name}.stop()`
     case 'throw':
@@ -205,8 +232,9 @@ function printStatement(statement: Statement): string {
 function printOperation(operation: Operation): string {
   switch (operation.kind) {
     case 'activity':
-      return `${operation.isAwaited ? 'awaitedWork' : 'work'}('${operation.label}')`
+      return `${operation.isAwaited ? 'awaitedWork' : 'work'}(inputOf('${operation.label}'))`
     case 'task':
+    case 'again':
       return operation.name
     case 'shield':
       return `shield(${printOperation(operation.of[0]!)})`
