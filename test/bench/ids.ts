@@ -3,7 +3,6 @@
  * the memory and the rate, which must not follow the number of ids, and repeats the first command.
  */
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -11,6 +10,7 @@ import { encodedLength } from '../../actors/codec/codec.js'
 import { directoryBytes } from '../../journal/files/directory.js'
 import { openJournal } from '../../journal/index.js'
 import { createRuntime, defineActor } from '../../runtime/index.js'
+import { mintLastingId } from '../../runtime/util/command-id.js'
 import type { Bench } from './bench.js'
 import { round } from './statistics.js'
 
@@ -37,7 +37,7 @@ export const idsBench: Bench = {
     for (let [window, ids] = [1, 0]; window <= WINDOWS; window++) {
       const [began, before] = [performance.now(), ids]
       for (; ids < (entries * window) / WINDOWS; ids += IN_FLIGHT)
-        await Promise.all(Array.from({ length: IN_FLIGHT }, () => pay(randomUUID())))
+        await Promise.all(Array.from({ length: IN_FLIGHT }, () => pay(mintLastingId())))
       const perSecond = round(((ids - before) * 1000) / (performance.now() - began))
       assert.equal((await pay('first')).duplicate, true)
       collect()
