@@ -319,6 +319,8 @@ export const Stats = object(
     deadLetters: integer,
   },
   {
+    /** When the next dead letter is dropped for its age, if that is within a week. Milliseconds since 1970. */
+    deadLettersExpireAt: number,
     /** Present while a runtime is running. */
     live: object({
       uptimeMs: number,

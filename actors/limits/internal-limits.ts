@@ -90,6 +90,9 @@ export const internalLimits = {
   suspectAloneMsMax: 16_000,
   /** Dead letters searched for poison commands whose actors were never created. With more, a shard searches only after a kill. */
   lettersReadMax: 10_000,
+  /** Dead letters of messages that could not be read, unless `deadLettersMax` or `deadLetterBytesMax` is set. */
+  unreadableLettersMax: 10_000,
+  unreadableLetterBytesMax: 64 * 1024 * 1024,
 
   // Large states, stored as patches
 

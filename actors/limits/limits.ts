@@ -8,6 +8,9 @@ import { A_DURATION, isDurationName, type WithDurations, withMs } from '../optio
 import { suggestion, type WarningLogger, warnOnce } from '../options/option-names.js'
 import { fixedLimitNames, internalLimits } from './internal-limits.js'
 
+/** The default of a limit that applies only when it is set. */
+export const NO_LIMIT: number = Number.MAX_SAFE_INTEGER
+
 /** Not Infinity, which would change the layout of all limits in V8. */
 const ANY_NUMBER = 2 ** 31 - 1
 
@@ -65,11 +68,11 @@ export const documentedLimits = {
   deployCommandsMax: 50_000,
   /** Their size together. */
   deployBytesMax: 64 * 1024 * 1024,
-  /** Dead letters of a shard; beyond that the oldest are dropped. */
-  deadLettersMax: 10_000,
-  /** Encoded bytes of a shard's dead letters. */
-  deadLetterBytesMax: 64 * 1024 * 1024,
-  /** How long a dead letter is kept. */
+  /** Dead letters of a shard; beyond that the oldest are dropped. Unless it is set, only messages that could not be read are limited, to 10,000. */
+  deadLettersMax: NO_LIMIT,
+  /** Encoded bytes of a shard's dead letters. Unless it is set, only messages that could not be read are limited, to 64 MiB. */
+  deadLetterBytesMax: NO_LIMIT,
+  /** How long a dead letter is kept. `doctor` warns a week before one is dropped. */
   deadLetterAgeMsMax: 30 * 24 * 3600_000,
 
   // Activities

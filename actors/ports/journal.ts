@@ -116,8 +116,11 @@ export interface Journal extends CommitLog {
    * index has not reached `from`.
    */
   indexAttributes(batch: AttributeIndexBatch): void
-  /** Dead letters after the one with that id, oldest first. */
-  deadLetters(after: string | undefined, limit: number): readonly StoredDeadLetter[]
+  /**
+   * Dead letters after the one with that id, oldest first.
+   * @param only `rare`: it may leave out all but held commands, poison commands and unreadable messages, which it finds by an index
+   */
+  deadLetters(after: string | undefined, limit: number, only?: 'rare'): readonly StoredDeadLetter[]
   /** Undefined when the dead letter does not exist. */
   deadLetter(id: string): StoredDeadLetter | undefined
   countDeadLetters(): number

@@ -332,8 +332,8 @@ export class SqliteJournal implements Journal {
     this.#compaction?.noteAttributes(entry)
   }
 
-  deadLetters(after: string | undefined, limit: number): readonly StoredDeadLetter[] {
-    return this.#read(() => this.#readers.letters.page(after, limit))
+  deadLetters(after: string | undefined, limit: number, only?: 'rare'): readonly StoredDeadLetter[] {
+    return this.#read(() => this.#readers.letters.page(after, limit, only))
   }
 
   deadLetter(id: string): StoredDeadLetter | undefined {

@@ -163,6 +163,7 @@ export class LiveApi implements Api {
       bytes: journal.bytes(),
       actors: journal.counts(),
       deadLetters: journal.countDeadLetters() - host.heldForCode.count,
+      ...defined({ deadLettersExpireAt: host.deadLetterLimiter.expiresSoonAt }),
       live: {
         uptimeMs: clock.now() - startedAt,
         commandsWaiting: inbox.size,

@@ -14,6 +14,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
 import { runToCompletion } from '../../journal/index.js'
+import { lettersExpireAt } from '../engine/maintenance/dead-letter-ages.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { storedRedactedFields } from '../shard/redacted-fields.js'
 import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
@@ -72,6 +73,7 @@ export function offlineApi(deps: OfflineDeps): Api {
       bytes: journal.bytes(),
       actors: journal.counts(),
       deadLetters: journal.countDeadLetters(),
+      ...defined({ deadLettersExpireAt: lettersExpireAt(journal, deps.clock.now()) }),
     }),
     get: async ({ address, atSeq }) => {
       const view = offlineView(address, atSeq, deps)

@@ -77,6 +77,7 @@ export class ShardHost {
   readonly queues: Queues
   readonly retention: Retention
   readonly heldForCode: HeldForCode
+  readonly deadLetterLimiter: DeadLetterLimiter
   readonly loadHistory: LoadHistory
   readonly #options: ShardHostOptions
   readonly #sources: CommandSources
@@ -84,7 +85,6 @@ export class ShardHost {
   readonly #poisonDetector: PoisonDetector
   readonly #sampler: Sampler | undefined
   readonly #attributeBackfill: AttributeBackfill
-  readonly #deadLetterLimiter: DeadLetterLimiter
   readonly #lostAttempts: LostAttempts
   readonly #workScan: PendingWorkScan
   readonly #commitSlot: CommitSlot | undefined
@@ -125,11 +125,7 @@ export class ShardHost {
     this.#poisonDetector = new PoisonDetector(wasKilled, pending, limits, journal, options.poisonLock)
     this.#sampler = samplerFor(options, command => this.submit(command))
     this.#attributeBackfill = new AttributeBackfill(options)
-    this.#deadLetterLimiter = new DeadLetterLimiter(
-      options,
-      command => this.submit(command),
-      id => this.heldForCode.isHeld(id),
-    )
+    this.deadLetterLimiter = new DeadLetterLimiter(options, this)
     this.queues = options.features.createQueues(options, this)
     const { runner, dispatcher, workScan } = createDispatch(options, this.#lostAttempts, this.#sources, this)
     this.runner = runner
@@ -252,7 +248,7 @@ export class ShardHost {
     this.#attributeBackfill.stop()
     this.retention.stop()
     this.heldForCode.stop()
-    this.#deadLetterLimiter.stop()
+    this.deadLetterLimiter.stop()
     this.#dispatcher.actionSends.end()
     refuse(this.#sources.remainingExternal(), 'the runtime ended before the command was applied')
     failWithUnknownOutcome(this.#poisonDetector.waiting, ENDED)
@@ -467,7 +463,7 @@ export class ShardHost {
     this.#dispatcher.actionSends.committed(taken)
     this.#dispatcher.dispatch(batch, this.#options.clock.now())
     this.#sampler?.note(commit)
-    this.#deadLetterLimiter.committed(commit)
+    this.deadLetterLimiter.committed(commit)
     this.#options.onCommitted?.(batch.instances.values())
   }
 

@@ -18,6 +18,8 @@ export interface Found {
 
 export interface ActorFigures {
   readonly deadLetters: { readonly count: number; readonly oldest: string } | undefined
+  /** When the next of them is dropped for its age, if that is soon. */
+  readonly lettersExpireAt: number | undefined
   readonly quarantined: Found
   readonly retrying: Found
   readonly failed: Found
@@ -51,7 +53,13 @@ export async function findingsOf(
     ])
     const deadLetters = letter && { count: stats.deadLetters, oldest: new Date(letter.at).toISOString() }
     return [
-      ...actorFindings({ deadLetters, quarantined, retrying, failed }),
+      ...actorFindings({
+        deadLetters,
+        lettersExpireAt: stats.deadLettersExpireAt,
+        quarantined,
+        retrying,
+        failed,
+      }),
       ...versionFindings(stats.actors, hasDefinitions ? types : undefined),
     ]
   } catch (error) {
@@ -59,7 +67,8 @@ export async function findingsOf(
   }
 }
 
-export function actorFindings({ deadLetters, quarantined, retrying, failed }: ActorFigures): Finding[] {
+export function actorFindings(figures: ActorFigures): Finding[] {
+  const { deadLetters, lettersExpireAt, quarantined, retrying, failed } = figures
   const actors = (
     about: string,
     { count, first }: Found,
@@ -79,6 +88,7 @@ export function actorFindings({ deadLetters, quarantined, retrying, failed }: Ac
           advice:
             "'perdure dead count' groups them by error; then 'perdure dead retry' or 'perdure dead drop'",
         },
+    ...(lettersExpireAt === undefined ? [] : [expiryFinding(lettersExpireAt)]),
     actors(
       'quarantined actors',
       quarantined,
@@ -98,6 +108,15 @@ export function actorFindings({ deadLetters, quarantined, retrying, failed }: Ac
       "'perdure list --status error' lists them; 'perdure history' shows the error",
     ),
   ]
+}
+
+function expiryFinding(at: number): Finding {
+  return {
+    about: 'old dead letters',
+    verdict: 'poor',
+    found: `will be dropped for their age, the first at ${new Date(at).toISOString()}`,
+    advice: "retry those that you need with 'perdure dead retry', or raise the limit 'deadLetterAgeMsMax'",
+  }
 }
 
 /** @param types undefined when no definitions are available. */

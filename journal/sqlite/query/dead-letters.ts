@@ -6,6 +6,7 @@ import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../com
 import type { Connection, Statement } from '../../files/database.js'
 import { deadLetterRow } from '../../segment/rows.js'
 import type { MemTables } from '../memtable/memtables.js'
+import { IS_RARE_LETTER } from '../tables/schema.js'
 
 /**
  * The table may be ahead of the writer's last report. So a row counts only if it predates all memtables, and a removal
@@ -20,18 +21,15 @@ export class Letters {
     this.#memTables = memTables
   }
 
-  page(after: string | undefined, limit: number): StoredDeadLetter[] {
+  page(after: string | undefined, limit: number, only?: 'rare'): StoredDeadLetter[] {
     const page: StoredDeadLetter[] = []
-    for (const letter of this.#after(after)) {
-      if (page.length >= limit) break
-      page.push(letter)
-    }
+    if (limit > 0) for (const letter of this.#after(after, only)) if (page.push(letter) >= limit) break
     return page
   }
 
-  *#after(after: string | undefined): IterableIterator<StoredDeadLetter> {
+  *#after(after: string | undefined, only: 'rare' | undefined): IterableIterator<StoredDeadLetter> {
     const memTables = this.#memTables()
-    for (const letter of this.#table.between(after, memTables.firstNumber))
+    for (const letter of this.#table.between(after, memTables.firstNumber, only))
       if (!memTables.isLetterRemoved(letter.id)) yield letter
     for (const letter of memTables.deadLetters())
       if (!memTables.isLetterRemoved(letter.id) && (after === undefined || letter.id > after)) yield letter
@@ -72,25 +70,35 @@ const COLUMNS = 'segment AS "commit", ordinal, bytes'
  */
 export class LetterTable {
   readonly #page: Statement
+  readonly #rarePage: Statement
   readonly #find: Statement
   readonly #count: Statement
 
   constructor(db: Connection) {
-    this.#page = db.prepare(
-      `SELECT ${COLUMNS} FROM dead_letter WHERE (segment, ordinal) > (@commit, @ordinal) AND segment < @before
-       ORDER BY segment, ordinal`,
-    )
+    const page = (condition: string) =>
+      db.prepare(
+        `SELECT ${COLUMNS} FROM dead_letter WHERE (segment, ordinal) > (@commit, @ordinal) AND segment < @before
+         AND (${condition}) ORDER BY segment, ordinal`,
+      )
+    this.#page = page('TRUE')
+    this.#rarePage = page(IS_RARE_LETTER)
     this.#find = db.prepare(
       `SELECT ${COLUMNS} FROM dead_letter WHERE segment = @commit AND ordinal = @ordinal`,
     )
-    this.#count = db.prepare('SELECT count(*) FROM dead_letter WHERE segment < ?').pluck()
+    // SQLite counts a whole table by its pages, and a range by its rows.
+    this.#count = db
+      .prepare(
+        'SELECT (SELECT count(*) FROM dead_letter) - (SELECT count(*) FROM dead_letter WHERE segment >= ?)',
+      )
+      .pluck()
   }
 
   /** Iterates over the letters after an id whose commit number is below `before`, oldest first. */
-  *between(after: string | undefined, before: number): IterableIterator<StoredDeadLetter> {
+  *between(after: string | undefined, before: number, only?: 'rare'): IterableIterator<StoredDeadLetter> {
     const location = after === undefined ? START : deadLetterLocation(after)
     if (location === undefined) return
-    for (const row of this.#page.iterate({ ...location, before }) as IterableIterator<LetterRow>)
+    const page = only === undefined ? this.#page : this.#rarePage
+    for (const row of page.iterate({ ...location, before }) as IterableIterator<LetterRow>)
       yield letterOf(row)
   }
 

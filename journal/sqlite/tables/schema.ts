@@ -465,7 +465,10 @@ const shortEntries = `
     FROM actor JOIN page ON page.actor = actor.no, json_each(page.entries) AS entry;
 `
 
-/** The index of ids (id-table.ts). */
+/** True at least for held commands, poison commands and unreadable messages, which a shard looks for when it starts. */
+export const IS_RARE_LETTER = `instr(error, '"CommandHeldError"') OR instr(error, '"Poisonous"') OR instr(command, '"$unreadable"')`
+
+/** The index of ids (id-table.ts), and that of rare dead letters. */
 const commandIds = `
   CREATE TABLE command_id (
     address TEXT NOT NULL,
@@ -475,6 +478,7 @@ const commandIds = `
     PRIMARY KEY (address, id)
   ) STRICT, WITHOUT ROWID;
   CREATE INDEX command_id_by_expiry ON command_id (expires_at);
+  CREATE INDEX IF NOT EXISTS dead_letter_if_rare ON dead_letter (segment, ordinal) WHERE ${IS_RARE_LETTER};
 `
 
 const dropBlobs = `

@@ -14,6 +14,7 @@ import { checkIntegrity, type JournalIntegrity } from '../../../journal/index.js
 import { typeView } from '../../api/common/views.js'
 import { ControlConnection } from '../../api/control/connection.js'
 import { runningHolder } from '../../api/control/socket-path.js'
+import { lettersExpireAt } from '../../engine/maintenance/dead-letter-ages.js'
 import { Bindings } from '../../engine/step/bindings.js'
 import { checkDefinitions } from '../../engine/verify/versions.js'
 import { builtInDefinitions } from '../../features/built-in.js'
@@ -213,6 +214,7 @@ function actorFigures(journal: Journal): ActorFigures {
   const [letter] = journal.deadLetters(undefined, 1)
   return {
     deadLetters: letter && { count: journal.countDeadLetters(), oldest: formatTime(letter.at) },
+    lettersExpireAt: lettersExpireAt(journal, new SystemClock().now()),
     quarantined: found({ roots: true, quarantined: true }),
     retrying: found({ retrying: true }),
     failed: found({ roots: true, status: 'error' }),

@@ -357,11 +357,13 @@ function sumStats(all: readonly Stats[]): Stats {
     const before = counts.get(name)
     counts.set(name, { ...one, count: one.count + (before?.count ?? 0) })
   }
+  const expiries = all.flatMap(one => one.deadLettersExpireAt ?? [])
   return {
     position: sum(all.map(one => one.position)),
     bytes: sum(all.map(one => one.bytes)),
     actors: [...counts.values()],
     deadLetters: sum(all.map(one => one.deadLetters)),
+    ...(expiries.length > 0 && { deadLettersExpireAt: Math.min(...expiries) }),
     live: {
       uptimeMs: Math.max(...all.map(one => one.live?.uptimeMs ?? 0)),
       commandsWaiting: sum(all.map(one => one.live?.commandsWaiting ?? 0)),

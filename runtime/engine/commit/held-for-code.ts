@@ -111,15 +111,12 @@ export class HeldForCode implements Inbox {
 
   /** Reads the index from the journal: at the start, and after a rollback. */
   load(): void {
-    const { journal, limits, deploy } = this.#options
     for (const held of [...this.#queues.values()].flatMap(queue => [...queue])) this.#remove(held)
     this.#stored.clear()
     this.#uncommitted.replace([])
     this.#ready.replace([])
     this.#released = new Set()
     this.#lastRead = undefined
-    // An embedded runtime has held commands only after the restore of a cluster's backup.
-    if (deploy === undefined && journal.countDeadLetters() > limits.lettersReadMax) return
     for (const letter of this.#newLetters()) this.#store(this.#add(letter), letter.id)
     this.#release()
   }
@@ -363,7 +360,7 @@ export class HeldForCode implements Inbox {
 
   *#newLetters(): Generator<StoredDeadLetter> {
     for (;;) {
-      const page = this.#options.journal.deadLetters(this.#lastRead, RELEASE_COMMANDS_MAX)
+      const page = this.#options.journal.deadLetters(this.#lastRead, RELEASE_COMMANDS_MAX, 'rare')
       this.#lastRead = page.at(-1)?.id ?? this.#lastRead
       yield* page.filter(({ heldFor }) => heldFor !== undefined)
       if (page.length < RELEASE_COMMANDS_MAX) return

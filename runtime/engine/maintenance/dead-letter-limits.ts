@@ -1,27 +1,25 @@
 /**
- * Keeps the dead letters of a shard within their limits of number, bytes and age, and logs how many were made and
- * dropped.
+ * Drops the dead letters of a shard that exceed a limit, and logs how many were made and dropped. Every letter has an age limit. Number
+ * and bytes are limited for messages that could not be read, and for others only if the user has set a limit.
  *
- * The oldest are dropped first, by the same operation as `perdure dead drop`, so every copy of the journal follows. Two
- * kinds of letters do not count towards number and bytes:
- * - A timer or result that its actor still waits for. Without the letter the actor could never continue, so it is not
- *   dropped.
- * - Letters from before the journal had these limits. Their age counts from then, so that an upgrade deletes nothing at
- *   once.
+ * The oldest are dropped first, by the same operation as `perdure dead drop`, so every copy of the journal follows. A timer or result
+ * that its actor still waits for is never dropped. Letters from before the journal had limits do not count towards number and bytes.
+ *
+ * Invariant: memory holds only the letters that count towards a limit of their number or bytes.
  */
 import { encodedLength, toErrorValue } from '../../../actors/codec/codec.js'
+import { NO_LIMIT } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
-import { awaits } from '../step/apply-result.js'
+import { DeadLetterAges } from './dead-letter-ages.js'
 
 type LimiterDeps = Pick<ShardHostOptions, 'journal' | 'clock' | 'limits' | 'logger' | 'time'>
 
-interface Tracked {
-  readonly cause: string
-  readonly bytes: number
-  readonly expiresAt: number
+interface LimiterHost {
+  submit(command: Command): void
+  readonly waiting: { readonly inside: number }
 }
 
 /** Stored letters read in one turn. Each may have the size of a payload. */
@@ -30,21 +28,56 @@ const READ_LETTERS = 32
 const LOG_EVERY_MS = 10_000
 /** Shortest interval between two checks whether an actor still waits for a letter. */
 const RECHECK_MS_MIN = 60_000
+/** While this many internal commands wait, expired letters wait for `BUSY_MS`. */
+const BUSY_COMMANDS = 1_000
+const BUSY_MS = 10
+
+/** The letters that count towards one pair of limits. */
+class Quota {
+  readonly #lettersMax: number
+  readonly #bytesMax: number
+  /** Sizes by id, oldest first. */
+  readonly #sizes = new Map<string, number>()
+  #bytes = 0
+
+  constructor(lettersMax: number, bytesMax: number) {
+    this.#lettersMax = lettersMax
+    this.#bytesMax = bytesMax
+  }
+
+  add(letter: StoredDeadLetter): void {
+    const bytes = encodedLength(letter)
+    this.#sizes.set(letter.id, bytes)
+    this.#bytes += bytes
+  }
+
+  remove(id: string): void {
+    this.#bytes -= this.#sizes.get(id) ?? 0
+    this.#sizes.delete(id)
+  }
+
+  /** The oldest letter and a limit, while that is exceeded. The caller removes each. */
+  *excess(): Generator<readonly [id: string, limit: string]> {
+    for (const id of this.#sizes.keys())
+      if (this.#sizes.size > this.#lettersMax) yield [id, 'deadLettersMax']
+      else if (this.#bytes > this.#bytesMax) yield [id, 'deadLetterBytesMax']
+      else return
+  }
+}
 
 export class DeadLetterLimiter {
   readonly #deps: LimiterDeps
-  readonly #submit: (command: Command) => void
-  /** Whether a letter is a command that waits for its actor's code, which has limits of its own. */
-  readonly #isHeld: (id: string) => boolean
-  /** When the journal was first opened with these limits. */
-  readonly #since: { readonly position: number; readonly at: number }
-  /** By id, oldest first. */
-  readonly #counted = new Map<string, Tracked>()
-  readonly #exempt = new Map<string, Tracked>()
-  #bytes = 0
-  #lastRead: string | undefined
-  /** Letters committed since the last read. */
-  #unread = 0
+  readonly #host: LimiterHost
+  readonly #ages: DeadLetterAges
+  /** Undefined unless the user has set a limit. */
+  readonly #all: Quota | undefined
+  readonly #unreadable: Quota
+  #lastCounted: string | undefined
+  /** Letters committed since the last count. */
+  #uncounted = 0
+  /** The letters up to this one are dropped, or were held or awaited. The latter are looked at again at `#recheckAt`. */
+  #lastExpired: string | undefined
+  #recheckAt = Number.POSITIVE_INFINITY
   /** Counts by cause since the last log line. */
   readonly #created = new Map<string, number>()
   readonly #dropped = new Map<string, number>()
@@ -52,22 +85,33 @@ export class DeadLetterLimiter {
   #cancelTimer: (() => void) | undefined
   #state: 'waiting' | 'scheduled' | 'stopped' = 'waiting'
 
-  constructor(deps: LimiterDeps, submit: (command: Command) => void, isHeld: (id: string) => boolean) {
-    const { journal, clock } = deps
+  constructor(deps: LimiterDeps, host: LimiterHost) {
+    const { journal, clock, limits, time } = deps
+    const { deadLettersMax, deadLetterBytesMax, deadLetterAgeMsMax: ageMs } = limits
     this.#deps = deps
-    this.#submit = submit
-    this.#isHeld = isHeld
-    const now = JSON.stringify({ position: journal.position, at: clock.now() })
-    this.#since = JSON.parse(journal.fingerprint('$deadLetters', 'limited since', now))
-    if (journal.countDeadLetters() > 0) this.#schedule()
+    this.#host = host
+    this.#ages = new DeadLetterAges(journal, clock.now(), { ageMs, isEventTime: time === 'event' })
+    const isLimited = deadLettersMax < NO_LIMIT || deadLetterBytesMax < NO_LIMIT
+    this.#all = isLimited ? new Quota(deadLettersMax, deadLetterBytesMax) : undefined
+    this.#unreadable = new Quota(
+      deadLettersMax < NO_LIMIT ? NO_LIMIT : limits.unreadableLettersMax,
+      deadLetterBytesMax < NO_LIMIT ? NO_LIMIT : limits.unreadableLetterBytesMax,
+    )
+    if (journal.deadLetters(undefined, 1).length > 0) this.#schedule()
   }
 
-  committed({ deadLetters, settledLetters }: Commit): void {
+  /** When the next letter is dropped for its age; undefined unless that is within a week. */
+  get expiresSoonAt(): number | undefined {
+    return this.#ages.expiresSoonAt(this.#deps.clock.now(), this.#lastExpired)
+  }
+
+  committed({ first, deadLetters, settledLetters }: Commit): void {
     if (deadLetters.length === 0 && settledLetters.length === 0) return
     for (const { id } of settledLetters) this.#untrack(id)
     for (const { error, heldFor } of deadLetters)
       if (heldFor === undefined) this.#count(this.#created, error.name)
-    this.#unread += deadLetters.length
+    if (deadLetters.length > 0) this.#ages.made(first - 1, this.#deps.clock.now())
+    this.#uncounted += deadLetters.length
     this.#schedule()
   }
 
@@ -93,89 +137,77 @@ export class DeadLetterLimiter {
   }
 
   #enforce(): void {
-    const { journal, clock, limits } = this.#deps
+    const { clock } = this.#deps
     const now = clock.now()
     if (now >= this.#nextLogAt) this.#log()
-    const wanted = READ_LETTERS + this.#unread
-    const page = journal.deadLetters(this.#lastRead, wanted)
-    this.#unread = 0
-    for (const letter of page) this.#track(letter, now)
-    const nextAt = Math.min(
-      this.#dropOldest(this.#counted, wanted, ({ expiresAt }) => {
-        if (this.#counted.size > limits.deadLettersMax) return 'deadLettersMax'
-        if (this.#bytes > limits.deadLetterBytesMax) return 'deadLetterBytesMax'
-        return expiresAt <= now ? 'deadLetterAgeMsMax' : undefined
-      }),
-      this.#dropOldest(this.#exempt, wanted, ({ expiresAt }) =>
-        expiresAt <= now ? 'deadLetterAgeMsMax' : undefined,
-      ),
-      this.#nextLogAt,
-    )
-    if (page.length === wanted || nextAt <= now) this.#schedule()
+    const isCounted = this.#dropExcess()
+    const nextAt = Math.min(this.#dropExpired(now), this.#recheckAt, this.#nextLogAt)
+    if (!isCounted || nextAt <= now) this.#schedule()
     else if (Number.isFinite(nextAt))
       this.#cancelTimer = (clock.inBackground ?? clock.after).call(clock, nextAt - now, () =>
         this.#schedule(),
       )
   }
 
-  #track(letter: StoredDeadLetter, now: number): void {
-    const { id, position, at, error } = letter
-    this.#lastRead = id
-    if (this.#isHeld(id)) return
-    const isOlder = position <= this.#since.position && at < this.#since.at
-    // In event time `at` is the time of the event, which may be years ago.
-    const createdAt = this.#deps.time === 'event' ? now : Math.max(at, this.#since.at)
-    const bytes = isOlder ? 0 : encodedLength(letter)
-    const expiresAt = createdAt + this.#deps.limits.deadLetterAgeMsMax
-    const letters = isOlder ? this.#exempt : this.#counted
-    letters.set(id, { cause: error.name, bytes, expiresAt })
-    this.#bytes += bytes
+  /** Counts the next letters, and drops those beyond their number or bytes. Returns whether all are counted. */
+  #dropExcess(): boolean {
+    const { journal } = this.#deps
+    const wanted = READ_LETTERS + this.#uncounted
+    const page = journal.deadLetters(this.#lastCounted, wanted, this.#all === undefined ? 'rare' : undefined)
+    this.#uncounted = 0
+    for (const letter of page) {
+      this.#lastCounted = letter.id
+      if (letter.heldFor !== undefined || this.#ages.isFromBeforeLimits(letter)) continue
+      this.#all?.add(letter)
+      if (isUnreadable(letter.command)) this.#unreadable.add(letter)
+    }
+    for (const quota of [this.#unreadable, this.#all])
+      for (const [id, limit] of quota?.excess() ?? []) {
+        this.#untrack(id)
+        // It may have been deleted with its actor.
+        const letter = journal.deadLetter(id)
+        if (letter !== undefined && !this.#ages.isAwaited(letter.command)) this.#drop(letter, limit)
+      }
+    return page.length < wanted
+  }
+
+  /** Drops the next letters that are too old. Returns when to go on. */
+  #dropExpired(now: number): number {
+    const { journal, limits } = this.#deps
+    if (now >= this.#recheckAt) {
+      this.#lastExpired = undefined
+      this.#recheckAt = Number.POSITIVE_INFINITY
+    }
+    for (let read = 0; read < READ_LETTERS; read++) {
+      const [letter] = journal.deadLetters(this.#lastExpired, 1)
+      if (letter === undefined) return Number.POSITIVE_INFINITY
+      // A command that waits for its actor's code has limits of its own.
+      if (letter.heldFor === undefined) {
+        const expiresAt = this.#ages.expiresAt(letter)
+        if (expiresAt > now) return expiresAt
+        if (this.#host.waiting.inside >= BUSY_COMMANDS) return now + BUSY_MS
+        this.#untrack(letter.id)
+        if (!this.#ages.isAwaited(letter.command)) this.#drop(letter, 'deadLetterAgeMsMax')
+        else
+          this.#recheckAt = Math.min(
+            this.#recheckAt,
+            now + Math.max(limits.deadLetterAgeMsMax, RECHECK_MS_MIN),
+          )
+      }
+      this.#lastExpired = letter.id
+    }
+    return now
   }
 
   #untrack(id: string): void {
-    this.#bytes -= this.#counted.get(id)?.bytes ?? 0
-    this.#counted.delete(id)
-    this.#exempt.delete(id)
+    this.#all?.remove(id)
+    this.#unreadable.remove(id)
   }
 
-  /** Drops up to `max` letters for which a limit is exceeded. Returns when to check again. */
-  #dropOldest(
-    letters: ReadonlyMap<string, Tracked>,
-    max: number,
-    exceeded: (oldest: Tracked) => string | undefined,
-  ): number {
-    let left = max
-    for (const [id, letter] of letters) {
-      const limit = exceeded(letter)
-      if (limit === undefined) return letter.expiresAt
-      if (left-- === 0) return Number.NEGATIVE_INFINITY
-      this.#drop(id, letter, limit)
-    }
-    return Number.POSITIVE_INFINITY
-  }
-
-  #drop(id: string, letter: Tracked, limit: string): void {
-    const { journal, clock, limits } = this.#deps
-    this.#untrack(id)
-    const command = journal.deadLetter(id)?.command
-    // It was deleted with its actor.
-    if (command === undefined) return
-    if (this.#isAwaited(command)) {
-      const expiresAt = clock.now() + Math.max(limits.deadLetterAgeMsMax, RECHECK_MS_MIN)
-      this.#exempt.set(id, { ...letter, expiresAt })
-      return
-    }
-    this.#count(this.#dropped, letter.cause)
+  #drop({ id, command, error }: StoredDeadLetter, limit: string): void {
+    this.#count(this.#dropped, error.name)
     const order = { type: 'drop', letter: id, reason: `over the limit ${limit}` } as const
-    this.#submit({ kind: 'operator', commandId: `${id}.drop`, target: command.target, order })
-  }
-
-  #isAwaited(command: Command): boolean {
-    if (command.kind !== 'timer' && command.kind !== 'result') return false
-    const stored = this.#deps.journal.read(command.target)
-    if (stored === undefined) return false
-    if (command.kind === 'result') return awaits(stored, command)
-    return stored.record.timers.some(one => one.number === command.timer)
+    this.#host.submit({ kind: 'operator', commandId: `${id}.drop`, target: command.target, order })
   }
 
   #count(counts: Map<string, number>, cause: string): void {
@@ -197,4 +229,9 @@ export class DeadLetterLimiter {
       counts.clear()
     }
   }
+}
+
+/** A message in a cluster's inbox that was no command (cluster/wire/read-command.ts). */
+function isUnreadable(command: Command): boolean {
+  return command.kind === 'message' && command.event.type === '$unreadable'
 }

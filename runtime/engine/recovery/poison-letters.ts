@@ -53,7 +53,7 @@ export class PoisonLetters {
   *#poisonous(): IterableIterator<readonly [key: string, id: string]> {
     let last: StoredDeadLetter | undefined
     do {
-      const page = this.#journal.deadLetters(last?.id, this.#limits.pageRowsMax)
+      const page = this.#journal.deadLetters(last?.id, this.#limits.pageRowsMax, 'rare')
       for (const letter of page) if (isPoisonous(letter)) yield [keyOf(letter.command), letter.id]
       last = page.at(-1)
     } while (last !== undefined)

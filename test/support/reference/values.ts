@@ -6,7 +6,7 @@ import {
   SetupError,
   type SetupErrorCode,
 } from '../../../actors/errors/errors.js'
-import { documentedLimits } from '../../../actors/limits/limits.js'
+import { documentedLimits, NO_LIMIT } from '../../../actors/limits/limits.js'
 import { requestStatuses, setupStatuses } from '../../../runtime/api/http/replies.js'
 import { exitCodeOf } from '../../../runtime/cli/output/exit-codes.js'
 import { ClusterMetrics } from '../../../runtime/observe/cluster-metrics.js'
@@ -59,6 +59,7 @@ function limitsObject(): { source: Source; object: SyntaxNode } {
 }
 
 function amountOf(name: string, value: number): string {
+  if (value === NO_LIMIT) return 'none'
   const units = /Bytes/.test(name) ? BYTES : /Ms(Max)?$/.test(name) ? TIMES : []
   const [size, unit] = units.find(([size]) => value % size === 0) ?? [1, '']
   return `${(value / size).toLocaleString('en-US')}${unit}`

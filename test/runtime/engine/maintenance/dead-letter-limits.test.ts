@@ -5,6 +5,8 @@ import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { assign, createMachine } from 'xstate'
 import type { Limits } from '../../../../actors/limits/limits.js'
+import { IS_RARE_LETTER } from '../../../../journal/sqlite/tables/schema.js'
+import { lettersExpireAt } from '../../../../runtime/engine/maintenance/dead-letter-ages.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { assertRefolds, crashFor, deadLetters, engineWorld } from '../../../support/engine-world.js'
 
@@ -101,4 +103,58 @@ test('letters of a release without limits stay for 30 days after the upgrade', a
   assert.deepEqual(kept(), [1, 2, 4, 5])
   await runtime.advance(29 * DAY_MS)
   assert.deepEqual(kept(), [4, 5])
+})
+
+test('without a limit of the user, only unreadable messages are limited by number and bytes', async t => {
+  const { runtime, send, kept } = await world(t, { unreadableLettersMax: 2, unreadableLetterBytesMax: 5_000 })
+  const sendUnreadable = async (n: number) => {
+    const event = { type: '$unreadable', n }
+    runtime.engine.shard.host.submit({ kind: 'message', commandId: `${n}`, target: 'nothing/x', event })
+    await runtime.advance(1000)
+  }
+  await send(3, 'x'.repeat(10_000))
+  for (const n of [-1, -2, -3]) await sendUnreadable(n)
+  await runtime.crash()
+  await sendUnreadable(-4)
+  assert.deepEqual(kept(), [1, 2, 3, -3, -4])
+})
+
+test('many letters stay, a start reads few of them, and all expire', async t => {
+  const { runtime, send } = await world(t, {})
+  const journal = () => runtime.engine.shard.journal
+  for (let sent = 0; sent < 10_500; sent += 500) await send(500)
+  await runtime.advance(60_000)
+  assert.equal(journal().countDeadLetters(), 10_500)
+  const reads = t.mock.method(Object.getPrototypeOf(journal()), 'deadLetters')
+  await runtime.crash()
+  await runtime.advance(DAY_MS)
+  assert.ok(reads.mock.calls.flatMap(call => call.result).length < 10)
+  reads.mock.restore()
+  const db = new Database(join(runtime.directory, 'journal.db'), { readonly: true })
+  const plan = db.prepare(
+    `EXPLAIN QUERY PLAN SELECT bytes FROM dead_letter WHERE (segment, ordinal) > (0, 0) AND segment < 9 AND (${IS_RARE_LETTER}) ORDER BY segment, ordinal`,
+  )
+  assert.match(JSON.stringify(plan.all()), /dead_letter_if_rare/)
+  db.close()
+  await runtime.advance(30 * DAY_MS)
+  assert.equal(journal().countDeadLetters(), 0)
+})
+
+test('doctor warns a week before a letter is dropped, also from the files alone', async t => {
+  const { runtime, actor, send } = await world(t, { deadLetterAgeMsMax: 10 * DAY_MS })
+  const { service } = runtime.engine
+  const warnings = async () =>
+    (await service.api!.doctor()).filter(({ about }) => about === 'old dead letters')
+  // Its letter is awaited, and so is not dropped.
+  await actor.send({ type: 'WAIT' })
+  await runtime.advance(DAY_MS)
+  await send(1)
+  const expiresAt = service.clock.now() + 10 * DAY_MS
+  await runtime.advance(3 * DAY_MS - 1)
+  assert.deepEqual(await warnings(), [])
+  await runtime.advance(1)
+  assert.match((await warnings())[0]!.found, new RegExp(new Date(expiresAt).toISOString()))
+  assert.equal(lettersExpireAt(service.journal, service.clock.now()), expiresAt)
+  await runtime.advance(7 * DAY_MS)
+  assert.deepEqual(await warnings(), [])
 })
