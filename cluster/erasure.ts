@@ -47,7 +47,7 @@ export class StreamErasure {
     return { commands, journal, images, event: await lastEventToCopy(this.#connection.slow, this.#names) }
   }
 
-  async hasCopiedEvents({ event }: StreamMarks): Promise<boolean> {
+  async hasCopiedEvents({ event }: Pick<StreamMarks, 'event'>): Promise<boolean> {
     return (await eventsCopiedTo(this.#connection.slow, this.#names)) >= event
   }
 
@@ -64,6 +64,11 @@ export class StreamErasure {
     const { streams } = this.#connection.slow.jsm
     await streams.purge(this.#names.journalStream, { filter: this.#padding('j') })
     await streams.purge(this.#names.checkpointsStream, { filter: this.#padding('image') })
+  }
+
+  /** The last event in the log now, for `hasCopiedEvents`. */
+  async lastEvent(): Promise<Pick<StreamMarks, 'event'>> {
+    return { event: await lastEventToCopy(this.#connection.slow, this.#names) }
   }
 
   /** Has the servers overwrite the events that a root and its children have published up to a position of their shard. */

@@ -116,11 +116,8 @@ export interface Journal extends CommitLog {
    * index has not reached `from`.
    */
   indexAttributes(batch: AttributeIndexBatch): void
-  /**
-   * Dead letters after the one with that id, oldest first.
-   * @param only `rare`: it may leave out all but held commands, poison commands and unreadable messages, which it finds by an index
-   */
-  deadLetters(after: string | undefined, limit: number, only?: 'rare'): readonly StoredDeadLetter[]
+  /** Dead letters after the one with that id, oldest first. @param only the letters that are needed; others may be left out */
+  deadLetters(after: string | undefined, limit: number, only?: LetterFilter): readonly StoredDeadLetter[]
   /** Undefined when the dead letter does not exist. */
   deadLetter(id: string): StoredDeadLetter | undefined
   countDeadLetters(): number
@@ -292,3 +289,9 @@ export interface Compacted {
   readonly bytesBefore: number
   readonly bytesAfter: number
 }
+
+/**
+ * `rare`: held commands, poison commands and unreadable messages, which have an index. Or the events that a consumer group has given up,
+ * by the hashes of their actors.
+ */
+export type LetterFilter = 'rare' | { readonly group: Address; readonly actors: readonly number[] }

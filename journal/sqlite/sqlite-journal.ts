@@ -30,6 +30,7 @@ import type {
   DueActor,
   EndedActor,
   Journal,
+  LetterFilter,
   ListedActor,
   ListFilter,
   ListQuery,
@@ -332,7 +333,7 @@ export class SqliteJournal implements Journal {
     this.#compaction?.noteAttributes(entry)
   }
 
-  deadLetters(after: string | undefined, limit: number, only?: 'rare'): readonly StoredDeadLetter[] {
+  deadLetters(after: string | undefined, limit: number, only?: LetterFilter): readonly StoredDeadLetter[] {
     return this.#read(() => this.#readers.letters.page(after, limit, only))
   }
 

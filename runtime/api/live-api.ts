@@ -94,8 +94,8 @@ export interface LiveDeps {
   readonly startedAt: number
   /** Durability stated in receipts; `disk` when absent. */
   readonly durability?: ReceiptReply['durability']
-  /** In a cluster: erases what is left outside of this journal, of a root that was removed at a position. */
-  readonly eraseCopies?: (root: Address, position: number) => Promise<void>
+  /** In a cluster: erases what is left outside of this journal, of a root that was removed at a position: its events, or all. */
+  readonly eraseCopies?: (root: Address, position: number, isComplete: boolean) => Promise<void>
   /** In a cluster: serves `doctor` for all of it. */
   readonly checkCluster?: Api['doctor']
   /** In a cluster: reaches the owners of other shards. */
@@ -500,7 +500,7 @@ export class LiveApi implements Api {
     const reply = await this.#inOrder({ address }, () => service.erase({ address, ...request }))
     // An actor that has got the address since then keeps its events.
     const successor = service.journal.read(address)?.record.incarnation ?? service.journal.position + 1
-    if (wait === true) await eraseCopies?.(address, successor - 1)
+    await eraseCopies?.(address, successor - 1, wait === true)
     return reply
   }
 

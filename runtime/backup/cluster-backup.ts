@@ -317,6 +317,7 @@ class ClusterBackup {
       if (storeId !== undefined) ensureStoreId(journal, () => storeId)
       // Deletes what was removed or erased, so that the backup does not keep it.
       journal.materialize()
+      if (cut !== undefined && journal.hasErasure) await journal.compact()
       const { position, historyFrom } = journal
       const left = last && (await cut?.unpublishedAt(last))
       const unpublished = left

@@ -393,6 +393,7 @@ export class ShardHost {
     const { batch, observer } = open
     observer?.committing()
     this.#sentOpenedAt = this.#openedAt
+    this.retention.prepare(batch)
     const stepped = batch.toCommit()
     const made = {
       ...stepped,

@@ -8,9 +8,11 @@ import { type Behavior, behavior, type Definition } from '../../actors/model/def
 import { lazyBehavior, noRuntime } from '../client/handle/lazy-behavior.js'
 import type { ActorService } from '../client/handle/service.js'
 import type { ShardFeatures } from '../engine/shared/shard-host-options.js'
-import type { Bindings } from '../engine/step/bindings.js'
+import { Bindings } from '../engine/step/bindings.js'
+import type { OfflineFeatures } from '../shard/offline-operations.js'
 import { type BatchInput, batchActor } from './batches/batch-workflow.js'
 import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.js'
+import { eraseEvents } from './consumer-groups/erased-events.js'
 import { groupActor } from './consumer-groups/group-actor.js'
 import { firstUnread } from './consumer-groups/unread-events.js'
 import { ShardQueues } from './queues/shard-queues.js'
@@ -20,9 +22,15 @@ import { scheduleActor } from './schedules/schedule-actor.js'
 export const shardFeatures: ShardFeatures = {
   createQueues: (options, host) => new ShardQueues(options, host),
   firstUnread,
+  eraseEvents,
 }
 
 const groupBehavior = lazyBehavior(groupActor)
+
+/** What an erasure needs of the features in a journal that no runtime holds. */
+export function offlineFeatures(): OfflineFeatures {
+  return { eraseEvents, bindings: new Bindings([builtIn(groupBehavior(), groupBehavior)]) }
+}
 
 /** @param own absent where none of them runs */
 export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly Definition[] {

@@ -448,7 +448,7 @@ function checkpointingOf(
     transfers,
     blobCollector,
     erasure,
-    eraseCopies: (root, position) => erasure.complete(root, position),
+    eraseCopies: (root, position, isComplete) => erasure.eraseCopies(root, position, isComplete),
   }
 }
 

@@ -50,7 +50,12 @@ export async function eraseActor(
   }
   if (host.refusal !== undefined) throw host.refusal
   const existed = journal.stateOf(address) !== undefined
-  await host.retention.erase(address, caller)
+  const hasGroups = await host.retention.erase(address, caller)
   if (journal.hasErasure) await journal.compact()
+  // Consumers could read its events until now. Those of a cluster read a stream, and are seen to by `ClusterErasure`.
+  if (hasGroups && journal.logPosition === undefined) {
+    await host.retention.eraseEvents(address)
+    if (journal.hasErasure) await journal.compact()
+  }
   return { existed }
 }

@@ -15,9 +15,11 @@ import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { auditRecordOf, erasureRecord } from '../engine/commit/audit-records.js'
+import { Batch } from '../engine/commit/batch.js'
 import { indexOf } from '../engine/commit/record-index.js'
 import { lossesAfter } from '../engine/recovery/lost-attempts.js'
-import type { ActorInstance } from '../engine/step/actor-instance.js'
+import type { ShardFeatures } from '../engine/shared/shard-host-options.js'
+import { type ActorInstance, revive } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
 import { applyCommand } from '../engine/step/apply-command.js'
 import type { Bindings } from '../engine/step/bindings.js'
@@ -28,6 +30,11 @@ interface OfflineDeps {
   readonly journal: Journal
   readonly clock: Clock
   readonly limits: Limits
+}
+
+export interface OfflineFeatures extends Pick<ShardFeatures, 'eraseEvents'> {
+  /** Of the consumer groups. */
+  readonly bindings: Bindings
 }
 
 /**
@@ -65,7 +72,11 @@ export async function commitOperation(operation: OperatorCommand, deps: OfflineD
 }
 
 /** Erases a root with its children. The commands that notify linked actors become pending, for the next runtime. */
-export async function eraseOffline(root: Address, deps: OfflineDeps, caller?: Caller): Promise<EraseReply> {
+export async function eraseOffline(
+  root: Address,
+  deps: OfflineDeps & OfflineFeatures,
+  caller?: Caller,
+): Promise<EraseReply> {
   assertErasable(root)
   const { journal } = deps
   const pending = journal.pending().filter(({ target }) => rootOf(target) !== root)
@@ -85,9 +96,36 @@ export async function eraseOffline(root: Address, deps: OfflineDeps, caller?: Ca
     for (const sent of application.sends) (rootOf(sent.target) === root ? operations : pending).push(sent)
   }
   const audit = [erasureRecord(root, caller, deps.clock.now())]
-  await commitOffline({ pending, audit, removals: { roots: [root], bases: [], isErasure: true } }, deps)
+  const { bases, ...ofGroups } = eraseEventsOffline(root, deps)
+  await commitOffline(
+    { ...ofGroups, pending, audit, removals: { roots: [root], bases, isErasure: true } },
+    deps,
+  )
   if (journal.hasErasure) await journal.compact()
   return { existed }
+}
+
+/** The changes of the consumer groups, which run the only code that an erasure needs. */
+function eraseEventsOffline(root: Address, deps: OfflineDeps & OfflineFeatures) {
+  const { journal, bindings, limits, clock } = deps
+  const get = (address: Address) => {
+    const { record } = readActor(address, journal)
+    return revive(record, bindings.of(record))
+  }
+  const batch = new Batch({
+    cache: { get },
+    bindings,
+    limits,
+    format: FIRST_FORMAT,
+    position: journal.position,
+    now: clock.now(),
+    stamp: Number.NEGATIVE_INFINITY,
+    pending: [],
+    letter: id => journal.deadLetter(id),
+  })
+  deps.eraseEvents([root], batch.forErasure, journal)
+  const { entries, records, settledLetters } = batch.toCommit()
+  return { bases: batch.bases, entries, records, settledLetters }
 }
 
 function applyOffline(command: Command, position: number, { journal, limits }: OfflineDeps): Application {

@@ -1,7 +1,7 @@
 /** Dead letters as of the last commit: those in the table, then those in the memtables, without removed ones. */
 
 import { decode } from '../../../actors/codec/codec.js'
-import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
+import type { LetterFilter, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.js'
 import type { Connection, Statement } from '../../files/database.js'
 import { deadLetterRow } from '../../segment/rows.js'
@@ -21,13 +21,13 @@ export class Letters {
     this.#memTables = memTables
   }
 
-  page(after: string | undefined, limit: number, only?: 'rare'): StoredDeadLetter[] {
+  page(after: string | undefined, limit: number, only?: LetterFilter): StoredDeadLetter[] {
     const page: StoredDeadLetter[] = []
     if (limit > 0) for (const letter of this.#after(after, only)) if (page.push(letter) >= limit) break
     return page
   }
 
-  *#after(after: string | undefined, only: 'rare' | undefined): IterableIterator<StoredDeadLetter> {
+  *#after(after: string | undefined, only: LetterFilter | undefined): IterableIterator<StoredDeadLetter> {
     const memTables = this.#memTables()
     for (const letter of this.#table.between(after, memTables.firstNumber, only))
       if (!memTables.isLetterRemoved(letter.id)) yield letter
@@ -71,6 +71,7 @@ const COLUMNS = 'segment AS "commit", ordinal, bytes'
 export class LetterTable {
   readonly #page: Statement
   readonly #rarePage: Statement
+  readonly #groupPage: Statement
   readonly #find: Statement
   readonly #count: Statement
 
@@ -82,6 +83,9 @@ export class LetterTable {
       )
     this.#page = page('TRUE')
     this.#rarePage = page(IS_RARE_LETTER)
+    this.#groupPage = page(
+      `address = @group AND command ->> '$.event.actor' IN (SELECT value FROM json_each(@actors))`,
+    )
     this.#find = db.prepare(
       `SELECT ${COLUMNS} FROM dead_letter WHERE segment = @commit AND ordinal = @ordinal`,
     )
@@ -94,11 +98,16 @@ export class LetterTable {
   }
 
   /** Iterates over the letters after an id whose commit number is below `before`, oldest first. */
-  *between(after: string | undefined, before: number, only?: 'rare'): IterableIterator<StoredDeadLetter> {
+  *between(
+    after: string | undefined,
+    before: number,
+    only?: LetterFilter,
+  ): IterableIterator<StoredDeadLetter> {
     const location = after === undefined ? START : deadLetterLocation(after)
     if (location === undefined) return
-    const page = only === undefined ? this.#page : this.#rarePage
-    for (const row of page.iterate({ ...location, before }) as IterableIterator<LetterRow>)
+    const page = only === undefined ? this.#page : only === 'rare' ? this.#rarePage : this.#groupPage
+    const ofGroup = typeof only === 'object' && { group: only.group, actors: JSON.stringify(only.actors) }
+    for (const row of page.iterate({ ...location, before, ...ofGroup }) as IterableIterator<LetterRow>)
       yield letterOf(row)
   }
 

@@ -21,7 +21,7 @@ import { admitReason } from '../../client/handle/admission.js'
 import { thisProcess } from '../../compose.js'
 import { Bindings } from '../../engine/step/bindings.js'
 import { bindHistories } from '../../engine/verify/versions.js'
-import { builtInDefinitions } from '../../features/built-in.js'
+import { builtInDefinitions, offlineFeatures } from '../../features/built-in.js'
 import { commitOperation, eraseOffline } from '../../shard/offline-operations.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { packageVersion } from '../../util/package-version.js'
@@ -73,7 +73,9 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
     quarantine: async ({ address, reason, caller }) =>
       commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }, caller),
     erase: request =>
-      rewrite(journal => eraseOffline(request.address, { journal, clock, limits }, callerOf(request))),
+      rewrite(journal =>
+        eraseOffline(request.address, { journal, clock, limits, ...offlineFeatures() }, callerOf(request)),
+      ),
     compact: () => rewrite(journal => journal.compact()),
     release: request => commit(request.address, { type: 'release' }, callerOf(request)),
   }

@@ -185,7 +185,7 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   terminate(reason: string): Promise<Receipt>
   /**
    * Ends the actor and deletes it with its children, history, events and dead letters. Resolves when its owner's files hold nothing of it; with
-   * `wait`, when standbys, checkpoints and streams of a cluster do not either. Backups and what it has sent to others are not covered.
+   * `wait`, when standbys, checkpoints and streams of a cluster do not either. Earlier backups and what it has sent to others are not covered.
    */
   erase(options?: { wait?: boolean }): Promise<EraseReply>
   /** Starts the next attempt of its failed activities now, and resolves with their number. @throws PerdureError `NotFound` */

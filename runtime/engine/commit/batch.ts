@@ -26,8 +26,8 @@ import { isRevision } from '../../../actors/model/revision.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { BatchObserver } from '../shared/observer.js'
-import type { Deploy } from '../shared/shard-host-options.js'
-import { type ActorInstance, addedBytes, isSnapshotDue } from '../step/actor-instance.js'
+import type { Deploy, ErasingBatch } from '../shared/shard-host-options.js'
+import { type ActorInstance, addedBytes, isSnapshotDue, revive } from '../step/actor-instance.js'
 import type { Application, Applied, OlderIds, StepDeps } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
@@ -49,6 +49,7 @@ import {
 import { deadLetterFailure, type FailureReport, failuresIn } from './failure-report.js'
 import { type HeldForCode, type Target, withoutDeployFields } from './held-for-code.js'
 import {
+  applyOrHold,
   holdIfFailed,
   holdIfQuarantined,
   isInRecord,
@@ -103,6 +104,8 @@ export class Batch {
   /** The ids that its steps have moved out of records. */
   readonly ids = new IdMap()
   readonly #olderId: OlderIds
+  /** The records to which an erasure prunes histories in this commit. */
+  readonly bases: ActorRecord[] = []
   readonly #letters: DeadLetterChanges
   readonly #audit: AuditRecord[] = []
   readonly #snapshots = new Set<Address>()
@@ -285,6 +288,21 @@ export class Batch {
   /** Records the delivery's inbox offset as consumed by this commit. */
   consumeOffset({ place }: Delivery): void {
     if (place !== undefined) this.#taken.set(place.inbox, place)
+  }
+
+  get forErasure(): ErasingBatch {
+    return {
+      rewrite: (command, change) => {
+        const before =
+          this.instances.get(command.target) ?? this.#deps.cache.get(command.target, this.#deps.now)
+        const base = before && change(before)
+        if (base === undefined) return false
+        this.#takeApplied(applyOrHold(revive(base, before!.binding), command, this.#stepDeps()))
+        this.bases.push(base)
+        return true
+      },
+      dropLetters: (stored, matches) => this.#letters.erase(stored, matches),
+    }
   }
 
   /** Takes the event of a custom action: it follows the messages that steps have sent, and its target may be in any shard. */

@@ -73,6 +73,14 @@ export class DeadLetterChanges {
     else this.#settled.set(id, order.reason === undefined ? dropped : { ...dropped, reason: order.reason })
   }
 
+  /** Drops the letters that match, of the stored ones and of the new ones. */
+  erase(stored: readonly StoredDeadLetter[], matches: (letter: DeadLetter) => boolean): void {
+    for (const { id } of stored.filter(matches))
+      if (!this.#settled.has(id)) this.#settled.set(id, { id, how: 'dropped' })
+    const kept = this.dead.splice(0).filter(letter => !matches(letter))
+    for (const letter of kept) this.dead.push(letter)
+  }
+
   /** Removes the letter of a held command that is stepped now. */
   release(id: string): void {
     this.#settled.set(id, { id, how: 'redriven' })

@@ -20,7 +20,7 @@ import type { RecentCommand } from '../../../actors/model/record.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import { type ActorInstance, NO_STATE, snapshotOf, withState } from '../step/actor-instance.js'
 import type { Application, Applied, OlderIds, StepDeps } from '../step/application.js'
-import { holdCommand } from '../step/apply-command.js'
+import { applyCommand, holdCommand } from '../step/apply-command.js'
 import { carried } from '../step/carried-trace.js'
 import { shouldHold } from '../step/held-commands.js'
 import { findId } from '../step/recent-commands.js'
@@ -219,4 +219,17 @@ export function holdIfFailed(
 export function isKept(command: Command, { isKept, error }: Refused): boolean {
   if (isKept === true) return true
   return error instanceof QuarantinedError && command.kind === 'message' && command.ask !== undefined
+}
+
+/** Makes an entry for a command of the engine, also while its actor is quarantined. @throws Error if it makes none */
+export function applyOrHold(before: ActorInstance, command: Command, deps: StepDeps): Applied {
+  const application = (before.record.quarantine === undefined ? applyCommand : holdCommand)(
+    before,
+    command,
+    deps,
+  )
+  if (application.kind === 'applied') return application
+  throw new Error(
+    `internal error: ${command.target} did not take a command of the engine: ${application.kind}`,
+  )
 }

@@ -54,12 +54,15 @@ export class HistoryPruner {
     if (this.#cancel === undefined) this.#passAfter(this.#deps.limits.retentionSweepMs)
   }
 
-  /** The bases found since the last call, except those of actors that were removed meanwhile. */
-  take(): ActorRecord[] {
+  /** The bases found since the last call, except those of actors that were removed meanwhile, or that an erasure prunes further. */
+  take(newer: readonly ActorRecord[]): ActorRecord[] {
+    const { journal } = this.#deps
     return this.#bases
       .splice(0)
       .filter(({ base, incarnation }) => this.#incarnationOf(base.address) === incarnation)
       .map(({ base }) => base)
+      .filter(({ address }) => !newer.some(base => base.address === address))
+      .filter(({ address, seq }) => (journal.entries(address, 0, 1)[0]?.seq ?? 0) <= seq)
   }
 
   stop(): void {

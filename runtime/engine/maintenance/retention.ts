@@ -11,9 +11,11 @@ import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import type { Commit, Removals } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
 import { warnOnce } from '../../../actors/options/option-names.js'
 import type { ActorCache } from '../commit/actor-cache.js'
 import { AUDIT_FORMAT, erasureRecord } from '../commit/audit-records.js'
+import type { Batch } from '../commit/batch.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { HistoryPruner } from './history-pruner.js'
 
@@ -28,7 +30,9 @@ const UNAPPLIED_MAX = 2_048
 interface Erasure {
   readonly root: Address
   readonly caller: Caller | undefined
-  readonly resolve: () => void
+  /** The root is in another shard, or removed already: only consumer groups are cleaned. */
+  readonly isOnlyOfEvents?: true
+  readonly resolve: (isChanged: boolean) => void
   readonly reject: (error: unknown) => void
 }
 
@@ -57,6 +61,8 @@ export class Retention {
   #removedSince: number | undefined
   #waiting: Erasure[] = []
   #inFlight: Erasure[] = []
+  /** Of the consumer groups that `prepare` has changed in the last batch. */
+  #groupBases: readonly ActorRecord[] = []
 
   /** The longest retention among a type's versions applies, and `rememberIdsMs` extends it. In event time nothing is deleted. */
   constructor(deps: ShardHostOptions, cache: ActorCache, wake: () => void) {
@@ -94,13 +100,34 @@ export class Retention {
       )
   }
 
-  /** Resolves once a commit has removed the root and its children. */
-  erase(root: Address, caller?: Caller): Promise<void> {
+  /** Resolves once a commit has removed the root and its children; with true if it has changed consumer groups. */
+  erase(root: Address, caller?: Caller): Promise<boolean> {
     return new Promise((resolve, reject) => {
       this.assertCanErase(root)
       this.#waiting.push({ root, caller, resolve, reject })
       this.#wake()
     })
+  }
+
+  /** Resolves once a commit has removed the root's events from the consumer groups of this shard; with false if none reads them. */
+  eraseEvents(root: Address): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ root, caller: undefined, isOnlyOfEvents: true, resolve, reject })
+      this.#wake()
+    })
+  }
+
+  /** Call with each batch just before its commit is made, and then `offer`. */
+  prepare(batch: Pick<Batch, 'forErasure' | 'bases'>): void {
+    this.#groupBases = batch.bases
+    if (this.#waiting.length === 0) return
+    const { features, journal } = this.#deps
+    const roots = this.#waiting.map(({ root }) => root)
+    try {
+      features.eraseEvents(roots, batch.forErasure, journal)
+    } catch (error) {
+      for (const { reject } of this.#waiting.splice(0)) reject(error)
+    }
   }
 
   /** The removals for a commit that is about to be written. */
@@ -110,20 +137,25 @@ export class Retention {
   ): Pick<Commit, 'removals' | 'audit'> | undefined {
     if (this.#retainMs.size > 0)
       for (const { record } of records) if (record.status !== 'active') this.#ended++
-    if (!this.wantsCommit) return undefined
+    if (!this.wantsCommit && this.#groupBases.length === 0) return undefined
     // What an actor has sent is stepped first: it may start or stop children.
     const busy = new Set(pending.flatMap(({ sender }) => (sender === undefined ? [] : rootOf(sender))))
     this.#inFlight = this.#waiting.filter(({ root }) => !busy.has(root))
     this.#waiting = this.#waiting.filter(({ root }) => busy.has(root))
     for (const { record } of records) busy.add(rootOf(record.address))
     const expired = this.#expired(records.length).filter(root => !busy.has(root) && !hasHeldCommands(root))
-    const roots = [...this.#inFlight.map(({ root }) => root), ...expired]
-    const bases = this.pruner.take()
-    const isErasure = this.#inFlight.length > 0 || this.#isErasureDue
-    if (roots.length + bases.length === 0 && !isErasure) return undefined
+    const erased = this.#inFlight.filter(({ isOnlyOfEvents }) => isOnlyOfEvents !== true)
+    const roots = [...erased.map(({ root }) => root), ...expired]
+    const groupBases = this.#groupBases
+    const bases = [...this.pruner.take(groupBases), ...groupBases]
+    const isErasure = erased.length + groupBases.length > 0 || this.#isErasureDue
+    if (roots.length + bases.length === 0 && !isErasure) {
+      for (const { resolve } of this.#inFlight.splice(0)) resolve(false)
+      return undefined
+    }
     const removals = { roots, bases, isErasure }
-    if (this.#inFlight.length === 0 || this.#format < AUDIT_FORMAT) return { removals }
-    const erasures = this.#inFlight.map(({ root, caller }) => erasureRecord(root, caller, at))
+    if (erased.length === 0 || this.#format < AUDIT_FORMAT) return { removals }
+    const erasures = erased.map(({ root, caller }) => erasureRecord(root, caller, at))
     return { removals, audit: [...audit, ...erasures] }
   }
 
@@ -133,9 +165,9 @@ export class Retention {
       this.#removedSince = this.#deps.clock.now()
     // The children of an expired root have ended, and the cache holds no ended children.
     for (const root of roots) this.#cache.forgetState(root)
-    for (const { root, resolve } of this.#inFlight.splice(0)) {
-      this.#cache.drop(root)
-      resolve()
+    for (const { root, isOnlyOfEvents, resolve } of this.#inFlight.splice(0)) {
+      if (isOnlyOfEvents !== true) this.#cache.drop(root)
+      resolve(this.#groupBases.length > 0)
     }
   }
 

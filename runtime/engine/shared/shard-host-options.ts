@@ -5,10 +5,12 @@ import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, MemberSession } from '../../../actors/model/command.js'
+import type { DeadLetter } from '../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Inbox } from '../../../actors/ports/inbox.js'
-import type { CommitLog, Journal } from '../../../actors/ports/journal.js'
+import type { CommitLog, Journal, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { AttemptRequest } from '../step/attempt-commands.js'
@@ -91,6 +93,16 @@ export interface ShardFeatures {
   createQueues(options: ShardHostOptions, host: QueueHost): Queues
   /** By actor type, the position from which consumer groups still need entries. */
   firstUnread(options: ShardHostOptions): ReadonlyMap<string, number>
+  /** Removes the events of these roots from consumer groups. */
+  eraseEvents(roots: readonly Address[], batch: ErasingBatch, journal: Journal): void
+}
+
+/** The batch whose commit has an erasure. No other commit is in flight. */
+export interface ErasingBatch {
+  /** Applies a command to a changed record of its target, which becomes the base of its history. False if `change` returns undefined. */
+  rewrite(command: Command, change: (before: ActorInstance) => ActorRecord | undefined): boolean
+  /** Drops the letters that match, of the stored ones and of its own. */
+  dropLetters(stored: readonly StoredDeadLetter[], matches: (letter: DeadLetter) => boolean): void
 }
 
 /** The code that other members of a cluster have and this one lacks. */

@@ -60,7 +60,14 @@ function moveToIndex(draft: Draft, command: RecentCommand): void {
   const leftMs = leftMsOf(draft, command)
   if (leftMs <= 0 || !draft.mayUse(FORMAT_OF.idIndex)) return
   draft.hasOlderIds = true
-  draft.movedIds = appended(draft.movedIds, { command, leftMs })
+  draft.movedIds = appended(draft.movedIds, { command: forIndex(draft.address, command), leftMs })
+}
+
+/** The errors of a consumer group quote other actors, whose erasure does not reach its index. */
+function forIndex(address: Address, command: RecentCommand): RecentCommand {
+  const { error } = command
+  if (error === undefined || !address.startsWith('perdure:group/')) return command
+  return { ...command, error: { name: error.name, message: 'see the dead letter' } }
 }
 
 function leftMsOf(draft: Draft, { commandId, at }: RecentCommand): number {

@@ -33,7 +33,7 @@ interface ConsumerDeps extends DeliveryDeps {
 
 /** The state of a consumer while it is connected to the runtime. */
 interface Session {
-  readonly buffer: EventBuffer
+  buffer: EventBuffer
   newest: CommittedState
   /** When that state arrived, by the steady clock. The group's time is estimated from it, so clocks of machines may differ. */
   receivedAt: number
@@ -159,20 +159,24 @@ export class GroupConsumer implements Consumer {
   }
 
   #open(newest: CommittedState): Session {
+    const buffer = this.#newBuffer(groupStateIn(newest, this.#deps), () => session)
+    const session: Session = { buffer, newest, receivedAt: this.#deps.service.clock.elapsed() }
+    return session
+  }
+
+  #newBuffer(state: GroupState, session: () => Session): EventBuffer {
     const { service, source, logger, name } = this.#deps
-    const buffer = new EventBuffer(groupStateIn(newest, this.#deps), {
+    return new EventBuffer(state, {
       service,
       source,
       onPage: ({ gap, lostUntil }) => {
-        if (lostUntil !== undefined) this.#reportLoss(groupStateIn(session.newest, this.#deps), lostUntil)
+        if (lostUntil !== undefined) this.#reportLoss(groupStateIn(session().newest, this.#deps), lostUntil)
         else if (gap)
           logger?.warn({ group: name }, 'events may have expired before a consumer group read them')
         this.#wakeup.notify()
       },
-      onFailed: error => this.#fail(session, error),
+      onFailed: error => this.#fail(session(), error),
     })
-    const session: Session = { buffer, newest, receivedAt: service.clock.elapsed() }
-    return session
   }
 
   #reportLoss({ readAt, missed = [] }: GroupState, until: number): void {
@@ -201,8 +205,13 @@ export class GroupConsumer implements Consumer {
   /** Acts on the newest state, then sends one `SYNC` or waits. Returns false at the end. */
   async #step(session: Session): Promise<boolean> {
     if (session.failure !== undefined) throw session.failure
-    const { buffer, newest, receivedAt } = session
+    const { newest, receivedAt } = session
     const state = groupStateIn(newest, this.#deps)
+    if (session.buffer.isOutdatedBy(state)) {
+      session.buffer.close()
+      session.buffer = this.#newBuffer(state, () => session)
+    }
+    const { buffer } = session
     buffer.update(state)
     this.#updateLeases(state, session)
     if (this.#isDone()) return false
@@ -281,13 +290,20 @@ export class GroupConsumer implements Consumer {
 
   async #attempt(event: PendingEvent, signal: AbortSignal, session: Session): ReturnType<typeof deliver> {
     try {
-      const logged = event.retried?.copy ?? (await session.buffer.get(event.offset, signal))
+      const copy = this.#isErased(event, session) ? undefined : event.retried?.copy
+      const logged = copy ?? (await session.buffer.get(event.offset, signal))
       if (this.#phase === 'running' && !signal.aborted)
         return await deliver(event, logged, signal, this.#deps)
     } catch (error) {
       if (!signal.aborted) this.#fail(session, error)
     }
     return { outcome: 'released' }
+  }
+
+  /** By the newest state, since the event may have been leased before the erasure. */
+  #isErased({ offset }: PendingEvent, { newest }: Session): boolean {
+    const { erasures, pending } = groupStateIn(newest, this.#deps)
+    return erasures !== undefined && pending.some(one => one.erased !== undefined && one.offset === offset)
   }
 
   #abortLeases(why: string): void {

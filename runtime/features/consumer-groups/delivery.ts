@@ -12,7 +12,13 @@ import type { ActorService, CommittedState } from '../../client/handle/service.j
 import { failureOf } from '../../engine/dispatch/thrown-failure.js'
 import { backoffMs } from '../../engine/step/apply-result.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import type { EventResult, GroupEvent, GroupSource, PendingEvent } from './group-actor.js'
+import {
+  EVENT_ERASED,
+  type EventResult,
+  type GroupEvent,
+  type GroupSource,
+  type PendingEvent,
+} from './group-actor.js'
 import type { EventDelivery } from './types.js'
 
 export interface DeliveryDeps {
@@ -49,7 +55,7 @@ export async function deliver(
 ): Promise<Outcome> {
   const { policy, logger, name } = deps
   const { failures = 0, losses = 0, offset } = pending
-  if (logged === undefined) return giveUp(pending, logged, `the event at ${offset} is no longer stored`, deps)
+  if (logged === undefined) return giveUp(pending, logged, notStored(offset), deps)
   const what = `'${logged.event.type}' of ${logged.address}`
   if (failures >= policy.attempts)
     return giveUp(pending, logged, `${what} lost its consumer in ${losses} of ${failures} attempts`, deps)
@@ -110,8 +116,9 @@ async function giveUp(
   { offset, actor }: PendingEvent,
   copy: LoggedEvent | undefined,
   reason: string,
-  { service, address, generation }: DeliveryDeps,
+  deps: DeliveryDeps,
 ): Promise<Outcome> {
+  const { service, address, generation } = deps
   const fits = copy !== undefined && encodedLength(copy) <= service.limits.payloadBytesMax / 2
   try {
     await sendToGroup(service, address, {
@@ -124,6 +131,12 @@ async function giveUp(
     })
   } catch (error) {
     if (!(error instanceof PerdureError) || error.code !== 'StepFailed') throw error
+    if (copy !== undefined && error.cause === undefined && error.message.includes(EVENT_ERASED))
+      return giveUp({ offset, actor }, undefined, notStored(offset), deps)
   }
   return { outcome: 'dead' }
+}
+
+function notStored(offset: string): string {
+  return `the event at ${offset} is no longer stored`
 }

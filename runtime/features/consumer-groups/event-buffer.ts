@@ -1,5 +1,4 @@
 /** A consumer's copy of the event log: the group's pending events, and a bounded number of those that follow. */
-import { hash } from 'node:crypto'
 import { encodedLength } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import {
@@ -13,7 +12,14 @@ import {
 } from '../../../actors/ports/event-log.js'
 import { Wakeup } from '../../../actors/util/wakeup.js'
 import type { ActorService } from '../../client/handle/service.js'
-import { type GroupSource, type GroupState, isWanted, oldestPending, type Sync } from './group-actor.js'
+import {
+  actorHashOf,
+  type GroupSource,
+  type GroupState,
+  isWanted,
+  oldestPending,
+  type Sync,
+} from './group-actor.js'
 
 /** Events in one report to the group. No further page is read while as many wait. */
 const RANGE_EVENTS_MAX = 128
@@ -58,6 +64,11 @@ export class EventBuffer {
     })
   }
 
+  /** Whether it may hold events of an actor that was erased since it read them. */
+  isOutdatedBy({ erasures }: GroupState): boolean {
+    return erasures !== this.#state.erasures
+  }
+
   /** Drops what the group has acknowledged. */
   update(state: GroupState): void {
     if (state.offset !== this.#state.offset) this.#skipped = 0
@@ -84,7 +95,7 @@ export class EventBuffer {
   range(): Pick<Sync, 'read' | 'readAt'> {
     const events = this.#ahead.slice(0, RANGE_EVENTS_MAX).map(({ logged: { offset, address } }) => ({
       offset,
-      actor: Number.parseInt(hash('sha1', address).slice(0, 8), 16),
+      actor: actorHashOf(address),
     }))
     const to = events.length < this.#ahead.length ? events.at(-1)!.offset : this.#offset
     const last = this.#ahead[events.length - 1]?.logged

@@ -6,7 +6,11 @@
  * Invariants: every event up to `offset` is acknowledged or pending; the events of an actor are under at most one
  * lease, which begins with its oldest pending event; applying a `SYNC` twice acknowledges nothing twice.
  */
+import { hash } from 'node:crypto'
 import { encodedLength } from '../../../actors/codec/codec.js'
+import { type PerdureError, StepFailedError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import { auditKeyOf } from '../../../actors/model/audit.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import { behavior } from '../../../actors/model/definition.js'
 import { mayUse } from '../../../actors/model/formats.js'
@@ -17,6 +21,7 @@ import { defineActor } from '../../../machines/define/define-actor.js'
 import type { ConsumerGroupStatus } from './types.js'
 
 export const GROUP_TYPE = 'perdure:group'
+export const EVENT_ERASED = 'the actor of this event was erased'
 
 /** Retried dead letters may fill the state up to this size, which leaves space for all other pending events. */
 const RETRIED_BYTES_MAX = 640 * 1024
@@ -74,7 +79,41 @@ export function groupActor(): AnyDefinition {
       stimulus.type === 'event' ? { ...stimulus, event: eventInStep(stimulus.event, context) } : stimulus,
       context,
     )
-  return { ...definition, [behavior]: { ...definition[behavior], logic: { ...logic, initial, step } } }
+  const refusal: ActorLogic['refusal'] = (state, { event }, context) =>
+    event.type === 'REDELIVER'
+      ? refusalOfErased(logic.snapshot(state).context as GroupState, event, context)
+      : undefined
+  return {
+    ...definition,
+    [behavior]: { ...definition[behavior], logic: { ...logic, initial, step, refusal } },
+  }
+}
+
+/** Keeps the event of an erased actor out of the journal. On `StepFailed`, consumers of all releases acknowledge it. */
+function refusalOfErased(
+  { pending }: GroupState,
+  event: ActorEvent,
+  { self, seq }: StepContext,
+): PerdureError | undefined {
+  const erased = pending.find(({ offset }) => offset === event.offset)?.erased
+  const publisher = publisherOf(event)
+  if (erased === undefined || publisher === undefined || auditKeyOf(publisher) !== erased) return undefined
+  return new StepFailedError(self, seq, EVENT_ERASED)
+}
+
+/** The actor whose event a `REDELIVER` gives up; undefined if the log no longer had the event. */
+export function publisherOf({ type, copy, reason }: ActorEvent): Address | undefined {
+  if (type !== 'REDELIVER') return undefined
+  return (copy as LoggedEvent | undefined)?.address ?? publisherIn(String(reason))
+}
+
+/** The actor that the reason of a `REDELIVER` names (delivery.ts). */
+export function publisherIn(reason: string): Address | undefined {
+  return /' of (.+?) (?:failed in attempt|lost its consumer in) \d/s.exec(reason)?.[1]
+}
+
+export function actorHashOf(address: Address): number {
+  return Number.parseInt(hash('sha1', address).slice(0, 8), 16)
 }
 
 function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
@@ -126,6 +165,8 @@ export interface GroupState {
   /** Time of the last event that it has read from a cluster's event log. */
   readonly readAt?: number
   readonly missed?: ConsumerGroupStatus['missed']
+  /** Changes with each erasure of an actor whose events it may have read (erased-events.ts). */
+  readonly erasures?: number
 }
 
 export interface EventReference {
@@ -142,6 +183,8 @@ export interface PendingEvent extends EventReference {
   readonly dueAt?: number
   /** Set for a retried dead letter, whose event may have left the log. */
   readonly retried?: { readonly copy?: LoggedEvent }
+  /** `auditKeyOf` its actor, if that was erased. */
+  readonly erased?: string
 }
 
 interface Lease {

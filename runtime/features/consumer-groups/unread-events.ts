@@ -18,7 +18,7 @@ export function firstUnread(deps: {
   const { journal, bindings } = deps
   const positions = new Map<string, number>()
   if (journal.logPosition !== undefined) return positions
-  for (const address of groupsIn(journal)) {
+  for (const address of groupsIn(journal, 'active')) {
     const { record } = journal.read(address)!
     const { logic } = bindings.of(record)
     const state = logic.snapshot(logic.decode(record.state)).context as GroupState
@@ -32,12 +32,12 @@ export function firstUnread(deps: {
   return positions
 }
 
-function* groupsIn(journal: Journal): Generator<Address> {
+export function* groupsIn(journal: Journal, status?: 'active'): Generator<Address> {
   let after: Address | undefined
   do {
     const page = journal.list({
       type: GROUP_TYPE,
-      status: 'active',
+      status,
       limit: GROUPS_AT_ONCE,
       ...(after && { after }),
     })
@@ -56,4 +56,8 @@ function nextWanted(journal: Journal, source: GroupSource, offset: string): numb
     if (last - from > 2 * SKIPPED_MAX) return last + 1
   }
   return journal.position + 1
+}
+
+export function hasGroups(journal: Journal): boolean {
+  return journal.list({ type: GROUP_TYPE, limit: 1 }).length > 0
 }

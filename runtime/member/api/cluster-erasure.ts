@@ -1,7 +1,8 @@
 /**
- * Completes an erasure in the whole cluster (`erase --wait`), led by the owner of the actor's shard after its own journal is clean:
+ * Continues an erasure in the whole cluster, led by the owner of the actor's shard after its own journal is clean. The actor's events are
+ * deleted from the event log, and then from the consumer groups of all shards. With `wait` these steps follow:
  *
- * 1. Every member cleans its copies of the shard.
+ * 1. Every member cleans its copies of the shard, and of those with such groups.
  * 2. The streams are padded (cluster/erasure.ts).
  * 3. Every shard reads its inboxes past the padding and gets a new checkpoint, since all shards share the streams' files.
  * 4. Once all standbys have read that far, the floors are raised and the streams purged.
@@ -14,8 +15,9 @@ import { join } from 'node:path'
 import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
-import { type Address, addressOf } from '../../../actors/model/address.js'
+import { type Address, addressOf, typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type {
@@ -26,6 +28,8 @@ import type {
   StreamErasure,
   StreamMarks,
 } from '../../../cluster/index.js'
+import { offlineFeatures } from '../../features/built-in.js'
+import { hasGroups } from '../../features/consumer-groups/unread-events.js'
 import { openDataDirectory } from '../../shard/data-directory.js'
 import { eraseOffline } from '../../shard/offline-operations.js'
 import type { CheckpointKeeper } from '../shards/checkpoint-keeper.js'
@@ -38,8 +42,8 @@ export const ERASURE_VERB = 'erasure'
 /** No runtime has actors of this type: commands for them only move the read positions. */
 export const MARKER_TYPE = 'perdure:marker'
 const POLL_MS = 20
-/** Shards may move while checkpoints are made. */
-const CHECKPOINT_ROUNDS_MAX = 5
+/** Shards may move while their owners take a step. */
+const ROUNDS_MAX = 5
 
 export interface ClusterErasureDeps extends ShardDirectoryDeps {
   readonly clock: Clock
@@ -60,12 +64,15 @@ export interface ClusterErasureDeps extends ShardDirectoryDeps {
 
 /** Steps and their replies are sent between members of different versions, so their names are fixed. */
 type Step =
-  | { readonly step: 'clean'; readonly root: Address }
+  | { readonly step: 'events'; readonly root: Address; readonly done: readonly number[] }
+  | { readonly step: 'clean'; readonly root: Address; readonly others?: readonly number[] }
   | { readonly step: 'image'; readonly marks: StreamMarks; readonly done: readonly number[] }
   | { readonly step: 'catch-up' }
 
 type ShardCheckpoint = Pick<CheckpointMetadata, 'log' | 'position'> & { readonly shard: number }
-type StepReply = { readonly images: readonly ShardCheckpoint[] } | { readonly message: string }
+type CleanedShard = { readonly shard: number; readonly isChanged: boolean }
+/** `images` has a result for each shard. */
+type StepReply<Result> = { readonly images: readonly Result[] } | { readonly message: string }
 
 export class ClusterErasure {
   readonly #deps: ClusterErasureDeps
@@ -75,21 +82,26 @@ export class ClusterErasure {
   }
 
   /** @param position of the root's shard when it was removed. @throws UnavailableError */
-  async complete(root: Address, position: number): Promise<void> {
+  async eraseCopies(root: Address, position: number, isComplete: boolean): Promise<void> {
     const { streams, floors, clock, membership } = this.#deps
     try {
+      const others = await this.#eraseEvents(root, position)
+      if (!isComplete) return
       await this.#deps.blobCollector.flush()
-      await this.#askAll({ step: 'clean', root })
+      await this.#askAll({ step: 'clean', root, others })
       const marks = await streams.pad(bytes => this.#sendMarker(0, bytes))
       await this.#until('published events to be copied', () => streams.hasCopiedEvents(marks))
-      const checkpoints = await this.#checkpointAll(marks)
+      const checkpoints = await this.#askOwners<ShardCheckpoint>('create a new checkpoint for', done => ({
+        step: 'image',
+        marks,
+        done,
+      }))
       await this.#askAll({ step: 'catch-up' })
       for (const { shard, ...floor } of checkpoints)
         await floors.raise(shard, { ...floor, at: clock.now(), member: membership.id })
       await streams.purge(marks)
-      await streams.eraseEvents(root, position)
     } catch (error) {
-      await streams.removePadding().catch(() => {})
+      if (isComplete) await streams.removePadding().catch(() => {})
       const why = toErrorValue(error).message
       throw new UnavailableError(
         `the actor was removed, but the cluster may still hold copies (${why}): repeat the erasure`,
@@ -102,33 +114,74 @@ export class ClusterErasure {
   async answer(body: Uint8Array): Promise<Uint8Array> {
     try {
       const request = decode(body) as Step
+      if (request.step === 'events')
+        return encode({ images: await this.#cleanGroups(request.root, request.done) })
       if (request.step === 'image')
         return encode({ images: await this.#makeCheckpoints(request.marks, request.done) })
       for (const shard of this.#deps.shards()) await shard.followedToEnd()
-      if (request.step === 'clean') await this.#clean(request.root)
+      if (request.step === 'clean')
+        for (const shard of new Set([this.#deps.client.shardOf(request.root), ...(request.others ?? [])]))
+          await this.#clean(request.root, shard)
       return encode({ images: [] })
     } catch (error) {
       return encode({ message: toErrorValue(error).message })
     }
   }
 
-  async #checkpointAll(marks: StreamMarks): Promise<ShardCheckpoint[]> {
+  /** Returns the shards whose consumer groups it has changed. */
+  async #eraseEvents(root: Address, position: number): Promise<number[]> {
+    const { streams, membership, logger } = this.#deps
+    const last = await streams.lastEvent()
+    await this.#until('published events to be copied', () => streams.hasCopiedEvents(last))
+    await streams.eraseEvents(root, position)
+    if (membership.format < FORMAT_OF.erasedLetters) {
+      logger.warn(
+        { type: typeOf(root) },
+        'dead letters of consumer groups may keep events of an erased actor: repeat the erasure once all members are upgraded',
+      )
+      return []
+    }
+    const step = (done: number[]): Step => ({ step: 'events', root, done })
+    const shards = await this.#askOwners<CleanedShard>('reach the consumer groups of', step)
+    return shards.filter(({ isChanged }) => isChanged).map(({ shard }) => shard)
+  }
+
+  async #cleanGroups(root: Address, done: readonly number[]): Promise<CleanedShard[]> {
+    const cleaning = this.#deps.shards().map(async ({ number, shard }) => {
+      if (shard === undefined || shard.host.refusal !== undefined || done.includes(number)) return []
+      const { host, journal } = shard
+      try {
+        const isChanged = hasGroups(journal) && (await host.retention.eraseEvents(root))
+        if (isChanged && journal.hasErasure) await journal.compact()
+        return [{ shard: number, isChanged }]
+      } catch (error) {
+        // Its next owner is asked in the next round.
+        if (host.isOver) return []
+        throw error
+      }
+    })
+    return (await Promise.all(cleaning)).flat()
+  }
+
+  /** Has the owner of every shard take a step. @param step gets the shards that have taken it */
+  async #askOwners<Result extends { readonly shard: number }>(
+    what: string,
+    step: (done: number[]) => Step,
+  ): Promise<Result[]> {
     const { layout, membership } = this.#deps
-    const checkpoints: ShardCheckpoint[] = []
-    for (let round = 0; round < CHECKPOINT_ROUNDS_MAX; round++) {
+    const results: Result[] = []
+    for (let round = 0; round < ROUNDS_MAX; round++) {
       await this.#until('every shard to have an owner', () =>
         [...Array(layout.shards).keys()].every(shard => membership.owner(shard) !== undefined),
       )
-      checkpoints.push(
-        ...(await this.#askAll({ step: 'image', marks, done: checkpoints.map(one => one.shard) })),
-      )
-      if (new Set(checkpoints.map(one => one.shard)).size === layout.shards) return checkpoints
+      results.push(...(await this.#askAll<Result>(step(results.map(one => one.shard)))))
+      if (new Set(results.map(one => one.shard)).size === layout.shards) return results
       await this.#pause(this.#deps.limits.shardRetryMs)
     }
-    throw new UnavailableError('could not create a new checkpoint for every shard')
+    throw new UnavailableError(`could not ${what} every shard`)
   }
 
-  async #askAll(step: Step): Promise<ShardCheckpoint[]> {
+  async #askAll<Result>(step: Step): Promise<Result[]> {
     const { membership, client, layout } = this.#deps
     const replies = membership.members().map(async ({ id }) => {
       const pending = client.requests.ask(
@@ -145,7 +198,7 @@ export class ClusterErasure {
         })
       })
       try {
-        const answer = decode(await Promise.race([pending.reply, gone])) as StepReply
+        const answer = decode(await Promise.race([pending.reply, gone])) as StepReply<Result>
         if ('message' in answer) throw new UnavailableError(`member ${id}: ${answer.message}`)
         return answer.images
       } finally {
@@ -157,9 +210,8 @@ export class ClusterErasure {
   }
 
   /** Includes the journals of the shard that this member no longer follows. Changed alone they differ from the log, so they are set aside. */
-  async #clean(root: Address): Promise<void> {
+  async #clean(root: Address, number: number): Promise<void> {
     const deps = this.#deps
-    const number = deps.client.shardOf(root)
     await deps.discardCopies(number)
     const shard = deps.shards().find(one => one.number === number)
     // Its journal may have been replaced by a fetched one since it caught up.
@@ -170,7 +222,7 @@ export class ClusterErasure {
     await deps.keeper.inTurn(async () => {
       for (const name of readdirSync(deps.path).filter(one => one.startsWith(`shard-${number}.set-aside-`))) {
         const journal = openDataDirectory({ ...deps, path: join(deps.path, name), acceptLoss: true })
-        await eraseOffline(root, { ...deps, journal }).finally(() => journal.close())
+        await eraseOffline(root, { ...deps, journal, ...offlineFeatures() }).finally(() => journal.close())
       }
     })
   }

@@ -5,9 +5,11 @@ import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { limits } from '../../../actors/limits/limits.js'
-import { namesOf } from '../../../cluster/connection/names.js'
+import { namesOf, shardOf } from '../../../cluster/connection/names.js'
 import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
+import { connect } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import { assertOnlyBobIsLeft, giveUpEvents, SECRET_KEY } from '../../support/given-up-events.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
 import { noteTakerWith, person } from '../../support/note-taker.js'
 import { RepairWorld } from '../../support/repair-world.js'
@@ -109,4 +111,40 @@ test('the bytes of an expired actor leave the files of its owner and its standby
   await a.actor(brief, 'ann').send({ type: 'LEAVE' })
   await until(() => places.every(place => filesWith(place, 'secret-').length === 0) || undefined)
   await world.stopAll()
+})
+
+test('a consumer group in another shard keeps nothing of an erased actor, nor does a backup', async t => {
+  const world = await RepairWorld.open(t, [person])
+  const start = (id: string) => world.start(id, SHARDS, { leaseMs: LIMITS.leaseMs })
+  const [a, b] = [await start('a'), await start('b')]
+  await balanced([a, b])
+  const shard = shardOf(`person/${SECRET_KEY}`, SHARDS.shards)
+  const name = [...'abcdefgh'].find(name => shardOf(`perdure:group/${name}`, SHARDS.shards) !== shard)!
+  await using client = await connect({
+    actors: [person],
+    servers: world.server.url,
+    logger: { warn() {}, error() {} },
+  })
+  await giveUpEvents(client, name)
+
+  await client.actor(person, SECRET_KEY).erase()
+  await client.backup(world.path('backup'))
+  assert.deepEqual(filesWith(world.path('backup'), 'secret-'), [])
+  assert.notDeepEqual(filesWith(world.path('backup'), 'public'), [])
+  await assertOnlyBobIsLeft(client, name)
+  for (const { journal } of [...a.shards, ...b.shards])
+    assert.deepEqual(verifyJournal(journal!, a.bindings, limits).differences, [])
+
+  await client.actor(person, SECRET_KEY).erase({ wait: true })
+  const places = [world.path('a'), world.path('b'), world.server.storeDir]
+  assert.deepEqual(
+    places.flatMap(place => filesWith(place, 'secret-')),
+    [],
+  )
+
+  // Without members, the journals are made from checkpoints and the log.
+  await client.actor(person, 'bob').erase()
+  await world.stopAll()
+  await client.backup(world.path('later'))
+  assert.deepEqual(filesWith(world.path('later'), 'public'), [])
 })

@@ -128,7 +128,7 @@ test('many letters stay, a start reads few of them, and all expire', async t => 
   const reads = t.mock.method(Object.getPrototypeOf(journal()), 'deadLetters')
   await runtime.crash()
   await runtime.advance(DAY_MS)
-  assert.ok(reads.mock.calls.flatMap(call => call.result).length < 10)
+  assert.ok(reads.mock.calls.flatMap((call: { result: unknown }) => call.result).length < 10)
   reads.mock.restore()
   const db = new Database(join(runtime.directory, 'journal.db'), { readonly: true })
   const plan = db.prepare(

@@ -1,0 +1,63 @@
+/**
+ * Removes the events of erased actors from the consumer groups of a shard. A group has copies of those that its consumers gave up: in dead
+ * letters, in the entries of its history, in the errors of its recent commands, and in its state after a retry.
+ *
+ * So an erasure drops those letters and prunes the group's whole history, with a base record that is free of the copies. A replay begins at
+ * that base, so members of any version follow it. Pending events are marked, because a consumer may be about to give one up.
+ */
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import { auditKeyOf, ERASED } from '../../../actors/model/audit.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { ActorRecord, RecentCommand } from '../../../actors/model/record.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import type { ErasingBatch } from '../../engine/shared/shard-host-options.js'
+import type { ActorInstance } from '../../engine/step/actor-instance.js'
+import { actorHashOf, type GroupEvent, type GroupState, publisherIn, publisherOf } from './group-actor.js'
+import { groupsIn } from './unread-events.js'
+
+export function eraseEvents(erased: readonly Address[], batch: ErasingBatch, journal: Journal): void {
+  const roots = new Set(erased)
+  const actors = erased.map(actorHashOf)
+  for (const group of [...groupsIn(journal)]) {
+    if (roots.has(group) || !batch.rewrite(noChangeOf(group), before => withoutEvents(before, roots)))
+      continue
+    batch.dropLetters(
+      journal.deadLetters(undefined, Number.MAX_SAFE_INTEGER, { group, actors }),
+      ({ command }) =>
+        command.target === group && command.kind === 'message' && roots.has(publisherOf(command.event) ?? ''),
+    )
+  }
+}
+
+/** A history keeps its last entry, so the base is followed by one that holds nothing. No group has this generation. */
+function noChangeOf(group: Address): Command {
+  const event: GroupEvent = { type: 'SYNC', generation: -1, moved: { offset: '', pending: [] } }
+  return { kind: 'message', commandId: ERASED, sender: group, target: group, event: { ...event } }
+}
+
+/** Undefined if the group has never read the types of those actors. */
+function withoutEvents(
+  { record, binding }: ActorInstance,
+  roots: ReadonlySet<Address>,
+): ActorRecord | undefined {
+  const { logic } = binding
+  const stored = logic.decode(record.state)
+  const state = logic.snapshot(stored).context as GroupState
+  // Letters outlive the removal of their group, and an earlier group of this name may have read any type.
+  const type = state.generation === 1 ? state.source?.type : undefined
+  if (type !== undefined && ![...roots].some(root => typeOf(root) === type)) return undefined
+  const byHash = new Map([...roots].map(root => [actorHashOf(root), root]))
+  const pending = state.pending.map(event => {
+    const root = byHash.get(event.actor)
+    const copy = event.retried?.copy
+    if (root === undefined || (copy !== undefined && !roots.has(copy.address))) return event
+    return { ...event, ...(copy && { retried: {} }), erased: auditKeyOf(root) }
+  })
+  const context: GroupState = { ...state, pending, erasures: (state.erasures ?? 0) + 1 }
+  // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
+  const recent = record.recent.map((one): RecentCommand => {
+    const isErased = one.error !== undefined && roots.has(publisherIn(one.error.message) ?? '')
+    return isErased ? { ...one, error: { name: one.error!.name, message: ERASED } } : { ...one }
+  })
+  return { ...record, recent, state: logic.encode({ ...(stored as object), context }) }
+}

@@ -1,0 +1,99 @@
+/** A consumer group keeps nothing of an erased actor's events, and neither does a later backup. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { limits } from '../../../../actors/limits/limits.js'
+import type { EmbeddedRuntime } from '../../../../runtime/embedded/embedded-runtime.js'
+import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
+import { connect, createRuntime } from '../../../../runtime/index.js'
+import { perdure } from '../../../scenarios/cli/terminal.js'
+import { assertOnlyBobIsLeft, giveUpEvents, lettersOf, SECRET_KEY } from '../../../support/given-up-events.js'
+import { temporaryDirectory } from '../../../support/journal-files.js'
+import { person } from '../../../support/note-taker.js'
+import { filesWith } from '../../../support/stored-text.js'
+import { until } from '../../../support/until.js'
+
+const logger = { warn() {}, error: (_: object, message: string) => assert.fail(message) }
+
+function setUp(t: TestContext) {
+  const { path: root, remove } = temporaryDirectory()
+  t.after(remove)
+  const path = join(root, 'data')
+  const start = async () => (await createRuntime({ actors: [person], path, logger })) as EmbeddedRuntime
+  return { root, path, start }
+}
+
+function assertVerifies({ shard, bindings }: EmbeddedRuntime): void {
+  assert.deepEqual(verifyJournal(shard.journal, bindings, limits).differences, [])
+}
+
+test('letters, history, state and problems of a group, and a backup', async t => {
+  const { root, path, start } = setUp(t)
+  await using runtime = await start()
+  await using client = await connect({ actors: [person], path, logger })
+  const group = await giveUpEvents(client, 'mailer')
+  // Moves the ids of the group's commands into the index.
+  for (let count = 0; count < 70; count++) await client.consumerGroup('mailer', person)
+  await client.actor(person, SECRET_KEY).erase()
+  await runtime.backup(join(root, 'backup'))
+  assert.deepEqual(filesWith(root, 'secret-'), [])
+  assert.doesNotMatch(JSON.stringify(await runtime.api.problems()), /secret/)
+  assert.equal((await group.status()).deadLettered, 5)
+  await assertOnlyBobIsLeft(runtime, 'mailer')
+  assertVerifies(runtime)
+})
+
+test('without a runtime, and for a group that is quarantined', async t => {
+  const { path, start } = setUp(t)
+  const address = 'perdure:group/mailer'
+  await using first = await start()
+  await giveUpEvents(first, 'mailer')
+  await first.api.quarantine({ address, reason: 'a test' })
+  await first.stop()
+  await perdure(path, 'erase', `person/${SECRET_KEY}`)
+  assert.deepEqual(filesWith(path, 'secret-'), [])
+  await using second = await start()
+  await second.api.release({ address })
+  await assertOnlyBobIsLeft(second, 'mailer')
+  assertVerifies(second)
+})
+
+test('the letters of a group that was removed', async t => {
+  const { path, start } = setUp(t)
+  await using runtime = await start()
+  await (await giveUpEvents(runtime, 'mailer')).remove()
+  await runtime.actor(person, SECRET_KEY).erase()
+  assert.deepEqual(filesWith(path, 'secret-'), [])
+  assert.equal((await lettersOf(runtime)).length, 1)
+})
+
+test('a consumer that has read events before the erasure stores no copy of them after it', async t => {
+  const { path, start } = setUp(t)
+  await using runtime = await start()
+  const group = await runtime.consumerGroup('mailer', person)
+  const seen: string[] = []
+  let fail = () => {}
+  const failing = new Promise<void>(resolve => {
+    fail = resolve
+  })
+  const handler = async (delivery: { event: unknown }) => {
+    const event = delivery.event as { text: string }
+    seen.push(event.text)
+    await failing
+    if (event.text !== 'public') throw new Error(event.text)
+  }
+  const consumer = group.consume(handler, { concurrency: 1, retry: { attempts: 1 } })
+  const note = (key: string, text: string) => runtime.actor(person, key).send({ type: 'NOTE', text })
+  await note(SECRET_KEY, 'secret-running')
+  await until(() => seen.length > 0 || undefined)
+  await note(SECRET_KEY, 'secret-read-ahead')
+  await note('bob', 'public')
+  await runtime.actor(person, SECRET_KEY).erase()
+  fail()
+  await until(async () => (await group.status()).handled === 1 || undefined)
+  await consumer.stop()
+  assert.deepEqual(seen, ['secret-running', 'public'])
+  assert.deepEqual(filesWith(path, 'secret-'), [])
+  assert.match((await lettersOf(runtime))[0]!.error.message, /no longer stored/)
+  assertVerifies(runtime)
+})
