@@ -20,6 +20,7 @@ import { convertDelayed, type Reparser, recordedReparser, SchemaReparser } from 
 
 /** Undefined if the actor stays on its version in this step. A child has the version of its root, and a start the one that it names. */
 export function restartUpgrader(draft: Draft, deps: StepDeps): RestartUpgrader | undefined {
+  if (draft.binding.hasNoCode) return undefined
   const { type, migration } = draft.binding.behavior
   if (migration.workflow === undefined || draft.child !== undefined || draft.isStartEntry) return undefined
   const version = deps.isReplay === true ? deps.upgrade?.version : versionToAdopt(type, deps)
