@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { Runtime } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { BackupWorld, report } from '../../support/bank.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-world.js'
 import { until } from '../../support/until.js'
 import { keysOf, wallet } from '../../support/wallet.js'
 
@@ -37,7 +37,7 @@ test('the same call has the same key on every member, and after a restore to a c
   assert.ok(world.verify('copy') > 0)
 })
 
-test('a data directory takes its keys into a cluster, and another cluster has others', async t => {
+test('a data directory takes its keys into a cluster, which keeps them if NATS loses its data; other clusters have others', async t => {
   const world = await BackupWorld.open(t, [wallet])
   const { url: servers } = await serverFor(t)
   const embedded = await world.start('embedded')
@@ -46,6 +46,15 @@ test('a data directory takes its keys into a cluster, and another cluster has ot
   await report('restore', world.path('backup'), '--nats', servers, '--shards', '1')
   const member = await world.start('member', { cluster: { servers } })
   assert.deepEqual(await keysOf(member, 'pay', 'ann'), await keysOf(embedded, 'pay', 'ann'))
+
+  await member.stop()
+  const jsm = await managerOf(await connectionTo(t, servers))
+  for (const name of await jsm.streams.names().next()) await jsm.streams.delete(name)
+  const recovered = await world.start('member', {
+    cluster: { servers, acceptLogLoss: true },
+    limits: { logRemadeWaitMs: 1 },
+  })
+  assert.deepEqual(await keysOf(recovered, 'pay', 'bob'), await keysOf(embedded, 'pay', 'bob'))
 
   const firstIn = async (name: string) =>
     keysOf(await world.start(name, { cluster: { servers, name, shards: 1 } }), 'pay', 'eve')
