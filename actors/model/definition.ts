@@ -133,6 +133,8 @@ export interface OldActor {
 /** The new state, the invocations and timers that continue, and the effects to apply after that. */
 export interface Resumed extends Pick<ActorRecord, 'state' | 'invocations' | 'timers'> {
   readonly effects: readonly Effect[]
+  /** If a workflow has ended at once: the events that were still in its mailbox. */
+  readonly unreceived?: readonly ActorEvent[] | undefined
 }
 
 export interface AttributeFunction {

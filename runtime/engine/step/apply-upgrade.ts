@@ -104,6 +104,7 @@ function byMigrate(
   draft.timers = resumed.timers
   draft.status = binding.logic.status(draft.state)
   draft.effects = effects
+  draft.unreceived = resumed.unreceived
   applyEffects(draft, effects)
   return { draft, migrated }
 }

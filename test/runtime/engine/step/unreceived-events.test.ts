@@ -17,6 +17,7 @@ import {
 } from '../../../support/engine-world.js'
 import { Scrape } from '../../../support/prometheus-text.js'
 import { createRuntime } from '../../../support/runtime-here.js'
+import { startOld } from '../../../support/versioned-orders.js'
 
 type Event = { type: 'EDIT'; text: string } | { type: 'CLOSE' } | { type: 'FAIL' }
 const types = { events: {} as Event }
@@ -135,4 +136,23 @@ test('a metric counts them by the type of the workflow', async t => {
   for (const event of [edit('a'), edit('b'), { type: 'CLOSE' } as const]) await actor.send(event)
   const scrape = new Scrape(await runtime.metrics())
   assert.deepEqual(scrape.byLabels('perdure_unreceived_events_total', 'type'), { document: 2 })
+})
+
+test('an upgrade whose new version ends at once reports them', async () => {
+  const retired = workflow({
+    type: 'document',
+    version: '2',
+    types,
+    previous: [document],
+    migrate: () => undefined,
+    *run({ receive }) {
+      yield* receive('CLOSE', { timeoutMs: 0 })
+    },
+  })
+  await using runtime = await engineWorld([retired])
+  await startOld(runtime, 'document/d', undefined)
+  const actor = runtime.actor(retired, 'd')
+  await actor.send(edit('early'))
+  await actor.upgrade()
+  assert.deepEqual(entriesAt(runtime, 'document/d').at(-1)?.unreceived, [edit('early')])
 })
