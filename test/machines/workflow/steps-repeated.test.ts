@@ -42,7 +42,7 @@ test('a declined charge that a retry loop yields again does not succeed, and the
   })
   assert.equal((await actor.getSnapshot())?.status, 'active')
   assert.equal(deadLetters(runtime).length, 1)
-  assert.match(entriesAt(runtime, 'w/a').at(-1)?.error?.stack?.split('\n')[1] ?? '', /repeated-steps\.test/)
+  assert.match(entriesAt(runtime, 'w/a').at(-1)?.error?.stack?.split('\n')[1] ?? '', /steps-repeated\.test/)
 })
 
 test('a sleep that has lost one race does not win the next', () => {
