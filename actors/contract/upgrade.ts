@@ -15,7 +15,10 @@ export const UpgradePreview = object(
       '`busy`: work in progress must end first. `current`: it has the newest version.',
     ),
     repeats: described(array(string), 'The finished activities of a workflow that would run again.'),
-    mayRepeat: described(array(string), 'Those for which that depends on later results and events.'),
+    mayRepeat: described(
+      array(string),
+      'Those for which that depends on later results and events; of a busy workflow, all its calls.',
+    ),
   },
   { problem: described(string, 'Why it is busy, or would fail.') },
 )

@@ -58,7 +58,7 @@ async function verify(directory: string, flags: Flags): Promise<void> {
     printLine(`migrate of ${type} from ${from} to ${to}: ${ready} ready, ${busy} busy, ${failed} failed`)
     for (const { activity, isCertain, actors, actor } of repeats)
       printLine(
-        `  ${activity} has finished and ${isCertain ? 'would' : 'may'} run again in ${actors} of them, such as ${actor}`,
+        `  ${activity} ${isCertain ? 'has finished and would' : 'may'} run again in ${actors} of them, such as ${actor}`,
       )
   }
   for (const { type, from, to, ready, busy, failed, failures } of report.upgradesByReplay ?? []) {

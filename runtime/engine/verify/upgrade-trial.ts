@@ -4,11 +4,12 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { UpgradePreview } from '../../../actors/contract/upgrade.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
-import { type RepeatedSteps, upgradesByReplay } from '../../../actors/model/definition.js'
+import { type Behavior, type RepeatedSteps, upgradesByReplay } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { isWorkInProgress } from '../../../actors/model/revision.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import { stepNamesIn } from '../../../machines/index.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
 import type { Bindings } from '../step/bindings.js'
@@ -25,7 +26,7 @@ export interface UpgradeTrial {
   failed: number
   /** The first of those that fail. */
   readonly failures: { readonly actor: Address; readonly what: string }[]
-  /** The finished activities that ready workflows would run again. Absent if there are none. */
+  /** The finished activities that workflows would run again. Absent if there are none. */
   repeats?: RepeatedActivity[]
 }
 
@@ -105,12 +106,25 @@ async function outcomeOf(read: () => ActorRecord, deps: TrialDeps): Promise<Outc
     // A quarantined actor is tried as it will be after its release.
     const { quarantine: _, ...record } = read()
     const before = revive(record, deps.bindings.of(record))
-    await awaitReparsing(before, deps.bindings.current(typeOf(record.address)))
-    return { status: 'ready', ...repeatsAfter(before, upgraded(before, deps)) }
+    const newest = deps.bindings.current(typeOf(record.address))
+    await awaitReparsing(before, newest)
+    const restarts = isRestarted(before.binding.behavior, newest)
+    try {
+      const after = upgraded(before, deps)
+      return { status: 'ready', ...(restarts ? repeatsAfter(before, after) : NO_REPEATS) }
+    } catch (error) {
+      if (!isWorkInProgress(error)) throw error
+      // `migrate` will see a later state, so any call up to there may be made again.
+      const calls = restarts ? stepNamesIn(record.state).filter(name => newest.logic.source(name)) : []
+      return { status: 'busy', problem: error.message, repeats: [], mayRepeat: [...new Set(calls)] }
+    }
   } catch (error) {
-    const status = isWorkInProgress(error) ? 'busy' : 'failed'
-    return { status, problem: toErrorValue(error).message, ...NO_REPEATS }
+    return { status: 'failed', problem: toErrorValue(error).message, ...NO_REPEATS }
   }
+}
+
+function isRestarted(from: Behavior, { migration }: Behavior): boolean {
+  return migration.isDefined && migration.workflow !== undefined && from.migration.workflow !== undefined
 }
 
 function upgraded(before: ActorInstance, { journal, bindings, limits, now }: TrialDeps): ActorInstance {
@@ -137,8 +151,7 @@ function upgraded(before: ActorInstance, { journal, bindings, limits, now }: Tri
 
 function repeatsAfter(before: ActorInstance, { record, state, binding }: ActorInstance): RepeatedSteps {
   const { behavior } = before.binding
-  const { workflow, isDefined } = binding.behavior.migration
-  if (workflow === undefined || !isDefined || behavior.migration.workflow === undefined) return NO_REPEATS
+  const workflow = binding.behavior.migration.workflow!
   const context = {
     self: record.address,
     parent: undefined,

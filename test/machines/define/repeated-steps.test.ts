@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, workflow } from '../../../runtime/index.js'
-import { engineWorld } from '../../support/engine-world.js'
+import { engineWorld, gate } from '../../support/engine-world.js'
 import { HOUR, startOld } from '../../support/versioned-orders.js'
 
 const step = activity(async () => true)
@@ -71,4 +71,27 @@ test('leaves out those that the new input skips', async () => {
 
 test('cannot tell behind a new activity, whose result is not known', async () => {
   assert.deepEqual(await previewOf({ audits: true }), { repeats: ['reserve'], mayRepeat: ['charge', 'ship'] })
+})
+
+test('any call of a busy workflow may run again', async () => {
+  const actors = { reserve: step, charge: activity(() => gate().opened), ship: step }
+  const version = (name: string, previous: readonly never[] = []) =>
+    workflow({
+      type: 'order',
+      version: name,
+      previous,
+      actors,
+      migrate: () => undefined,
+      *run({ reserve, charge, ship }) {
+        yield* reserve()
+        yield* charge()
+        yield* ship()
+      },
+    })
+  const v2 = version('2', [version('1') as never])
+  await using rt = await engineWorld([v2])
+  await startOld(rt, 'order/o')
+  await rt.actor(v2, 'o').waitFor('charge')
+  const { status, mayRepeat } = await rt.engine.service.revisions.previewUpgrade('order/o')
+  assert.deepEqual([status, mayRepeat], ['busy', ['reserve', 'charge']])
 })

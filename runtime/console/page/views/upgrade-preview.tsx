@@ -70,12 +70,12 @@ function Repeats({ previews }: { previews: readonly UpgradePreview[] }) {
         <strong>
           <Text>{name}</Text>
         </strong>{' '}
-        has finished, and {verb} run again
+        {verb} run again
         {previews.length > 1 && ` in ${plural(names.filter(one => one === name).length, 'actor')}`}.
       </p>
     ))
   }
-  const all = [...lines('repeats', 'would'), ...lines('mayRepeat', 'may')]
+  const all = [...lines('repeats', 'has finished, and would'), ...lines('mayRepeat', 'may')]
   if (all.length === 0) return null
   return (
     <Notice tone="warning">
