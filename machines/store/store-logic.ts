@@ -1,5 +1,5 @@
 /**
- * An `@xstate/store` as ActorLogic: a context, and a transition for each event type. It never ends and has no timers or
+ * An `@xstate/store` as ActorLogic: a context, and a transition for each event type. It never ends and starts no timers or
  * children. Emitted events are published. `enqueue.effect` functions run after the commit and cannot send to the store.
  *
  * Invariant: only event types that the store has a schema or a handler for are applied; so `constructor` is not one.

@@ -76,11 +76,14 @@ test("only the store's own event types are handled", () => {
   const state = born()
   for (const type of ['constructor', 'toString', '__proto__', 'hasOwnProperty', 'unknown', 'xstate.init'])
     assert.deepEqual(step(state, { type }), { state, effects: [], handled: false })
-  for (const stimulus of [
-    { type: 'done', id: 'x', output: 1 },
-    { type: 'timer', id: 'add', event: { type: 'add', by: 1 } },
-  ] as const)
-    assert.equal(logic.step(state, stimulus, contextAt(2)).handled, false)
+  assert.equal(logic.step(state, { type: 'done', id: 'x', output: 1 }, contextAt(2)).handled, false)
+})
+
+test('an event that was sent with a delay is applied, except in an entry of an older format', () => {
+  const delayed = { type: 'timer', id: 'delayed.1', event: { type: 'add', by: 1 } } as const
+  assert.deepEqual(logic.step(born(), delayed, contextAt(2)).state, step(born(), delayed.event).state)
+  const formats = { mayUse: (format: number) => format <= 5, adoptsChange: () => true }
+  assert.equal(logic.step(born(), delayed, { ...contextAt(2), formats }).handled, false)
 })
 
 test('an asynchronous transition fails the step', () => {
