@@ -29,6 +29,7 @@ import {
 import { writeRequest } from '../http/write-request.js'
 import { overChannel } from './channel-client.js'
 import { ControlConnection, mayHaveArrived, type WireStream } from './connection.js'
+import { CommandOrder } from './request-order.js'
 import { decodeReply, errorIn } from './wire-reply.js'
 
 export interface ControlApiOptions {
@@ -54,9 +55,14 @@ type Input = Readonly<Record<string, unknown>> & { readonly signal?: AbortSignal
 
 export function controlApi({ path, clock, limits, isWorker }: ControlApiOptions): ControlApi {
   const connection = new ControlConnection(path, clock, limits)
+  const order = new CommandOrder(connection)
+  const connectionFor = (name: VerbName, { address, id }: Input) =>
+    verbOf(name).isCommand && typeof address === 'string' && typeof id === 'string'
+      ? order.of(address, id)
+      : connection
   const forward = (name: VerbName, input: Input) =>
     verbOf(name).stream === undefined
-      ? requestVerb(connection, limits, name, input)
+      ? requestVerb(connectionFor(name, input), limits, name, input)
       : stream(connection, limits, name, input)
   const api = forwardingApi(forward) as RemoteApi
   /** A runtime of an earlier release would ignore the filter. It has no verb `suggest` either. */

@@ -17,6 +17,7 @@ import type { HostLogger } from '../../util/default-logger.js'
 import { http } from '../../util/node-http.js'
 import { HANDOVER_PATH, PROCESS_HEADER } from '../http/paths.js'
 import { type ChannelDeps, ChannelServer } from './channel-server.js'
+import { inRequestOrder } from './request-order.js'
 import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
 
 export interface ControlOptions {
@@ -65,7 +66,9 @@ export async function openControlSocket(options: ControlOptions): Promise<Contro
   return { retire: () => {}, close: async () => {} }
 }
 
-function serverOf({ handler, onHandover, limits }: ControlOptions): Server {
+function serverOf(options: ControlOptions): Server {
+  const { onHandover, limits } = options
+  const handler = inRequestOrder(options.handler, options.clock)
   const server = http.createServer({ keepAliveTimeout: limits.controlIdleMsMax }, (request, response) => {
     if (onHandover === undefined || request.method !== 'POST' || request.url !== HANDOVER_PATH)
       return handler(request, response)

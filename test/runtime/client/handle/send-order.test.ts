@@ -20,6 +20,16 @@ test('embedded, and through the control socket', async t => {
   await using client = await connect({ actors: [basket], path })
   await assertSendOrder(runtime, 'embedded')
   await assertSendOrder(client, 'remote')
+
+  // More than the client has connections open, and some that take longer to arrive.
+  const handle = client.actor(basket, 'many')
+  const items = Array.from({ length: 100 }, (_, index) => `${index}`.padEnd(index % 40 === 1 ? 100_000 : 0))
+  await Promise.all([
+    handle.start({ first: 'first' }),
+    ...items.map(item => handle.send({ type: 'PLAIN', item })),
+    handle.send({ type: 'END' }),
+  ])
+  assert.deepEqual((await handle.output()).slice(1).map(Number), items.map(Number))
 })
 
 test('a check that never ends times out, and the next command is sent', async () => {
