@@ -48,7 +48,9 @@ export class StreamErasure {
   }
 
   async hasCopiedEvents({ event }: Pick<StreamMarks, 'event'>): Promise<boolean> {
-    return (await eventsCopiedTo(this.#connection.slow, this.#names)) >= event
+    const copied = await eventsCopiedTo(this.#connection.slow, this.#names)
+    // Another erasure may have deleted that event.
+    return copied >= event || copied >= (await this.lastEvent()).event
   }
 
   /** Requires that every shard has read past the marks and has a checkpoint after them, and that events are copied. */
@@ -71,10 +73,15 @@ export class StreamErasure {
     return { event: await lastEventToCopy(this.#connection.slow, this.#names) }
   }
 
-  /** Has the servers overwrite the events that a root and its children have published up to a position of their shard. */
-  async eraseEvents(root: Address, position: number): Promise<void> {
+  /**
+   * Has the servers overwrite the events that a root and its children have published up to a position of their shard. Requires
+   * that events are copied up to the mark.
+   */
+  async eraseEvents(root: Address, position: number, mark: Pick<StreamMarks, 'event'>): Promise<void> {
     const { streams } = this.#connection.slow.jsm
-    const { eventsStream, event } = this.#names
+    const { eventsStream, journalStream, event, publishedOf } = this.#names
+    // First, since a server that restarts copies again whatever follows the last event in `EVENTS`.
+    if (mark.event > 0) await streams.purge(journalStream, { filter: publishedOf(root), seq: mark.event + 1 })
     const subjects = event(root, 'any').replace(/any$/, '*')
     for (let seq = 1; ; ) {
       const next = { seq, next_by_subj: subjects }

@@ -217,6 +217,8 @@ export async function untilEventsCopied(
   let [copied, since] = [0, clock.elapsed()]
   while (copied < sequence) {
     const now = await eventsCopiedTo(connection.slow, layout.names)
+    // An erasure may have deleted that event.
+    if (now < sequence && now >= (await lastEventToCopy(connection.slow, layout.names))) return
     if (now !== copied) [copied, since] = [now, clock.elapsed()]
     else if (clock.elapsed() - since > limits.askTimeoutMs)
       throw new UnavailableError(

@@ -58,10 +58,14 @@ export class SentRetention {
 /** Sequence in the log of the last event that `EVENTS` has copied; 0 when that is not known. */
 export async function eventsCopiedTo(
   { jsm }: Pick<ClusterConnection, 'jsm'>,
-  { eventsStream, journalStream }: ClusterLayout['names'],
+  { name, eventsStream, journalStream }: ClusterLayout['names'],
 ): Promise<number> {
   const { last_seq: seq } = (await jsm.streams.info(eventsStream)).state
-  const last = seq === 0 ? null : await jsm.streams.getMessage(eventsStream, { seq })
+  if (seq === 0) return 0
+  // An erasure may have deleted the last one.
+  const last =
+    (await jsm.streams.getMessage(eventsStream, { seq })) ??
+    (await jsm.streams.getMessage(eventsStream, { last_by_subj: `${name}.event.>` }))
   const [stream = '', sequence] = last?.header.get(SOURCE).split(' ') ?? []
   return stream.split(':')[0] === journalStream ? Number(sequence) || 0 : 0
 }

@@ -32,6 +32,8 @@ export interface Names {
   sentTo(target: number): string
   /** An event as it is written with its commit. */
   published(incarnation: number, shard: number, address: Address, eventType: string): string
+  /** The events of a root and its children in all incarnations of the log. */
+  publishedOf(root: Address): string
   /** The events of all shards in all incarnations of the log. */
   readonly publishedOfAll: string
   /** The message that marks the cut of a backup in the log. */
@@ -98,6 +100,7 @@ export function namesOf(name = 'perdure'): Names {
     sentTo: target => `${name}.j.*.*.send.${target}`,
     published: (incarnation, shard, address, eventType) =>
       `${name}.j.${incarnation}.${shard}.event.${rootTokens(address)}.${eventToken(eventType)}`,
+    publishedOf: root => `${name}.j.*.*.event.${rootTokens(root)}.*`,
     publishedOfAll: `${name}.j.*.*.event.>`,
     cut: incarnation => `${name}.j.${incarnation}.0.cut`,
     event: (address, eventType) => `${name}.event.${rootTokens(address)}.${eventToken(eventType)}`,

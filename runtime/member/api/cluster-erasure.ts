@@ -133,7 +133,7 @@ export class ClusterErasure {
     const { streams, membership, logger } = this.#deps
     const last = await streams.lastEvent()
     await this.#until('published events to be copied', () => streams.hasCopiedEvents(last))
-    await streams.eraseEvents(root, position)
+    await streams.eraseEvents(root, position, last)
     if (membership.format < FORMAT_OF.erasedLetters) {
       logger.warn(
         { type: typeOf(root) },

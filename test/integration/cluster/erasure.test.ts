@@ -148,3 +148,22 @@ test('a consumer group in another shard keeps nothing of an erased actor, nor do
   await client.backup(world.path('later'))
   assert.deepEqual(filesWith(world.path('later'), 'public'), [])
 })
+
+test('erased events that were the last of the event log hold up nothing, and stay deleted after a restart', async t => {
+  const world = await RepairWorld.open(t, [person])
+  const first = await world.start('a', SHARDS, { leaseMs: LIMITS.leaseMs })
+  for (const key of ['ann', 'bob', 'cy']) await first.actor(person, key).send({ type: 'NOTE', text: key })
+  for (const key of ['cy', 'bob']) await first.actor(person, key).erase()
+  await world.stopAll()
+  await world.server.kill()
+  await world.server.restart()
+  const second = await world.start('a', SHARDS, { leaseMs: LIMITS.leaseMs })
+  await second.actor(person, 'dee').send({ type: 'NOTE', text: 'dee' })
+  const group = await second.consumerGroup('all', person, { from: 'start' })
+  const keys: string[] = []
+  const consumer = group.consume(({ key }) => void keys.push(key), { concurrency: 1 })
+  await until(() => keys.includes('dee') || undefined)
+  await consumer.stop()
+  assert.deepEqual(keys, ['ann', 'dee'])
+  await world.stopAll()
+})
