@@ -36,7 +36,7 @@ export interface State {
   readonly context: Books
 }
 
-export const secretOf = ({ key }: Actor): string => `secret-of-${key}`
+export const secretOf = ({ key }: Actor): string => `the ${key} secret`
 export const idOf = ({ type, key }: Actor): string => `${type}/${key}`
 export const groupOf = (index: number): string => `group-${index}`
 
