@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { type Client, connect, createRuntime, type Runtime, type RuntimeOptions, SetupError } from 'perdure'
 import { createTestRuntime, type TestRuntime } from 'perdure/testing'
 import { between, type Link } from '../support/faults/link.js'
-import { testLimits } from '../support/timeouts.js'
+import { stopwatch, TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { type Definitions, definitions } from './actors/definitions.js'
 import type { Code, Settings } from './actors/parts.js'
 import type { Outside } from './outside.js'
@@ -66,8 +66,19 @@ export abstract class Host {
     }
   }
 
-  /** Awaits a request that may need time to pass. */
-  awaited<Result>(request: Promise<Result>): Promise<Result> {
+  /** Awaits a request, and fails instead of hanging if it never settles. */
+  async awaited<Result>(request: Promise<Result>): Promise<Result> {
+    let isSettled = false
+    const note = () => {
+      isSettled = true
+    }
+    request.then(note, note)
+    const elapsed = stopwatch()
+    for (let round = 0; !isSettled; round++) {
+      if (elapsed() > TIMEOUT_MS) throw new Error('a request has got no answer')
+      // After the first pauses it probably waits for a timer.
+      await (round < 200 ? this.pause() : Promise.all([this.pass(10), delay(1)]))
+    }
     return request
   }
 
@@ -100,7 +111,7 @@ export class VirtualHost extends Host {
 
   async start(): Promise<void> {
     this.definitions = definitions(this.outside, this.code, { ...this.setup, sleepMs: '1m', attemptMs: '1d' })
-    const limits = { retentionSweepMs: '12h', ...this.setup.limits } as const
+    const limits = { retentionSweepMs: '12h', askTimeoutMs: '1d', ...this.setup.limits } as const
     this.client = await createTestRuntime({ actors: Object.values(this.definitions), logger, limits })
   }
 
@@ -123,18 +134,6 @@ export class VirtualHost extends Host {
 
   override settle(): Promise<void> {
     return this.outside.isLate ? super.settle() : this.client.advance(10)
-  }
-
-  override async awaited<Result>(request: Promise<Result>): Promise<Result> {
-    let isSettled = false
-    const note = () => {
-      isSettled = true
-    }
-    request.then(note, note)
-    for (let round = 0; !isSettled; round++)
-      if (round < 200) await this.pause()
-      else await Promise.all([this.pass(100), delay(1)])
-    return request
   }
 
   override pause(): Promise<unknown> {

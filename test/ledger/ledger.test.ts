@@ -10,10 +10,30 @@ const SEEDS = isFull ? 300 : 60
 // No fault of the ledger concerns the disk, so it need not wait for one.
 if (existsSync('/dev/shm')) process.env.TMPDIR = '/dev/shm'
 
+const happened: string[] = []
+
 for (let from = 1; from <= SEEDS; from += 30)
   test(`the six promises hold for the seeds ${from} to ${from + 29}`, async () => {
     for (let seed = from; seed < from + 30; seed++) {
-      const { failure } = await playSeed(seed)
+      const { lines, failure } = await playSeed(seed)
+      happened.push(...lines)
       if (failure !== undefined) assert.fail(failure)
     }
   })
+
+// An operation that is always refused would break no promise.
+test('the operations of those seeds took effect', () => {
+  const expected = [
+    /retries all that is 'failed': [1-9]/,
+    /resets .*: done/,
+    /cancels .*: done/,
+    /erases .*: done/,
+    /a batch sends .* [1-9] applied/,
+    /a deploy of a changed .*: accepted/,
+    /repeats .*: acknowledged/,
+  ]
+  assert.deepEqual(
+    expected.filter(pattern => !happened.some(line => pattern.test(line))),
+    [],
+  )
+})

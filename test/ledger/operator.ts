@@ -1,10 +1,10 @@
 /** What an operator does, and the notes that the judge needs of it. Each function resolves with what the operator was told. */
-import { PerdureError } from 'perdure'
+import { type DeadLetter, PerdureError } from 'perdure'
 import type { Code } from './actors/parts.js'
 import { isPartOf } from './actors/programs.js'
 import { isAcknowledged } from './clients.js'
 import type { DirectoryHost } from './hosts.js'
-import { noteRemains, noteRemainsIn } from './promises.js'
+import { listed, noteRemains, noteRemainsIn } from './promises.js'
 import { type Actor, type Scene } from './scene.js'
 
 /** Resolves with `done`, or with the code of the refusal. */
@@ -28,11 +28,21 @@ async function batch(
   return (await scene.host.awaited(scene.http<Reply>(route, { input: { query, order } }))).snapshot.context
 }
 
+/** An event also becomes a dead letter of its group if consumers lose it in crashes. */
+export async function deadLettersOf({ host, outside }: Scene): Promise<DeadLetter[]> {
+  const letters = await listed(host.client.deadLetters.list())
+  for (const { address, command } of letters)
+    if (address.startsWith('perdure:group/'))
+      for (const [, name] of JSON.stringify(command).matchAll(/"name":"(.*?)"/g)) outside.deadMails.add(name!)
+  return letters
+}
+
 /** "Retry all" of the console, on every problem of a kind. */
 export async function retryAll(scene: Scene, kind: 'failed' | 'retrying' | 'deadLetter') {
   const { problems } = await scene.http<{ problems: { id: string; kind: string; type: string }[] }>(
     '/problems',
   )
+  if (kind === 'deadLetter') await deadLettersOf(scene)
   const sum = { applied: 0, failed: 0 }
   for (const { id, type } of problems.filter(problem => problem.kind === kind)) {
     const { applied, failed } = await batch(scene, { type, problem: id }, { retry: true })
@@ -83,11 +93,10 @@ export async function erase(scene: Scene, actor: Actor): Promise<string> {
   if (scene.requests.some(one => one.actor === actor))
     await outcomeOf(scene, scene.handle(actor).ask({ type: 'NOISE' }))
   scene.skippedCleanups.push(step => isPartOf(step, actor.key))
-  const outcome = await outcomeOf(scene, scene.handle(actor).erase())
-  if (outcome !== 'done') return outcome
+  await scene.host.awaited(scene.handle(actor).erase())
   scene.erased.add(actor)
   await noteRemains(scene)
-  return outcome
+  return 'done'
 }
 
 export async function backUp(scene: Scene): Promise<string> {

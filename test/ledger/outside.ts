@@ -34,8 +34,8 @@ export const receiptOf = (step: string): string => `receipt of ${step}`
 export class Outside {
   readonly calls: Call[] = []
   readonly mails: Mail[] = []
-  /** Mail that was refused. It may become a dead letter, and then comes out of order. */
-  readonly refusedMails = new Set<string>()
+  /** The names of events that are or may be dead letters of a group. A retry delivers them out of order. */
+  readonly deadMails = new Set<string>()
   isMailDown = false
   readonly #receipts = new Map<string, string>()
   #faults: { name: string; fault: Fault }[] = []
@@ -71,7 +71,7 @@ export class Outside {
 
   mail(mail: Mail): void {
     if (!this.isMailDown) return void this.mails.push(mail)
-    this.refusedMails.add(mail.name)
+    this.deadMails.add(mail.name)
     throw new Error('the mail server is down')
   }
 

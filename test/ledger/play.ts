@@ -2,10 +2,10 @@
 import { stopwatch, TIMEOUT_MS } from '../support/timeouts.js'
 import { ACCOUNT } from './actors/parts.js'
 import { ClusterHost, DirectoryHost, type Host, VirtualHost } from './hosts.js'
-import { outcomeOf, retryAll } from './operator.js'
+import { deadLettersOf, outcomeOf, retryAll } from './operator.js'
 import { Outside } from './outside.js'
 import type { Move, Plan } from './plan.js'
-import { judge, listed, noteRemains } from './promises.js'
+import { judge, noteRemains } from './promises.js'
 import { ROWS } from './rows.js'
 import { type Actor, Scene } from './scene.js'
 
@@ -107,7 +107,7 @@ async function attend(scene: Scene, tried: Set<string>, lines: string[]): Promis
   const { client } = scene.host
   const triedBefore = tried.size
   const isNew = (what: string) => !tried.has(what) && Boolean(tried.add(what))
-  for (const { id } of await listed(client.deadLetters.list()))
+  for (const { id } of await deadLettersOf(scene))
     if (isNew(id)) await outcomeOf(scene, client.deadLetters.retry(id))
   let hasFailed = false
   for (const actor of scene.actors.filter(({ key }) => key !== ACCOUNT)) {

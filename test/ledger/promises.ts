@@ -190,7 +190,7 @@ function* mailsOutOfOrder({ outside, restoredAtMails }: Scene): Generator<string
   const keys = new Set<string>()
   for (const [index, { group, actor, name, seq, key }] of outside.mails.entries()) {
     if (restoredAtMails.includes(index)) newest.clear()
-    if (keys.has(key) || outside.refusedMails.has(name)) continue
+    if (keys.has(key) || outside.deadMails.has(name)) continue
     keys.add(key)
     if (seq < (newest.get(group + actor) ?? 0)) yield `${group} got ${name} of ${actor} after a later event`
     newest.set(group + actor, seq)
