@@ -94,11 +94,16 @@ async function isShownAsNotTaken(
     ({ command }) => command.kind === 'message' && command.event.name === name,
   )
   if (index < 0) return false
-  const isWork = ({ outcome, command }: HistoryEntry) =>
-    outcome === 'applied' &&
-    !(command.kind === 'operator' && /^(quarantine|release)$/.test(command.order.type))
-  if (!history.slice(index).some(isWork)) return true
-  return mentions((history.findLast(isWork) as { unreceived?: unknown }).unreceived ?? [], name)
+  for (const entry of history.slice(index).reverse())
+    if (await isWork(scene, actor, entry)) return mentions(entry.unreceived ?? [], name)
+  return true
+}
+
+/** Whether the actor was active in that entry. An operator can also quarantine one that has ended, or reset it to an end. */
+async function isWork(scene: Scene, actor: Actor, { outcome, command, seq }: HistoryEntry): Promise<boolean> {
+  if (outcome !== 'applied' || command.kind !== 'operator') return outcome === 'applied'
+  const states = [await scene.stateOf(actor, seq - 1), await scene.stateOf(actor, seq)]
+  return states.some(state => state?.status === 'active')
 }
 
 // Promise 2: one call has one key, and two calls never share one.
