@@ -80,11 +80,10 @@ export async function resumedInvocation(
 /** @param error with which the task has ended, if it has */
 function whyNotAgain(source: TaskSource, { state }: Task, error: ErrorValue | undefined): string | undefined {
   if (state === 'parked' && error === undefined) return 'has a result that was never applied'
-  if (error !== undefined && !UNKNOWN_OUTCOMES.has(error.code)) return undefined
-  if (source.kind === 'ask') return 'has sent its event, which may have been applied'
-  return source.kind === 'activity' && source.policy.once
-    ? 'runs at most once, and may have taken effect'
-    : undefined
+  // Also after an error of its own, which may be a connection that broke after the service had acted.
+  if (source.kind === 'activity' && source.policy.once) return 'runs at most once, and may have taken effect'
+  const isUnknown = error === undefined || UNKNOWN_OUTCOMES.has(error.code)
+  return source.kind === 'ask' && isUnknown ? 'has sent its event, which may have been applied' : undefined
 }
 
 function callOf({ record }: ActorInstance, invocation: Invocation, index: number): Call {

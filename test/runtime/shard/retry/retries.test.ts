@@ -341,6 +341,25 @@ test('an actor is left if an activity that runs at most once has an unknown outc
   )
 })
 
+test('an actor is left if an activity that runs at most once has thrown, since it may have acted before', async t => {
+  const outside = new Outside()
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    actors: { once: outside.activity({ once: true }) },
+    *run({ once }) {
+      yield* once('print')
+    },
+  })
+  const runtime = runtimeFor(t, [order])
+  outside.down.add('print')
+  await runtime.actor(order, 'o').start()
+  await assert.rejects(runtime.actor(order, 'o').output())
+  outside.down.clear()
+  assert.match((await retryAll(runtime, order)).reason!, /'once' runs at most once/)
+  assert.deepEqual(outside.done, [])
+})
+
 test('a result on which a machine has failed is applied again once the code is corrected, and its activity does not run', async t => {
   const outside = new Outside()
   let isWrong = true
