@@ -8,7 +8,7 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
-import { SetupError, UnavailableError } from '../../../actors/errors/errors.js'
+import { PerdureError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ReplayProblem } from '../../../actors/model/logic.js'
@@ -47,8 +47,8 @@ interface TriedRun {
   /** `type@version` of its root. */
   readonly version: string
   readonly problem: ReplayProblem | undefined
-  /** That of its root. */
-  readonly sampled: { weight: number }
+  /** The number of runs that its root stands for. */
+  readonly weight: number
 }
 
 /** The versions of the user's types that have anything to replay. */
@@ -122,20 +122,15 @@ async function tryRuns(
 ): Promise<readonly TriedRun[]> {
   if (versions.length === 0) return []
   const tried: TriedRun[] = []
-  const roots = new Map<Address, TriedRun['sampled']>()
+  const roots = new Set<Address>()
   /** Returns whether the share has more. */
   const tryNext = async ({ owner, version, runs }: Share): Promise<boolean> => {
     const { done, value } = await runs.next()
     if (done === true) return false
-    const known = roots.get(value.address)
-    if (known !== undefined) {
-      known.weight = Math.max(known.weight, value.weight)
-      return true
-    }
-    const sampled = { weight: value.weight }
-    roots.set(value.address, sampled)
+    if (roots.has(value.address)) return true
+    roots.add(value.address)
     for await (const run of tryFamily(owner, value.address, deps))
-      tried.push({ ...run, owner, version, sampled })
+      tried.push({ ...run, owner, version, weight: value.weight })
     return true
   }
   await inPhase(deps, async phase => {
@@ -187,8 +182,8 @@ async function* tryFamily(
 
 interface Phase {
   isOver: boolean
-  /** Notes the error of a request, after which the phase goes on. */
-  failed(error: unknown): false
+  /** Notes the error of a request. Returns whether its owner is still worth asking. */
+  failed(error: unknown): boolean
 }
 
 /** Limits the time of the work, and logs if something was left undone. */
@@ -198,7 +193,7 @@ async function inPhase({ clock, logger }: TrialDeps, work: (phase: Phase) => Pro
     isOver: false,
     failed(error) {
       reason ??= toErrorValue(error).message
-      return false
+      return !(error instanceof PerdureError && error.retryable)
     },
   }
   if (!(await within(clock, PHASE_MS_MAX, () => work(phase))))
@@ -219,14 +214,15 @@ async function newlyBroken(tried: readonly TriedRun[], deps: TrialDeps): Promise
   const fitting = tried.filter(run => !isBroken(run) && versions.has(run.version))
   const brokenBefore = new Set<TriedRun>()
   await inPhase(deps, async phase => {
-    for (const run of [...broken, ...fitting])
-      if (!phase.isOver && (await isBrokenAt(run.owner, run.address).catch(phase.failed)))
-        brokenBefore.add(run)
+    for (const run of [...broken, ...fitting]) {
+      if (phase.isOver) return
+      await isBrokenAt(run.owner, run.address).then(isSo => isSo && brokenBefore.add(run), phase.failed)
+    }
   })
   const newly = broken.filter(run => !brokenBefore.has(run))
   const repaired = fitting.filter(run => brokenBefore.has(run))
   const weightOf = (runs: readonly TriedRun[], version: string) =>
-    runs.reduce((sum, run) => (run.version === version ? sum + run.sampled.weight : sum), 0)
+    runs.reduce((sum, run) => (run.version === version ? sum + run.weight : sum), 0)
   return newly.filter(({ version }) => weightOf(newly, version) > weightOf(repaired, version))
 }
 

@@ -7,6 +7,7 @@
  */
 
 import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { StateCount } from '../../../actors/contract/problems.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { ActorCount } from '../../../actors/ports/journal.js'
@@ -29,17 +30,22 @@ export async function* sampleOf(
   clock: Clock,
 ): AsyncGenerator<SampledRun> {
   const active = { type, version, status: 'active' } as const
-  // Owners before format 5 know neither states nor start times.
-  const points = count <= size ? [] : await owner.states({ type, version, withTags: true }).catch(() => [])
-  const waiting = points.filter(point => point.active > 0)
-  if (waiting.length === 0) return yield* listed(owner, { ...active, limit: size }, count)
+  if (count <= size) return yield* listed(owner, { ...active, limit: size })
+  let waiting: readonly StateCount[]
+  try {
+    // First, since counting by state reads every actor while the journal lacks its indexes.
+    yield* byPeriod(owner, active, size / 2, clock.now())
+    waiting = (await owner.states({ type, version, withTags: true })).filter(point => point.active > 0)
+  } catch {
+    // Owners before format 5 know neither start times nor states.
+    return yield* listed(owner, { ...active, limit: size }, count)
+  }
   const limit = Math.ceil(size / 4 / waiting.length)
   for (const { state } of waiting) {
     const at = state.startsWith('#') ? { tag: state.slice(1) } : { state }
     yield* listed(owner, { ...active, ...at, order: 'oldest', limit })
     yield* listed(owner, { ...active, ...at, order: 'newest', limit })
   }
-  yield* byPeriod(owner, active, size / 2, clock.now())
 }
 
 async function* byPeriod(

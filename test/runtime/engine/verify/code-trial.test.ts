@@ -197,6 +197,7 @@ test('the sample is bounded, and covers a rare waiting point and a rare version'
   await Promise.all(Array.from({ length: 2_000 }, (_, n) => runtime.actor(claim, `c${n}`).start(n === 1_111)))
 
   assert.ok((await tryOn(runtime, claim)) < 500)
+  assert.ok((await tryOn(runtime, claim, ['count', 'states'])) < 500)
   await assert.rejects(tryOn(runtime, claimWith('SUE', '2', [claimWith('APPEAL')])), /\nclaim\/c1111: /)
   await assert.rejects(tryOn(runtime, claimWith('APPEAL', '2', [claimWith('SUE')])), /\nclaim\/old: /)
 })
