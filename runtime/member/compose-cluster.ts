@@ -53,6 +53,7 @@ import type { EngineMetrics } from '../observe/engine-metrics.js'
 import { EngineObserver } from '../observe/engine-observer.js'
 import type { Tracing } from '../observe/tracing.js'
 import { assertMode, readMemberFile } from '../shard/directory-mode.js'
+import { mintLastingId } from '../util/command-id.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { type AdmittedDirectory, admitDirectory } from './admit-directory.js'
 import { AnnouncedCode } from './announced-code.js'
@@ -149,7 +150,7 @@ async function compose(
     readsAnyVersion: true,
   })
   if (parts.versionsRequired) assertVersioned(bindings)
-  const id = cluster.member ?? readMemberFile(parts.path)?.defaultMember ?? memberId(holder, parts.mintId())
+  const id = cluster.member ?? readMemberFile(parts.path)?.defaultMember ?? memberId(holder, mintLastingId())
   const connection = await connectCluster(cluster, id, limits)
   const start = async () => {
     const admitted = await admitDirectory({ ...parts, member: id, connection })
