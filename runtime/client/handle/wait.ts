@@ -2,12 +2,12 @@
 
 import { OutcomeUnknownError, PerdureError, TimeoutError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
+import type { Clock } from '../../../actors/ports/clock.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
-import type { ActorService } from './service.js'
 
 export interface WaitOptions {
   /** When it ends, the result cannot come any more. */
-  readonly service: Pick<ActorService, 'clock' | 'onEnd'>
+  readonly service: { readonly clock: Clock; onEnd(listener: (error: PerdureError) => void): () => void }
   /** Time left for this wait. */
   readonly leftMs: number
   readonly signal: AbortSignal | undefined
@@ -37,10 +37,7 @@ export function wait<Result>(options: WaitOptions, given: BeginWait<Result>): Pr
 }
 
 /** `Overloaded` says that nothing was accepted, and invites a repetition. So a wait after an applied command begins again instead. */
-function outlastingOverload<Result>(
-  begin: BeginWait<Result>,
-  clock: ActorService['clock'],
-): BeginWait<Result> {
+function outlastingOverload<Result>(begin: BeginWait<Result>, clock: Clock): BeginWait<Result> {
   return (resolve, reject) => {
     let stop = nothing
     let cancelRetry = nothing
