@@ -575,7 +575,12 @@ export const contract = {
     role: 'view',
     input: object({ address, id: string }),
     response: typed<boolean>({ type: 'boolean' }),
-    http: post(`${ACTOR}/remembers`, { ...body('remembersBody', ['id']), reply: 'remembers', open: 'local' }),
+    http: post(`${ACTOR}/remembers`, {
+      ...body('remembersBody', ['id']),
+      reply: 'remembers',
+      open: 'local',
+      ...withChild,
+    }),
     servedBy: 'owner',
     isRead: true,
   },

@@ -127,7 +127,11 @@ function resumeWorkflow(
   old: OldActor,
   context: StepContext,
 ): Resumed {
-  const { state, effects, unreceived } = logic.restart(input, workflowIn(old)?.data ?? { events: [] }, context)
+  const { state, effects, unreceived } = logic.restart(
+    input,
+    workflowIn(old)?.data ?? { events: [] },
+    context,
+  )
   const { error } = state.data
   if (error !== undefined) throw new Error(`the new version failed on start: ${error.message}`)
   return { state: logic.encode(state), invocations: [], timers: delayedEvents(old), effects, unreceived }

@@ -80,6 +80,7 @@ import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
 import { storedSystem } from '../system/shard-system.js'
 import { auditPage } from './common/audit-page.js'
 import { historyPage, lastSeqOf, withStacks } from './common/history-window.js'
+import { assertTakesAddress } from './common/parameters.js'
 import { timelineOf } from './common/timeline.js'
 import { actorView, letterView, typeView } from './common/views.js'
 import { definitionView } from './definition.js'
@@ -300,6 +301,7 @@ export class LiveApi implements Api {
   }
 
   async prepareResume(request: Input<'prepareResume'>): Promise<RetryPreview> {
+    assertTakesAddress('prepareResume', request.address)
     return this.#retries.prepareStarted(request)
   }
 

@@ -192,8 +192,8 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const { api, service } = clientOf(client, { ...parts, deploy, checkCluster })
   parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
-  const deps = { connection, layout, form: commitForm, clock, limits }
-  const log = new ClusterCommitLog({ ...deps, member: id, storage, observer: metrics?.cluster })
+  const deps = { connection, layout, clock, limits, storage }
+  const log = new ClusterCommitLog({ ...deps, form: commitForm, member: id, observer: metrics?.cluster })
   const streams = (shard: number) => streamsOf(shard, { ...parts, log, client, deploy })
   const checkpointing = checkpointingOf({ ...parts, membership, client, streams, member: () => member })
   const recovery = await recoveryOf(id, parts, log)
@@ -247,9 +247,8 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     }),
   )
   await member.join()
-  const stopWatching = watchStreams({ connection, layout, clock, limits, storage, membership })
-  member.addEndpoint({ retire: stopWatching, close: async () => {} })
-  member.addEndpoint({ retire: checkpointing.blobCollector.start(), close: async () => {} })
+  for (const retire of [watchStreams({ ...deps, membership }), checkpointing.blobCollector.start()])
+    member.addEndpoint({ retire, close: async () => {} })
   member.addEndpoint(parts.directory.follow(member, parts))
   return member
 }

@@ -5,7 +5,7 @@ import { isPartOf } from './actors/programs.js'
 import { isAcknowledged } from './clients.js'
 import type { DirectoryHost } from './hosts.js'
 import { listed, noteRemains, noteRemainsIn } from './promises.js'
-import { type Actor, type Scene } from './scene.js'
+import type { Actor, Scene } from './scene.js'
 
 /** Resolves with `done`, or with the code of the refusal. */
 export async function outcomeOf(scene: Scene, request: Promise<unknown>): Promise<string> {
