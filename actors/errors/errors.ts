@@ -281,10 +281,20 @@ export class OverloadedError extends PerdureError {
 
 /** The reply did not arrive in time. The command may still be applied: retry with the same id. */
 export class TimeoutError extends PerdureError {
-  constructor(actorId: string, what: string, timeoutMs: number, commandId?: string, reason?: string) {
+  constructor(
+    actorId: string,
+    what: string,
+    timeoutMs: number,
+    commandId?: string,
+    reason?: string,
+    isShortLivedId = false,
+  ) {
     const how = reason === undefined ? `took longer than ${timeoutMs} ms` : `timed out: ${reason}`
     const again = commandId === undefined ? '' : `; retry with id '${commandId}' to get the outcome`
-    super('Timeout', `${actorId}: ${what} ${how}${again}`, {
+    const caveat = isShortLivedId
+      ? '. A busy actor soon forgets a generated id and applies the command again, so give your own id to a command that you may repeat'
+      : ''
+    super('Timeout', `${actorId}: ${what} ${how}${again}${caveat}`, {
       actorId,
       retryable: true,
       details: commandId === undefined ? { timeoutMs } : { timeoutMs, commandId },

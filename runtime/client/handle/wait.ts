@@ -2,6 +2,7 @@
 
 import { OutcomeUnknownError, PerdureError, TimeoutError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
+import { originOf } from '../../../actors/model/command-id.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 
@@ -130,7 +131,8 @@ class Wait<Result> {
 
   #timedOut(reason: string | undefined): TimeoutError {
     const { address, what, timeoutMs, commandId } = this.#options
-    return new TimeoutError(address, what, timeoutMs, commandId, reason)
+    const isShortLivedId = commandId !== undefined && originOf(commandId) === 'local'
+    return new TimeoutError(address, what, timeoutMs, commandId, reason, isShortLivedId)
   }
 }
 
