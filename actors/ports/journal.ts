@@ -273,7 +273,7 @@ export interface BackedUp {
   readonly bytes: number
 }
 
-export interface EndedActor extends Pick<ActorRecord, 'address' | 'at' | 'position'> {
+export interface EndedActor extends Pick<ActorRecord, 'address' | 'at' | 'position' | 'status'> {
   /** Whether a child, or one of its children, still runs its clean-up. */
   readonly hasActiveChild: boolean
 }

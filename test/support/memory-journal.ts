@@ -406,7 +406,13 @@ export class MemoryJournal implements Journal {
       )
       .sort((a, b) => a.at - b.at || byAddress(a, b))
       .slice(0, limit)
-      .map(({ address, at, position }) => ({ address, at, position, hasActiveChild: busy.has(address) }))
+      .map(({ address, at, position, status }) => ({
+        address,
+        at,
+        position,
+        status,
+        hasActiveChild: busy.has(address),
+      }))
   }
 
   #remove({ roots, bases }: Removals): void {

@@ -160,10 +160,11 @@ export class Lists {
     return [...inMemory, ...this.#table.ended(type, until, limit, from)]
       .sort((a, b) => a.at - b.at || byAddress(a, b))
       .slice(0, limit)
-      .map(({ address, at, position }) => ({
+      .map(({ address, at, position, status }) => ({
         address,
         at,
         position,
+        status,
         hasActiveChild: hasActiveChild(address),
       }))
   }

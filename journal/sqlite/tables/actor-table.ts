@@ -164,7 +164,7 @@ export class ActorTable {
   /** Root actors of a type that ended at or before `until`, oldest first, without shadowed rows. */
   ended(type: string, until: number, limit: number, from: number): Omit<EndedActor, 'hasActiveChild'>[] {
     return this.#prepare(
-      `SELECT address, at, position FROM actor
+      `SELECT address, at, position, status FROM actor
        WHERE substr(address, 1, instr(address, '/')) = ? AND at BETWEEN ? AND ?
          AND status <> 'active' AND ${IS_ROOT} AND ${VISIBLE}
        ORDER BY at LIMIT ?`,

@@ -13,6 +13,7 @@ import type { Commit, Removals } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { warnOnce } from '../../../actors/options/option-names.js'
+import type { EndedActor } from '../../../actors/ports/journal.js'
 import type { ActorCache } from '../commit/actor-cache.js'
 import { AUDIT_FORMAT, erasureRecord } from '../commit/audit-records.js'
 import type { Batch } from '../commit/batch.js'
@@ -143,9 +144,12 @@ export class Retention {
     this.#inFlight = this.#waiting.filter(({ root }) => !busy.has(root))
     this.#waiting = this.#waiting.filter(({ root }) => busy.has(root))
     for (const { record } of records) busy.add(rootOf(record.address))
-    const expired = this.#expired(records.length).filter(root => !busy.has(root) && !hasHeldCommands(root))
+    const expired = this.#expired(records.length).filter(
+      ({ address }) => !busy.has(address) && !hasHeldCommands(address),
+    )
+    for (const actor of expired) warnOfUndelivered(actor, this.#deps)
     const erased = this.#inFlight.filter(({ isOnlyOfEvents }) => isOnlyOfEvents !== true)
-    const roots = [...erased.map(({ root }) => root), ...expired]
+    const roots = [...erased.map(({ root }) => root), ...expired.map(({ address }) => address)]
     const groupBases = this.#groupBases
     const bases = [...this.pruner.take(groupBases), ...groupBases]
     const isErasure = erased.length + groupBases.length > 0 || this.#isErasureDue
@@ -200,7 +204,7 @@ export class Retention {
   }
 
   /** @param stepped actors in the commit: removal must be able to outrun any rate of work. */
-  #expired(stepped: number): Address[] {
+  #expired(stepped: number): EndedActor[] {
     const { clock, limits, hosts, journal } = this.#deps
     const now = clock.now()
     if (now < this.#nextAt) return []
@@ -218,7 +222,7 @@ export class Retention {
     return found
   }
 
-  #find(now: number, batchSize: number): Address[] {
+  #find(now: number, batchSize: number): EndedActor[] {
     const { journal, limits } = this.#deps
     if (now >= this.#rescanAt) {
       this.#reached.clear()
@@ -230,9 +234,18 @@ export class Retention {
       this.#unread ??= this.#deps.features.firstUnread(this.#deps)
       const unread = this.#unread.get(type) ?? Number.POSITIVE_INFINITY
       this.#reached.set(type, (ended.find(({ position }) => position >= unread) ?? ended.at(-1)!).at)
-      return ended.filter(one => one.position < unread && !one.hasActiveChild).map(({ address }) => address)
+      return ended.filter(one => one.position < unread && !one.hasActiveChild)
     })
   }
+}
+
+/** The senders of these commands got a receipt, and only a retry would have applied them. */
+function warnOfUndelivered({ address, status }: EndedActor, { journal, logger }: ShardHostOptions): void {
+  if (status !== 'error') return
+  const undelivered = journal.read(address)?.record.undelivered?.length ?? 0
+  if (undelivered === 0) return
+  const message = `'retainMs' deletes the failed actor ${address} with ${undelivered} command(s) that it has kept for a retry and never handled`
+  logger.warn({ address, undelivered }, message)
 }
 
 /** Ids go with their actor, so a short retention also shortens the time in which a repeat is recognized. */
