@@ -7,7 +7,7 @@ import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { type Client, connect, createRuntime, type Runtime, type RuntimeOptions, SetupError } from 'perdure'
-import { createTestRuntime, type TestRuntime } from 'perdure/testing'
+import { createTestRuntime, type NatsServer, startNatsServer, type TestRuntime } from 'perdure/testing'
 import { between, type Link } from '../support/faults/link.js'
 import { stopwatch, TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { type Definitions, definitions } from './actors/definitions.js'
@@ -196,20 +196,13 @@ interface Member {
   readonly path: string
 }
 
-let clusters = 0
-
-/** Two members, each behind a link that can be cut, and a client. */
+/** A server of its own, two members, each behind a link that can be cut, and a client. */
 export class ClusterHost extends Host {
-  readonly #servers: string
-  readonly #name = `ledger${++clusters}`
+  #server!: NatsServer
   readonly #members: Member[] = []
 
-  constructor(setup: Setup, outside: Outside, servers: string) {
-    super(setup, outside)
-    this.#servers = servers
-  }
-
   async start(): Promise<void> {
+    this.#server = await startNatsServer()
     for (let count = 0; count < 2; count++) await this.#join(this.code, this.newPath())
     await this.#connect(this.code)
   }
@@ -241,25 +234,26 @@ export class ClusterHost extends Host {
   protected async end(): Promise<void> {
     await this.client?.close()
     await Promise.all([...this.#members].map(() => this.#leave()))
+    await this.#server?.stop()
   }
 
   async #connect(code: Code): Promise<void> {
     const { defined, options } = this.optionsFor(code)
-    this.client = await connect({ ...options, servers: this.#servers, name: this.#name })
+    this.client = await connect({ ...options, servers: this.#server.url })
     this.definitions = defined
     this.code = code
   }
 
   async #join(code: Code, path: string): Promise<void> {
     const { options } = this.optionsFor(code)
-    const link = await between(this.#servers)
+    const link = await between(this.#server.url)
     try {
       const runtime = await createRuntime({
         ...options,
         limits: { ...options.limits, leaveMsMax: 1_000, stopMsMax: 1_000 },
         path,
         control: false,
-        cluster: { servers: link.url, name: this.#name, shards: 2 },
+        cluster: { servers: link.url, shards: 2 },
       })
       this.#members.push({ runtime, link, path })
     } catch (error) {

@@ -1,7 +1,7 @@
 /** Plays a plan. Then it repairs what the plan broke, lets everything finish, and asks the judge. */
 import { stopwatch, TIMEOUT_MS } from '../support/timeouts.js'
 import { ACCOUNT } from './actors/parts.js'
-import { ClusterHost, DirectoryHost, type Host, VirtualHost } from './hosts.js'
+import { ClusterHost, DirectoryHost, VirtualHost } from './hosts.js'
 import { deadLettersOf, outcomeOf, retryAll } from './operator.js'
 import { Outside } from './outside.js'
 import type { Move, Plan } from './plan.js'
@@ -10,8 +10,6 @@ import { ROWS } from './rows.js'
 import { type Actor, Scene } from './scene.js'
 
 export interface PlayOptions {
-  /** The NATS server, for a plan on a cluster. */
-  readonly servers?: string | undefined
   /** How long a run on the real clock may go without finishing. */
   readonly timeoutMs?: number
 }
@@ -22,12 +20,13 @@ export interface Result {
   readonly findings: readonly string[]
 }
 
+const HOSTS = { virtual: VirtualHost, directory: DirectoryHost, cluster: ClusterHost }
 /** Rounds of ten minutes after which nothing more will happen in virtual time. */
 const ROUNDS_MAX = 12
 
 export async function play(plan: Plan, options: PlayOptions = {}): Promise<Result> {
   const outside = new Outside()
-  const host = hostOf(plan, outside, options)
+  const host = new HOSTS[plan.host](plan, outside)
   const scene = new Scene(host, outside, plan.actors, plan.groups)
   const lines: string[] = []
   try {
@@ -44,11 +43,6 @@ export async function play(plan: Plan, options: PlayOptions = {}): Promise<Resul
     outside.respond()
     await host.stop()
   }
-}
-
-function hostOf(plan: Plan, outside: Outside, { servers }: PlayOptions): Host {
-  if (plan.host === 'cluster') return new ClusterHost(plan, outside, servers!)
-  return plan.host === 'virtual' ? new VirtualHost(plan, outside) : new DirectoryHost(plan, outside)
 }
 
 async function playMove(scene: Scene, { row, key, step, choice, turns }: Move): Promise<string | undefined> {

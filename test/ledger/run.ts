@@ -1,10 +1,10 @@
 /**
  * The ledger's command line. `--seeds 1000 --from 1` plays those seeds, and prints each that fails in its shrunk form, or with
  * `--no-shrink` in full. `--cluster` plays them on a cluster. `--every 30` takes only every 30th. `--lines` prints what happens in each.
+ * `--timeout` is how many milliseconds a run on the real clock has to finish.
  */
 import { existsSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { startNatsServer } from 'perdure/testing'
 import { playSeed } from './seeds.js'
 
 const { values } = parseArgs({
@@ -23,9 +23,8 @@ if (![seeds, from, every].every(one => Number.isSafeInteger(one) && one > 0))
   throw new Error('--seeds, --from and --every: expected whole numbers above 0')
 
 if (existsSync('/dev/shm')) process.env.TMPDIR ??= '/dev/shm'
-const server = values.cluster ? await startNatsServer() : undefined
 const options = {
-  servers: server?.url,
+  onCluster: values.cluster,
   shrinks: !values['no-shrink'],
   ...(values.timeout && { timeoutMs: Number(values.timeout) }),
 }
@@ -38,7 +37,6 @@ for (let count = 0; count < seeds; count++) {
   failures++
   console.error(failure)
 }
-await server?.stop()
 const { user, system } = process.cpuUsage()
 console.log(
   `${seeds - failures} of ${seeds} seeds agree; ${Math.round((user + system) / 1_000 / seeds)} ms of CPU for each`,

@@ -8,15 +8,14 @@ export interface SeedResult extends Result {
   readonly failure?: string
 }
 
-/** With `servers` it runs on a cluster. */
 export async function playSeed(
   seed: number,
-  options: PlayOptions & { shrinks?: boolean } = {},
+  options: PlayOptions & { onCluster?: boolean; shrinks?: boolean } = {},
 ): Promise<SeedResult> {
-  const plan = drawPlan(seed, options.servers === undefined ? undefined : 'cluster')
+  const plan = drawPlan(seed, options.onCluster ? 'cluster' : undefined)
   const result = await play(plan, options)
   if (result.findings.length === 0) return result
   const smallest = options.shrinks === false ? ([plan, result] as const) : await shrunk(plan, result, options)
-  const command = `node dist/test/ledger/run.js --seeds 1 --from ${seed}${options.servers ? ' --cluster' : ''}`
+  const command = `node dist/test/ledger/run.js --seeds 1 --from ${seed}${options.onCluster ? ' --cluster' : ''}`
   return { ...result, failure: `seed ${seed} (${command})\n${report(smallest[0], smallest[1])}` }
 }
