@@ -2,6 +2,7 @@
 
 import type { Address } from '../model/address.js'
 import type { Api } from './contract.js'
+import type { RetryPreview } from './problems.js'
 
 /** Actors that are left for the same reason, apart from the numbers and addresses in it. */
 export interface LeftActors {
@@ -34,7 +35,9 @@ export async function retrySummary(
   while (page.length > 0 && resumed + left < actorsMax) {
     for (let from = 0; from < page.length; from += REQUESTS_AT_ONCE) {
       const members = page.slice(from, from + REQUESTS_AT_ONCE)
-      const previews = await Promise.all(members.map(({ address }) => api.previewRetry({ address })))
+      const previews = await Promise.all(
+        members.map(({ address }) => api.previewRetry({ address }).catch(unlessDeleted)),
+      )
       for (const [index, { reason }] of previews.entries()) {
         if (reason === undefined) {
           resumed++
@@ -51,4 +54,9 @@ export async function retrySummary(
   }
   const sorted = [...reasons.values()].sort((one, other) => other.count - one.count)
   return { resumed, left, reasons: sorted, isPartial: page.length > 0 }
+}
+
+function unlessDeleted(error: unknown): RetryPreview {
+  if (Object(error).code !== 'NotFound') throw error
+  return { resumes: false, reason: 'it was deleted' }
 }

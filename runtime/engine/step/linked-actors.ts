@@ -143,6 +143,11 @@ export function isCancelled({ state, input }: Task): boolean {
   return state === 'linked' && !(input as LinkedActor).isAbandoned
 }
 
+/** The actor that a task of `starts` has started, also if its result is held or the task waits to resume it. */
+export function startedAddress({ input }: Task): Address | undefined {
+  return 'isAbandoned' in Object(input) ? (input as LinkedActor).address : undefined
+}
+
 /** The actor that a task has started and waits for. */
 export function linkedAddress({ state, input }: Task): Address | undefined {
   return state === 'linked' ? (input as LinkedActor).address : undefined

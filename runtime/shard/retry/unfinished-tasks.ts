@@ -8,7 +8,7 @@ import type { ActorRecord, Invocation, Task } from '../../../actors/model/record
 import { defined } from '../../../actors/util/defined.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
-import { linkedAddress } from '../../engine/step/linked-actors.js'
+import { startedAddress } from '../../engine/step/linked-actors.js'
 import { taskSource } from '../../engine/step/policies.js'
 import { invocationOf, resultIn } from './failure.js'
 import { entriesBackward, type History, NotResumable, type ReplayedStep, stepsBetween } from './last-steps.js'
@@ -66,9 +66,7 @@ export async function resumedInvocation(
       task.state !== 'queued' || results.some(result => result !== last || undone.length > 1)
     const why = mayHaveBegun ? whyNotAgain(source, task, error) : undefined
     if (why !== undefined) throw leave(why)
-    const address = call.task.resumes
-      ? linkedAddress({ ...call.task, state: 'linked' })
-      : linkedAddress(call.task)
+    const address = source.kind === 'start' ? startedAddress(call.task) : undefined
     if (address !== undefined) started.push(address)
     const { input, heartbeat } = call.task
     const own = source.kind === 'activity' ? { key: call.key, ...defined({ heartbeat }) } : {}

@@ -190,6 +190,38 @@ test('an actor that was started by another is resumed with its starter, and not 
   assert.equal(outside.keysOf('charge tea').length, 1)
 })
 
+test('a started actor is resumed also if its error reached its starter in quarantine', async t => {
+  const outside = new Outside()
+  const fulfil = workflow({
+    type: 'fulfil',
+    version: '1',
+    actors: { act: outside.activity() },
+    *run({ act, sleep }) {
+      yield* sleep('1h')
+      return yield* act('ship')
+    },
+  })
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    actors: { fulfil: starts(fulfil) },
+    *run({ fulfil }) {
+      return yield* fulfil({ key: 'f', input: undefined })
+    },
+  })
+  const runtime = runtimeFor(t, [order, fulfil])
+  const handle = runtime.actor(order, 'o')
+  outside.down.add('ship')
+  await handle.start()
+  await handle.quarantine('a test')
+  await runtime.advance('2h')
+  await handle.release()
+  await assert.rejects(handle.output(), /the service is down/)
+  outside.repair()
+  assert.deepEqual(await retryAll(runtime, order), RESUMED)
+  assert.equal(await handle.output(), 'did ship')
+})
+
 const stock = defineActor({
   type: 'stock',
   version: '1',
