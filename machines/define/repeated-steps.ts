@@ -12,6 +12,9 @@ import { readWorkflowState } from '../workflow/stored-workflow.js'
 import type { WorkflowData } from '../workflow/workflow-data.js'
 import type { WorkflowActorLogic, WorkflowState } from '../workflow/workflow-logic.js'
 
+/** How far a run is followed beyond its present wait. */
+const STEPS_AHEAD_MAX = 20
+
 /** @param restarted the state after the upgrade */
 export function repeatedSteps(
   logic: WorkflowActorLogic,
@@ -34,7 +37,10 @@ export function repeatedSteps(
     // From here on it may be the next round of a loop, which the old run would have had too.
     if (hasCaughtUp) found = mayRepeat
     const next = afterRound(logic, state, unused, context)
-    if (next === undefined) return { repeats, mayRepeat: hasCaughtUp ? mayRepeat : [...mayRepeat, ...open] }
+    if (next === undefined) {
+      const later = hasCaughtUp ? movedAhead([...open], logic, state, old, outcomes, context) : open
+      return { repeats, mayRepeat: [...mayRepeat, ...later] }
+    }
     state = next
   }
   const hasFailed = state.data.status === 'error'
@@ -47,6 +53,64 @@ function waitsAsBefore(now: WorkflowData, before: WorkflowData): boolean {
   if (names.some(name => name !== 'receive' && name !== 'sleep')) return false
   if (now.receives.length > 0) return now.receives.some(type => before.receives.includes(type))
   return before.waits.some(id => nameOf(id) === 'sleep')
+}
+
+/** Those of the names that the new run calls after its present wait, and the old one does not. */
+function movedAhead(
+  names: readonly string[],
+  logic: WorkflowActorLogic,
+  state: WorkflowState,
+  { behavior, record }: OldActor,
+  outcomes: readonly Outcome[],
+  context: StepContext,
+): string[] {
+  const outputs = new Map<string, unknown>()
+  for (const one of outcomes) if ('output' in one) outputs.set(nameOf(one.id), one.output)
+  const inNew = namesAhead(logic, state, outputs, context)
+  const called = names.filter(name => inNew.has(name))
+  if (called.length === 0) return called
+  const oldLogic = behavior.migration.workflow!.logic as WorkflowActorLogic
+  const inOld = namesAhead(oldLogic, oldLogic.decode(record.state), outputs, context)
+  return called.filter(name => !inOld.has(name))
+}
+
+/** The steps that follow each way in which the present wait can end, as far as the code takes guessed events and results. */
+function namesAhead(
+  logic: WorkflowActorLogic,
+  from: WorkflowState,
+  outputs: ReadonlyMap<string, unknown>,
+  context: StepContext,
+): Set<string> {
+  const names = new Set<string>()
+  for (const first of guesses(from.data, outputs)) {
+    let state = from
+    let stimulus: Stimulus | undefined = first
+    for (let steps = 0; stimulus !== undefined && steps < STEPS_AHEAD_MAX; steps++) {
+      try {
+        state = logic.step(state, stimulus, context).state
+      } catch {
+        break
+      }
+      for (const id of state.data.waits) names.add(nameOf(id))
+      stimulus = guesses(state.data, outputs)[0]
+    }
+  }
+  return names
+}
+
+/** What may come next: calls return what they last did, events have only their types, and sleeps end. */
+function guesses(
+  { status, waits, receives }: WorkflowData,
+  outputs: ReadonlyMap<string, unknown>,
+): Stimulus[] {
+  if (status !== 'active') return []
+  const calls = waits.filter(id => nameOf(id) !== 'receive' && nameOf(id) !== 'sleep')
+  const sleeps = waits.filter(id => nameOf(id) === 'sleep')
+  return [
+    ...calls.map((id): Stimulus => ({ type: 'done', id, output: outputs.get(nameOf(id)) })),
+    ...receives.map((type): Stimulus => ({ type: 'event', event: { type } })),
+    ...sleeps.map((id): Stimulus => ({ type: 'timer', id, event: { type: id } })),
+  ]
 }
 
 /** Ends all pending calls that have an outcome, or else one other wait. Undefined if there is none, or if the code cannot take it. */

@@ -95,3 +95,43 @@ test('any call of a busy workflow may run again', async () => {
   const { status, mayRepeat } = await rt.engine.service.revisions.previewUpgrade('order/o')
   assert.deepEqual([status, mayRepeat], ['busy', ['reserve', 'charge']])
 })
+
+/** An order of version 1 has been charged, and waits for its approval. */
+async function previewOfMovedCharge({ oldChargesAgain }: { oldChargesAgain: boolean }) {
+  const old = workflow({
+    ...shared,
+    version: '1',
+    *run({ charge, receive }) {
+      yield* charge()
+      yield* receive('APPROVE')
+      if (oldChargesAgain) yield* charge()
+    },
+  })
+  const v2 = workflow({
+    ...shared,
+    version: '2',
+    previous: [old],
+    migrate: () => undefined,
+    *run({ audit, charge, race, receive, sleep }) {
+      const { first } = yield* race({ rated: receive('RATE'), approved: receive('APPROVE') })
+      if (first === 'rated') return
+      yield* audit()
+      yield* sleep(HOUR)
+      yield* charge()
+    },
+  })
+  await using rt = await engineWorld([v2])
+  await startOld(rt, 'order/o')
+  await rt.actor(v2, 'o').waitFor('#APPROVE')
+  const { status, repeats, mayRepeat } = await rt.engine.service.revisions.previewUpgrade('order/o')
+  assert.deepEqual([status, repeats, rt.calls('charge').length], ['ready', [], 1])
+  return mayRepeat
+}
+
+test('names one that the new code has moved behind the event that the workflow waits for', async () => {
+  assert.deepEqual(await previewOfMovedCharge({ oldChargesAgain: false }), ['charge'])
+})
+
+test('leaves out a later call that the old code would make too', async () => {
+  assert.deepEqual(await previewOfMovedCharge({ oldChargesAgain: true }), [])
+})
