@@ -13,7 +13,7 @@ import { Wakeup } from '../../../actors/util/wakeup.js'
 
 interface ActorQueue {
   readonly address: Address
-  inFlight: number
+  readonly inFlight: Set<Slot>
   inDoubt: number
   readonly waiting: Array<() => void>
 }
@@ -22,15 +22,18 @@ interface ActorQueue {
 export class Slot {
   /** Whether no other command to the actor was in flight when this one was sent. */
   readonly isAlone: boolean
+  /** Its reply comes only with a later state of the actor. */
+  awaitsState = false
   readonly #queue: ActorQueue
   readonly #onLeave: (queue: ActorQueue) => void
   #isInDoubt = false
+  #left: Wakeup | undefined
 
   constructor(queue: ActorQueue, onLeave: (queue: ActorQueue) => void) {
     this.#queue = queue
     this.#onLeave = onLeave
-    this.isAlone = queue.inFlight === 0
-    queue.inFlight++
+    this.isAlone = queue.inFlight.size === 0
+    queue.inFlight.add(this)
   }
 
   /** The response was lost, so the command will be sent again. */
@@ -39,8 +42,14 @@ export class Slot {
     this.#isInDoubt = true
   }
 
+  whenLeft(): Promise<unknown> {
+    this.#left ??= new Wakeup()
+    return this.#left.wait()
+  }
+
   leave(): void {
-    this.#queue.inFlight--
+    this.#queue.inFlight.delete(this)
+    this.#left?.notify()
     if (this.#isInDoubt) this.#queue.inDoubt--
     this.#onLeave(this.#queue)
   }
@@ -71,13 +80,21 @@ export class PerActorLimiter {
     return new Promise(resolve => queue.waiting.push(() => resolve(new Slot(queue, this.#left))))
   }
 
+  /** Resolves when the commands to the actor so far have their replies, except one that awaits a state. Rejects as `enter` does. */
+  async whenAnswered(address: Address): Promise<void> {
+    const queue = this.#queues.get(address)
+    if (queue === undefined) return
+    if (queue.waiting.length > 0) (await this.enter(address)).leave()
+    await Promise.all([...queue.inFlight].filter(slot => !slot.awaitsState).map(slot => slot.whenLeft()))
+  }
+
   /** Resolves when no command is in flight or waits. */
   async whenIdle(): Promise<void> {
     if (this.#queues.size > 0) await this.#idle.wait()
   }
 
   #begun(address: Address): ActorQueue {
-    const queue: ActorQueue = { address, inFlight: 0, inDoubt: 0, waiting: [] }
+    const queue: ActorQueue = { address, inFlight: new Set(), inDoubt: 0, waiting: [] }
     this.#queues.set(address, queue)
     return queue
   }
@@ -87,11 +104,11 @@ export class PerActorLimiter {
       this.#waiting--
       queue.waiting.shift()!()
     }
-    if (queue.inFlight === 0) this.#queues.delete(queue.address)
+    if (queue.inFlight.size === 0) this.#queues.delete(queue.address)
     if (this.#queues.size === 0) this.#idle.notify()
   }
 
   #hasCapacity({ inFlight, inDoubt }: ActorQueue): boolean {
-    return inDoubt === 0 && inFlight < this.#inFlightMax
+    return inDoubt === 0 && inFlight.size < this.#inFlightMax
   }
 }

@@ -184,6 +184,7 @@ export class RemoteService implements ActorService {
   #submitFrom(slot: Slot, command: Command, until: SubmitUntil | undefined): Promise<RemoteApplied> {
     // If other commands to the actor are in flight, the reply must not wait for a state that only they may bring about.
     const condition = slot.isAlone || until === STORED ? until : undefined
+    slot.awaitsState = typeof condition === 'string' && this.#deps.api.submit !== undefined
     const sentAt = this.clock.elapsed()
     const first = this.#submitOnce(command, condition)
     return first.then(
@@ -257,13 +258,19 @@ export class RemoteService implements ActorService {
     return appliedIn({ ...receipt, handled: true, snapshot }, this.#deps.bindings)
   }
 
+  /** An operation does not queue with this client's commands, so it would overtake those that wait. */
+  async #afterCommands(address: Address): Promise<void> {
+    await this.#blobGate.passed(address)
+    await this.#passed(address)
+    await this.#perActorLimiter.whenAnswered(address)
+  }
+
   /** Repeated under one id while the runtime is away, or has ended without knowing the outcome. */
   async #revise(
     { address, id = this.mintId() }: Input<'upgrade'>,
     ask: (id: string) => Promise<AskReply>,
   ): Promise<RemoteApplied> {
-    await this.#blobGate.passed(address)
-    await this.#passed(address)
+    await this.#afterCommands(address)
     const sentAt = this.clock.elapsed()
     const request = () => {
       assertMayResend(address, id, this.clock.elapsed() - sentAt)
@@ -277,8 +284,7 @@ export class RemoteService implements ActorService {
 
   /** Not repeated if it may have arrived: by then the address may be another actor's. */
   async erase(request: Input<'erase'>): Promise<EraseReply> {
-    await this.#blobGate.passed(request.address)
-    await this.#passed(request.address)
+    await this.#afterCommands(request.address)
     return this.api.erase(request)
   }
 

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect, createRuntime } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
+import { person } from '../../../support/note-taker.js'
 import { assertSendOrder, basket, hold } from '../../../support/send-order.js'
 
 test('in the test runtime', async () => {
@@ -64,4 +65,16 @@ test('operations wait behind a check, and later sends behind them', async () => 
   for await (const { command } of handle.history())
     commands.push(command.kind === 'operator' ? command.order.type : command.kind)
   assert.deepEqual(commands, ['start', 'message', 'quarantine', 'release', 'message', 'cancel'])
+})
+
+test('an erasure through the control socket follows the commands that wait in the client', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-order-'))
+  t.after(() => rmSync(path, { recursive: true, force: true }))
+  await using runtime = await createRuntime({ actors: [person], path })
+  await using client = await connect({ actors: [person], path })
+  const handle = client.actor(person, 'ann')
+  const notes = () => Array.from({ length: 100 }, () => handle.send({ type: 'NOTE', text: 'private' }))
+
+  await Promise.all([...notes(), handle.erase()])
+  assert.equal(await runtime.actor(person, 'ann').getSnapshot(), undefined)
 })

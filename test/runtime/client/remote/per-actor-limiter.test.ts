@@ -52,3 +52,18 @@ test('commands are refused when remoteRequestsMax are already waiting', async ()
   assert.deepEqual([places.length, refused.length], [4, 1])
   assert.equal((refused[0] as { code?: string }).code, 'Overloaded')
 })
+
+test('an operation waits for the replies to earlier commands, but not for one that awaits a state', async () => {
+  const limiter = new PerActorLimiter(limitsWith({ recentCommandsMax: 4 }))
+  const first = await limiter.enter('counter/c')
+  first.awaitsState = true
+  const second = await limiter.enter('counter/c')
+  const third = limiter.enter('counter/c')
+  let isAnswered = false
+  const answered = limiter.whenAnswered('counter/c').then(() => (isAnswered = true))
+  second.leave()
+  await new Promise(resolve => setImmediate(resolve))
+  assert.equal(isAnswered, false)
+  ;(await third).leave()
+  await answered
+})
