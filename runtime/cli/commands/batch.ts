@@ -11,7 +11,7 @@ import {
   type BatchInput,
   type BatchOperation,
 } from '../../features/batches/batch-workflow.js'
-import { BATCH_START_ID } from '../../features/batches/client.js'
+import { BATCH_START_ID, isBuiltInProblem } from '../../features/batches/client.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { eventOf, nonEmpty, payload } from '../input/arguments.js'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
@@ -109,7 +109,7 @@ export async function runBatch(input: BatchInput, flags: Flags): Promise<void> {
       flags,
       async api => {
         const { types } = await api.describe()
-        if (!types.some(one => one.type === type))
+        if (!types.some(one => one.type === type) && !isBuiltInProblem(type, input.query.problem))
           throw new InvalidEventError(
             address,
             `a type of ${types.map(one => one.type).join(', ')}`,

@@ -7,7 +7,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
-import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
+import { type Address, addressOf, idOf, isBuiltIn, parentOf, typeOf } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
@@ -82,15 +82,20 @@ export async function batchOf(
 export function admitBatch(request: Readonly<Record<string, unknown>>, bindings: Bindings): void {
   const { address, input, start } = request as BatchRequest
   if (typeof address !== 'string' || typeOf(address) !== BATCH_TYPE || parentOf(address) !== undefined) return
-  const type = (input ?? start?.input)?.query?.type
+  const { type, problem } = (input ?? start?.input)?.query ?? {}
   // The batch's schema refuses a malformed query.
-  if (typeof type === 'string' && !bindings.has(type))
+  if (typeof type === 'string' && !bindings.has(type) && !isBuiltInProblem(type, problem))
     throw new InvalidEventError(address, `a type of ${bindings.types.join(', ')}`, `'${type}'`)
+}
+
+/** Built-in actors, such as consumer groups, have problems too, but their types are not among those of the program. */
+export function isBuiltInProblem(type: string, problem: unknown): boolean {
+  return problem !== undefined && isBuiltIn(type)
 }
 
 interface BatchRequest {
   readonly address?: unknown
-  readonly input?: { readonly query?: { readonly type?: unknown } }
+  readonly input?: { readonly query?: { readonly type?: unknown; readonly problem?: unknown } }
   readonly start?: Pick<BatchRequest, 'input'>
 }
 

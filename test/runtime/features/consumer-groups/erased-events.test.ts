@@ -97,3 +97,19 @@ test('a consumer that has read events before the erasure stores no copy of them 
   assert.match((await lettersOf(runtime))[0]!.error.message, /no longer stored/)
   assertVerifies(runtime)
 })
+
+test('letters that were retried all at once', async t => {
+  const { path, start } = setUp(t)
+  await using runtime = await start()
+  const group = await runtime.consumerGroup('mailer', person)
+  const consumer = group.consume(() => Promise.reject(new Error('down')), { retry: { attempts: 1 } })
+  for (const text of ['secret-1', 'secret-2']) await runtime.actor(person, 'ann').send({ type: 'NOTE', text })
+  await until(async () => (await group.status()).deadLettered === 2 || undefined)
+  await consumer.stop()
+  const [problem] = (await runtime.api.problems()).problems
+  const { stdout, stderr } = await perdure(path, 'problems', 'retry', problem!.id)
+  assert.match(stdout, /1 applied, 0 failed/, stderr)
+  assert.equal((await group.status()).pending, 2)
+  await runtime.actor(person, 'ann').erase()
+  assert.deepEqual(filesWith(path, 'secret-'), [])
+})
