@@ -52,7 +52,7 @@ async function erase(actor: Address, flags: Flags): Promise<void> {
   printLine(reply.existed ? `${actor} is erased` : `${actor} does not exist; anything left of it is erased`)
   if (serversOf(flags) !== undefined && !flags.wait)
     printLine('checkpoints and streams still contain it: repeat with --wait')
-  printLine('not covered: backups, and what it has sent to other actors and programs')
+  printLine('not covered: earlier backups, and what it has sent to other actors and programs')
 }
 
 async function compact(flags: Flags): Promise<void> {

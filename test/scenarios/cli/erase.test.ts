@@ -15,7 +15,7 @@ test('erase leaves nothing of an actor and says what it does not cover', async t
   await runtime.actor(person, 'ann').send({ type: 'NOTE', text: 'secret-ann' })
   assert.match(
     (await perdure(path, 'erase', 'person/ann')).stdout,
-    /^person\/ann is erased\nnot covered: backups/,
+    /^person\/ann is erased\nnot covered: earlier backups/,
   )
   // Enough data for a compaction that copies the file.
   for (let n = 0; n < 8; n++)
