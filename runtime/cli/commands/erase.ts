@@ -18,7 +18,7 @@ export function eraseCommand(): Command {
     .summary('permanently delete an actor and all its data')
     .description(
       'End an actor, and delete it with its children, history, events and dead letters. Returns when the files of its runtime hold ' +
-        'nothing of it. Backups and what it has sent to others are not covered. Cannot be undone. Works on a stopped runtime too.',
+        'nothing of it. Earlier backups and what it has sent to others are not covered. Cannot be undone. Works on a stopped runtime too.',
     )
     .argument('<actor>', 'TYPE/KEY', address)
     .option(
