@@ -110,6 +110,17 @@ export function actorFindings(figures: ActorFigures): Finding[] {
   ]
 }
 
+/** Empty unless dead letters are about to be dropped. Never rejects. */
+export async function expiryFindingsOf(api: Pick<Api, 'stats'>): Promise<Finding[]> {
+  try {
+    const { deadLettersExpireAt } = await api.stats()
+    return deadLettersExpireAt === undefined ? [] : [expiryFinding(deadLettersExpireAt)]
+  } catch (error) {
+    const found = `not checked: ${toErrorValue(error).message}`
+    return [{ about: 'old dead letters', verdict: 'poor', found }]
+  }
+}
+
 function expiryFinding(at: number): Finding {
   return {
     about: 'old dead letters',

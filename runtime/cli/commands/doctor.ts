@@ -69,12 +69,18 @@ function goneFindings(error: unknown): readonly Finding[] {
 }
 
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
-  const [{ clusterOf, withCluster }, { clusterFindings }] = await Promise.all([
+  const [{ clusterOf, withCluster }, { clusterFindings }, { expiryFindingsOf }] = await Promise.all([
     import('../sources/cluster.js'),
     import('../../member/doctor/cluster-findings.js'),
+    import('../../system/findings.js'),
   ])
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
-  return withCluster(flags, cluster => clusterFindings(cluster, options)).catch(goneFindings)
+  return withCluster<readonly Finding[]>(flags, async cluster => {
+    const findings = await clusterFindings(cluster, options)
+    // Only the owners of shards know their dead letters, and a request would wait for a missing one.
+    const hasOwners = findings.some(({ about, verdict }) => about === 'shards' && verdict === 'good')
+    return hasOwners ? [...findings, ...(await expiryFindingsOf(cluster.api))] : findings
+  }).catch(goneFindings)
 }
 
 async function ofDirectory(path: string, { actors }: Flags): Promise<readonly Finding[]> {

@@ -28,3 +28,18 @@ test('a directory is checked instead of a cluster only when it is named, or ther
   assert.match(ofMember.stdout, /a member of 'perdure' with id \w+[\s\S]*^good +journal of shard 0 +intact/m)
   assert.doesNotMatch(ofMember.stdout, /^good +shards/m)
 })
+
+test('the check of a cluster warns of dead letters that are dropped within a week', async t => {
+  const world = await RepairWorld.open(t)
+  const member = await world.start('m1', {}, { deadLetterAgeMsMax: 3 * 86_400_000 })
+  const warnings = async () => {
+    const findings = await ofClusterOrDirectory({ nats: world.server.url }, world.path('nothing'))
+    return findings.filter(({ about }) => about === 'old dead letters')
+  }
+  await add(member, 's-1', 1)
+  assert.deepEqual(await warnings(), [])
+  await assert.rejects(member.actor(strict, 's-1').ask({ type: 'ADD', n: -1 }), { code: 'StepFailed' })
+  const [finding] = await warnings()
+  assert.equal(finding?.verdict, 'poor')
+  assert.match(finding!.found, /will be dropped for their age/)
+})
