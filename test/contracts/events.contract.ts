@@ -226,7 +226,7 @@ function failures(w: World): void {
 }
 
 function restarts(w: World): void {
-  test('a pending event that is no longer stored becomes a dead letter', async () => {
+  test('a pending event that is lost becomes a dead letter, and one that was erased does not', async () => {
     await publish(w.client, 'lost', 1)
     const consumer = w.group.consume(() => {
       void consumer.stop()
@@ -241,7 +241,10 @@ function restarts(w: World): void {
       await connection.close()
     }
     w.group.consume(() => {}, steady)
-    await w.letter(1, 'no longer stored')
+    if (w.servers !== undefined) return void (await w.letter(1, 'no longer stored'))
+    await until(async () => (await w.group.status()).pending === 0 || undefined)
+    for await (const { error } of w.client.deadLetters.list())
+      assert.doesNotMatch(error.message, /no longer stored/)
   })
 
   test('a stop lets the running handler finish; a remote consumer continues after the restart', async () => {

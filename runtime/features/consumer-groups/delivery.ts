@@ -12,13 +12,7 @@ import type { ActorService, CommittedState } from '../../client/handle/service.j
 import { failureOf } from '../../engine/dispatch/thrown-failure.js'
 import { backoffMs } from '../../engine/step/apply-result.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import {
-  EVENT_ERASED,
-  type EventResult,
-  type GroupEvent,
-  type GroupSource,
-  type PendingEvent,
-} from './group-actor.js'
+import type { EventResult, GroupEvent, GroupSource, PendingEvent } from './group-actor.js'
 import type { EventDelivery } from './types.js'
 
 export interface DeliveryDeps {
@@ -55,7 +49,13 @@ export async function deliver(
 ): Promise<Outcome> {
   const { policy, logger, name } = deps
   const { failures = 0, losses = 0, offset } = pending
-  if (logged === undefined) return giveUp(pending, logged, notStored(offset), deps)
+  if (logged === undefined)
+    return giveUp(
+      pending,
+      logged,
+      `the event at ${offset} is no longer stored, so no retry can deliver it`,
+      deps,
+    )
   const what = `'${logged.event.type}' of ${logged.address}`
   if (failures >= policy.attempts)
     return giveUp(pending, logged, `${what} lost its consumer in ${losses} of ${failures} attempts`, deps)
@@ -111,7 +111,10 @@ async function callHandler(
   }
 }
 
-/** The step of `REDELIVER` is meant to fail: that stores the dead letter. A large event is not copied into it, and is read again on a retry. */
+/**
+ * The step of `REDELIVER` is meant to fail: that stores the dead letter. A large event is not copied into it, and is read again on a retry.
+ * The event of an erased actor leaves no letter.
+ */
 async function giveUp(
   { offset, actor }: PendingEvent,
   copy: LoggedEvent | undefined,
@@ -131,12 +134,6 @@ async function giveUp(
     })
   } catch (error) {
     if (!(error instanceof PerdureError) || error.code !== 'StepFailed') throw error
-    if (copy !== undefined && error.cause === undefined && error.message.includes(EVENT_ERASED))
-      return giveUp({ offset, actor }, undefined, notStored(offset), deps)
   }
   return { outcome: 'dead' }
-}
-
-function notStored(offset: string): string {
-  return `the event at ${offset} is no longer stored`
 }

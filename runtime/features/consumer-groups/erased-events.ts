@@ -7,7 +7,7 @@
  */
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import { auditKeyOf, ERASED } from '../../../actors/model/audit.js'
-import type { Command } from '../../../actors/model/command.js'
+import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { ActorRecord, RecentCommand } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { ErasingBatch } from '../../engine/shared/shard-host-options.js'
@@ -18,13 +18,17 @@ import { groupsIn } from './unread-events.js'
 export function eraseEvents(erased: readonly Address[], batch: ErasingBatch, journal: Journal): void {
   const roots = new Set(erased)
   const actors = erased.map(actorHashOf)
+  // A consumer that finds its event gone, before the erasure has marked it, knows only the hash of its actor.
+  const isOfErased = (event: ActorEvent) => {
+    const publisher = publisherOf(event)
+    return publisher === undefined ? actors.includes(event.actor as number) : roots.has(publisher)
+  }
   for (const group of [...groupsIn(journal)]) {
     if (roots.has(group) || !batch.rewrite(noChangeOf(group), before => withoutEvents(before, roots)))
       continue
     batch.dropLetters(
       journal.deadLetters(undefined, Number.MAX_SAFE_INTEGER, { group, actors }),
-      ({ command }) =>
-        command.target === group && command.kind === 'message' && roots.has(publisherOf(command.event) ?? ''),
+      ({ command }) => command.target === group && command.kind === 'message' && isOfErased(command.event),
     )
   }
 }

@@ -21,7 +21,6 @@ import { defineActor } from '../../../machines/define/define-actor.js'
 import type { ConsumerGroupStatus } from './types.js'
 
 export const GROUP_TYPE = 'perdure:group'
-export const EVENT_ERASED = 'the actor of this event was erased'
 
 /** Retried dead letters may fill the state up to this size, which leaves space for all other pending events. */
 const RETRIED_BYTES_MAX = 640 * 1024
@@ -97,8 +96,8 @@ function refusalOfErased(
 ): PerdureError | undefined {
   const erased = pending.find(({ offset }) => offset === event.offset)?.erased
   const publisher = publisherOf(event)
-  if (erased === undefined || publisher === undefined || auditKeyOf(publisher) !== erased) return undefined
-  return new StepFailedError(self, seq, EVENT_ERASED)
+  if (erased === undefined || (publisher !== undefined && auditKeyOf(publisher) !== erased)) return undefined
+  return new StepFailedError(self, seq, 'the actor of this event was erased')
 }
 
 /** The actor whose event a `REDELIVER` gives up; undefined if the log no longer had the event. */

@@ -94,7 +94,7 @@ test('a consumer that has read events before the erasure stores no copy of them 
   await consumer.stop()
   assert.deepEqual(seen, ['secret-running', 'public'])
   assert.deepEqual(filesWith(path, 'secret-'), [])
-  assert.match((await lettersOf(runtime))[0]!.error.message, /no longer stored/)
+  assert.deepEqual(await lettersOf(runtime), [])
   assertVerifies(runtime)
 })
 
