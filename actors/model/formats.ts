@@ -12,102 +12,135 @@
  * 4. Read it wherever it occurs, whatever the current format is.
  */
 
-/**
- * 1: what the first release reads.
- * 2: `JournalEntry.format` and `JournalEntry.patches`; `error.stack` of an entry; `Failure.retryAfterMs` and `Failure.ends`; `instance` in references,
- *    messages and timers; `Timer.position`; `isInOrder` of the operation `gone`.
- * 3: `place` in messages, timers and the operation `spawn`; `Task.deaths`, `Task.begunWith` and `begunWith` of the operation `attempt`;
- *    `link` of a start and of a record; the operation `cancel`; the task state `linked`; `ActorRecord.attributes`.
- * 4: the operations `reset`, `fork` and `upgrade`; a start at the address of a root that has ended.
- *    Actors of the built-in type `perdure:group`.
- *    `Commit.removals`.
- *    The task state `offered`, `Task.lease`, the operations `claim` and `unclaim`, and the requests `poll`, `report` and `queue` between members.
- *    The state of an agent without recorded steps, and its pages of messages (machines/agent/agent.ts).
- * 5: rows of a workflow's state that name their rules (machines/workflow/recorded-steps.ts), the events that it holds, and
- *    the steps whose actors it has asked to end. It waits for the clean-up of the items of an `each`.
- *    `cleansUp` of the operation `stop`; `Failure.isOfCleanUp`; `ActorRecord.successor`.
- *    `isCall` of a message, and the calls in a workflow's state; `cancel` with a reason; `isDetached` of a start; `Invocation.isStopping`;
- *    `argument` of an ask.
- *    `JournalEntry.error` of a step that ends its actor in an error.
- *    A store applies events that have a handler but no entry in its `schemas.events` (machines/store/store-logic.ts).
- *    A misspelled name in the input of `starts` or `asks` fails the invocation (runtime/engine/step/linked-actors.ts).
- *    The operation `watch` and `ActorRecord.watchers`; the state of a schedule with `runs` (runtime/features/schedules/schedule-step.ts).
- *    `Command.onlyIf`, the operation `retry`, the request `applyIf` between members, and `skipped` in the state of a batch.
- *    Events of a commit in several batches of the log (cluster/log/commit-log.ts).
- *    Requests to an owner with a type in their subject (cluster/client/owners.ts); reply subjects with the name of an inbox.
- *    Seeds of more than 32 bits in the rows of a workflow's state (machines/common/random.ts); values of `Math.random` and the global `crypto` that depend on the actor.
- *    Instances of users' classes (actors/codec/classes.ts). Older members keep them as they are, so they are written at once.
- *    `sentHash` of a start or message whose value a schema has changed (runtime/engine/step/parse-command.ts).
- *    References to blobs in values (actors/codec/blob.ts), the object store of blobs, and the request `blobs` between members.
- *    In an agent's state and pages (machines/agent/state.ts, messages.ts): the window, step records, providers' call ids, metadata, call options, data
- *    parts, compacted messages and files as large values; the activity `rewind`; `format` in the inputs of its activities; `finishReason` of its output.
- *    `MemberAbout.directory`, and the keys `cluster`, `recovery` and `empty.N` of the bucket of shards. Older members ignore them, so they are
- *    written at once.
- *    Keys and priorities in the messages between shards and the queue coordinator. An older coordinator ignores them and applies
- *    the limits of a key to its whole activity, so they are sent at once.
- *    Journals that a restore has rebuilt (journal/rebuild/), `PublishedEvent.originalId` and `moved` in a group's `SYNC`: only in a new directory or cluster.
- *    `readAt` and `missed` in the state of a consumer group.
- *    The request `transfer` to a member, and the keys `backup` and `restore` of the bucket of shards, which older members refuse or ignore.
- *    `fetchesHistories`, `isFetching` and the lists of shards in a member's replies to `shards` and `drain`, which older members ignore.
- *    `end` in the note of the longest journal, and the hash at the start of a recreated log (runtime/member/shards/replicated-log.ts), which older
- *    members ignore.
- *    Commits in the table `new_segment`, compressed segments and records (journal/sqlite/tables/segment-table.ts), and the short form
- *    of history pages: only in journals and checkpoints of schema 12.
- *    Patched records that hold the changes of their invocations and children (journal/segment/changed-lists.ts).
- *    A request `fork` without its restore point, which an older owner refuses unless it has the original actor.
- *    `ActorRecord.cancelled`; `worker` of the operation `claim` and of a failure. Older members ignore it in polls and grants.
- *    `Command.caller` and `Commit.audit` (audit.ts), and the request `audit` between members. Older members ignore the header `Perdure-Caller`
- *    and `caller` in requests, so those are sent at once.
- *    `isForEnd` in the request `follow`, which older members ignore.
- *    The requests `definition`, `system`, `doctor` and `timeline`, and the order `longest`, which older members refuse.
- *    Baggage in trace contexts (trace-context.ts).
- *    `DeadLetter.heldFor`, `Command.callerVersion` and `Command.heldAs`. Older members ignore the header `Perdure-Version` and the `previous`
- *    of a heartbeat, so those are sent at once.
- *    Queued steps in a workflow's state, and `JournalEntry.capacity`; recorded steps beyond `stateBytesMax`; its effects
- *    counted by kind. Digests in which a hash stands for long recorded steps, or for many children of a machine.
- *    `JournalEntry.policies`; `generation` of entries and records; outlines in the table `fingerprint` and under the keys `outline.*`
- *    of the bucket of shards, which older members ignore.
- *    The requests `problems`, `problemMembers`, `states` and `suggest`, which older members refuse. `prefix`, ages and `order` in `list` and `count`,
- *    whose responses have `format` to show that these were applied. `prefix`, ages and `problem` in the query of a batch.
- * 6: see `FORMAT_OF`.
- */
+/** The format that this release writes. */
 export const CURRENT_FORMAT = 6
 
-/** The format from which each feature may be written. */
+/**
+ * The format from which each feature may be written. What older members ignore, refuse or keep as it is needs no name here, and is written at once:
+ * a new header, request, key of a bucket, or instance of a user's class.
+ */
 export const FORMAT_OF = {
+  /** `JournalEntry.patches`. */
+  patches: 2,
+  /** `error.stack` of an entry. */
+  errorStacks: 2,
+  /** `Failure.retryAfterMs` and `Failure.ends`. */
+  failureHints: 2,
+  /** `instance` in references, messages and timers. */
+  instances: 2,
+  /** `Timer.position`. */
+  timerPositions: 2,
+  /** `isInOrder` of the operation `gone`. */
+  orderedLosses: 2,
+  /** The error in which an actor ends may exceed `stateBytesMax`. */
+  errorsBeyondStateLimit: 2,
+
+  /** `place` in messages, timers and the operation `spawn` (sort-key.ts). */
+  sortKeys: 3,
+  /** `Task.deaths`; `begunWith` of a task and of the operation `attempt`. */
+  taskDeaths: 3,
+  /** `link` of a start and of a record, the operation `cancel`, and the task state `linked`. */
+  links: 3,
+  /** `ActorRecord.attributes`. */
+  attributes: 3,
+
+  /** The operations `reset`, `fork` and `upgrade`. */
+  revisions: 4,
+  /** A start at the address of a root that has ended. It keeps the ids of the actor before it. */
+  reopening: 4,
+  /** Actors of the built-in type `perdure:group`. */
+  consumerGroups: 4,
+  /** `Commit.removals`. */
+  removals: 4,
+  /** The task state `offered`, `Task.lease`, the operations `claim` and `unclaim`, and the requests `poll`, `report` and `queue`. */
+  queues: 4,
+  /** The state of an agent without recorded steps, and its pages of messages (machines/agent/agent.ts). */
+  agentState: 4,
+
+  /** The rules 5 of a workflow's rows (machines/workflow/recorded-steps.ts): buffered events, and waiting for the actors that it ends. */
+  workflowRules: 5,
+  /** Queued steps of a workflow, `JournalEntry.capacity`, more effects in a step, and a workflow's effects counted by kind. */
+  queuedSteps: 5,
+  /** Recorded steps beyond `stateBytesMax`. */
+  longRecordedSteps: 5,
+  /** Digests in which a hash stands for long recorded steps, or for many children of a machine. */
+  summarizedDigests: 5,
+  /** Seeds of more than 32 bits (machines/common/random.ts): the values of `Math.random` and `crypto` depend on the actor. */
+  actorSeeds: 5,
+  /** `cleansUp` of the operation `stop`, and `Failure.isOfCleanUp`. */
+  cleanUps: 5,
+  /** `ActorRecord.successor`. */
+  successors: 5,
+  /** `isCall` of a message, and `cancel` with a reason. */
+  callsAndCancels: 5,
+  /** `ActorRecord.cancelled`. */
+  cancelReasons: 5,
+  /** `isDetached` of a start. */
+  detachedStarts: 5,
+  /** `argument` of an ask. */
+  askArguments: 5,
+  /** A misspelled name in the input of `starts` or `asks` fails the invocation. */
+  checkedInputNames: 5,
+  /** The operation `watch`, and `ActorRecord.watchers`. */
+  watchers: 5,
+  /** `JournalEntry.error` of a step that ends its actor in an error. */
+  endingErrors: 5,
+  /** The error in which an actor ends may exceed `recordBytesMax`. */
+  errorsBeyondRecordLimit: 5,
+  /** `JournalEntry.policies`. */
+  changedPolicies: 5,
+  /** `sentHash` of a start or message whose value a schema has changed. */
+  sentHashes: 5,
+  /** A store applies events that have a handler but no entry in its `schemas.events`. */
+  unlistedStoreEvents: 5,
+  /** In an agent's state and pages: the window, step records, metadata, data parts and files; `format` in the inputs of its activities. */
+  agentRecords: 5,
+  /** The state of a schedule with `runs`. */
+  scheduleRuns: 5,
+  /** `readAt` and `missed` in the state of a consumer group. */
+  missedEvents: 5,
+  /** `Command.onlyIf`, the operation `retry`, the request `applyIf`, and `skipped` in the state of a batch. */
+  conditions: 5,
+  /** `prefix`, ages and `problem` in the query of a batch. */
+  batchFilters: 5,
+  /** References to blobs in values (actors/codec/blob.ts), their object store, and the request `blobs`. */
+  blobs: 5,
+  /** Patched records that hold the changes of their invocations and children. */
+  listChanges: 5,
+  /** `worker` of the operation `claim` and of a failure. */
+  workerNames: 5,
+  /** `Command.caller` and `Commit.audit` (audit.ts). */
+  audit: 5,
+  /** Baggage in trace contexts. */
+  baggage: 5,
+  /** `DeadLetter.heldFor` and `Command.heldAs`. */
+  heldForCode: 5,
+  /** `Command.callerVersion`. */
+  callerVersions: 5,
+
   /** `Commit.ids` and `ActorRecord.hasOlderIds`; a child keeps the ids of the one before it at its address. */
   idIndex: 6,
-
   /**
    * Idempotency keys that are stored: `keyHashes` of entries and invocations, `Task.key`, and `key` of a token. The identity of a store
    * is written at once, since older members ignore it: a row of the table `fingerprint`, the key `store` of the bucket of shards.
    */
   storedKeys: 6,
-
   /** The rules 6 of a workflow's rows: hashes of the inputs of its steps, the key of a fork's original, and no step that is yielded twice. */
   inputHashes: 6,
-
   /** `JournalEntry.unreceived`. */
   unreceivedEvents: 6,
-
   /** Upgrades of workflows by replay, and at `continueAsNew`: `JournalEntry.upgrade`; `isReplayed` and `reparsed` of the operation. */
   workflowUpgrades: 6,
-
   /** A store applies the events that were sent to it with a delay. */
   delayedStoreEvents: 6,
-
   /** A hash of the effects in the digest of every entry (runtime/engine/step/entry-digest.ts). */
   effectHashes: 6,
-
   /** `ref.send()` within the step of a machine, as in `assign`. A custom action sends plain messages, in any format. */
   sendsOfActions: 6,
-
   /** Erasure of the dead letters of consumer groups. */
   erasedLetters: 6,
-
   /** `end` of a reset, the operations `prepareResume` and `resume`, `ActorRecord.resumePoint` and `Task.resumes` (resumption.ts). */
   resume: 6,
-
   /** `ActorRecord.undelivered`. The id of an event that a failed actor does not handle is not remembered. */
   undeliveredCommands: 6,
 } as const

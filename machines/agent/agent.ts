@@ -4,7 +4,7 @@ import { createMachine } from 'xstate'
 import { InvalidEventError } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { type Behavior, behavior, type Migration } from '../../actors/model/definition.js'
-import { mayUse } from '../../actors/model/formats.js'
+import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type {
   ActivityCall,
   ActorLogic,
@@ -184,7 +184,7 @@ class AgentActorLogic implements Logic {
   }
 
   initial(input: unknown, context: StepContext): Step<WorkflowState> {
-    if (!mayUse(context, 4)) {
+    if (!mayUse(context, FORMAT_OF.agentState)) {
       if (input && this.#rules.actors === undefined) return this.#workflow.initial(input, context)
       throw new Error(
         'cannot start a conversation or an agent with actors: they need format 4. Upgrade all members of the cluster first',

@@ -9,7 +9,7 @@ import { encode, encodedLength } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { mayUse } from '../../actors/model/formats.js'
+import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type { Effect, StepContext, Stimulus } from '../../actors/model/logic.js'
 import type { WorkflowData } from '../workflow/workflow-data.js'
 import { callerOf } from './call-ids.js'
@@ -81,7 +81,7 @@ export class Transition {
     this.#context = context
     this.#before = before
     this.#data = { ...before, ...(before.answer && { answer: { ...before.answer } }) }
-    this.#isFormat5 = mayUse(context, 5)
+    this.#isFormat5 = mayUse(context, FORMAT_OF.agentRecords)
     this.#calls = new OpenCalls(rules, this.#data, this.effects, this.#isFormat5)
   }
 

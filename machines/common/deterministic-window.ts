@@ -8,7 +8,7 @@
  * throw. Windows may be nested. Inside a window time stands still at `at`; `performance.now` returns `at` too, so only its
  * differences are meaningful.
  */
-import type { FormatGate } from '../../actors/model/formats.js'
+import { FORMAT_OF, type FormatGate } from '../../actors/model/formats.js'
 import { NativeDate } from '../../actors/util/realm.js'
 import { wrapPlatformSources } from './platform-sources.js'
 import {
@@ -148,7 +148,8 @@ function nextIdBits(): RandomBits | undefined {
   const next = nextBits()
   if (next === undefined) return undefined
   const { seed, at, formats } = current!
-  const own = actor !== undefined && formats?.mayUse(5) === true ? seedWithActor(seed, actor) : seed
+  const own =
+    actor !== undefined && formats?.mayUse(FORMAT_OF.actorSeeds) === true ? seedWithActor(seed, actor) : seed
   if (!hasActor(own)) return next
   const mask = secondRandomBits(seedAfter(own, 1 << 30), at)
   return () => (next() ^ mask()) >>> 0
@@ -157,7 +158,9 @@ function nextIdBits(): RandomBits | undefined {
 /** Whether the values depend on the actor, as they do from format 5 on. A workflow's seed contains its actor already. */
 function isPerActor(): boolean {
   if (current === undefined) return false
-  return hasActor(current.seed) || (actor !== undefined && current.formats?.mayUse(5) === true)
+  return (
+    hasActor(current.seed) || (actor !== undefined && current.formats?.mayUse(FORMAT_OF.actorSeeds) === true)
+  )
 }
 
 function random(): number {

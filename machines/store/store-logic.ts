@@ -45,7 +45,8 @@ export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState>
   function apply(state: StoreState, event: ActorEvent, context: StepContext) {
     const isListed = listed.has(event.type)
     // Before format 5 an event without a schema was not applied.
-    if (!isListed && !mayUse(context, 5)) return { state, effects: [], handled: false }
+    if (!isListed && !mayUse(context, FORMAT_OF.unlistedStoreEvents))
+      return { state, effects: [], handled: false }
     const [next, effects] = runDeterministically(
       context,
       () => instance.transition(state as never, event as never),

@@ -474,7 +474,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const isLarge = hasLongLists || recorded.length >= LONG_RECORDED_BYTES_MIN
     // As values, so that a hash can ignore stack frames in the input of `continueAsNew`.
     const steps = () => (mayUse({ formats }, FORMAT_OF.effectHashes) ? recorded.read() : recorded.bytes)
-    if (!isLarge || formats?.mayUse(5) !== true)
+    if (!isLarge || formats?.mayUse(FORMAT_OF.summarizedDigests) !== true)
       return [steps(), data instanceof LongData ? data.plain : data]
     // Each pending step and each event becomes a recorded step, where the hash covers it.
     const { status, receives, context, ending, calls, output, error } = data
@@ -526,7 +526,11 @@ function pass(body: Body, input: BodyInput): void {
 }
 
 function firstProgress(context: StepContext): Progress {
-  const rules = mayUse(context, FORMAT_OF.inputHashes) ? FORMAT_OF.inputHashes : mayUse(context, 5) ? 5 : 1
+  const rules = mayUse(context, FORMAT_OF.inputHashes)
+    ? FORMAT_OF.inputHashes
+    : mayUse(context, FORMAT_OF.workflowRules)
+      ? FORMAT_OF.workflowRules
+      : 1
   return {
     rules,
     capacity: rules > 1 ? context.formats?.capacity?.() : undefined,

@@ -11,7 +11,7 @@ import {
   type InstanceId,
   parentOf,
 } from '../../../actors/model/address.js'
-import { mayUse } from '../../../actors/model/formats.js'
+import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type { StepContext } from '../../../actors/model/logic.js'
 import { ownInstance } from '../../../actors/model/record.js'
 import { Reference } from '../../../actors/model/reference.js'
@@ -75,7 +75,9 @@ function parentReference(context: StepContext): Reference | undefined {
 }
 
 function instanceOf(context: StepContext, incarnation: number | undefined): InstanceId | undefined {
-  return incarnation !== undefined && mayUse(context, 2) ? ownInstance(incarnation) : undefined
+  return incarnation !== undefined && mayUse(context, FORMAT_OF.instances)
+    ? ownInstance(incarnation)
+    : undefined
 }
 
 /** A child of the machine, with the id that the machine uses. */

@@ -5,7 +5,7 @@
 
 import { setOwn } from '../../../actors/codec/special.js'
 import type { Address, InstanceId } from '../../../actors/model/address.js'
-import { mayUse } from '../../../actors/model/formats.js'
+import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type { StepContext } from '../../../actors/model/logic.js'
 import { childInstance } from '../../../actors/model/record.js'
 import { ChildReference, replaceReferences } from './references.js'
@@ -51,9 +51,9 @@ export function spawnEpochs(
   if (incarnation === undefined || epoch === undefined) return undefined
   if (!recorded.some(each => each.kind === 'spawn')) return undefined
   if (!hasChild(recorded, isTask) && isKnownByName(recorded)) return undefined
-  if (!mayUse(context, 2)) return undefined
+  if (!mayUse(context, FORMAT_OF.instances)) return undefined
   const actors = recorded.flatMap(each => (each.kind === 'spawn' ? [each.actor] : []))
-  return new SpawnEpochs(new SpawnList(actors), incarnation, epoch, () => mayUse(context, 3))
+  return new SpawnEpochs(new SpawnList(actors), incarnation, epoch, () => mayUse(context, FORMAT_OF.sortKeys))
 }
 
 const unnumbered: InstanceOf = () => undefined

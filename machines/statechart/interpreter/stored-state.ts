@@ -9,7 +9,7 @@ import * as codec from '../../../actors/codec/codec.js'
 import { NO_HEAD, SplitBytes } from '../../../actors/codec/split-bytes.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type Address, childIdOf, parentOf } from '../../../actors/model/address.js'
-import type { FormatGate } from '../../../actors/model/formats.js'
+import { FORMAT_OF, type FormatGate } from '../../../actors/model/formats.js'
 import { Reference } from '../../../actors/model/reference.js'
 import { normalizeConfiguration } from './configuration.js'
 import { ChildReference, replaceReferences } from './references.js'
@@ -234,7 +234,10 @@ export function canonicalSnapshot(snapshot: OpenSnapshot, formats?: FormatGate):
     status,
     output,
     error,
-    children: summary !== undefined && formats!.mayUse(5) ? summary : sourcesOf(snapshot.children),
+    children:
+      summary !== undefined && formats!.mayUse(FORMAT_OF.summarizedDigests)
+        ? summary
+        : sourcesOf(snapshot.children),
     history: isEmpty(historyValue) ? nothing : sorted(historyOf(snapshot)),
   }
 }

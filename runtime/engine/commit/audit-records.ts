@@ -6,9 +6,6 @@ import { CALLER_REASON_CHARS_MAX, type Caller } from '../../../actors/model/call
 import type { Command, Operation } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
 
-/** The format with which commands have callers and commits have audit records. */
-export const AUDIT_FORMAT = 5
-
 const PROGRAM: Caller = { via: 'program' }
 const DETAIL_CHARS_MAX = 200
 

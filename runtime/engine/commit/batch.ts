@@ -18,6 +18,7 @@ import type {
   PublishedEvent,
   RecordChange,
 } from '../../../actors/model/commit.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { IdMap } from '../../../actors/model/id-map.js'
 import { areLong, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
@@ -37,7 +38,7 @@ import { callerVersionFor, implicitStartFor, NotStarted } from '../step/create-a
 import type { Act } from '../step/draft.js'
 import { indexedIdsOf, olderIdsIn, repetition } from '../step/recent-commands.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
-import { AUDIT_FORMAT, auditRecordOf, isSameRetry, withoutCaller } from './audit-records.js'
+import { auditRecordOf, isSameRetry, withoutCaller } from './audit-records.js'
 import { unmetCondition, withoutCondition } from './conditions.js'
 import {
   awaitingToken,
@@ -181,7 +182,7 @@ export class Batch {
   /** Holds the command if its actor's code is missing, or earlier ones wait for that. Returns false if it is to be stepped. */
   holds(command: Command, delivery: Delivery | undefined): boolean {
     const { heldForCode, format, position, now: at } = this.#deps
-    if (heldForCode?.isActive !== true || format < 5) return false
+    if (heldForCode?.isActive !== true || format < FORMAT_OF.heldForCode) return false
     const target = () => this.#targetOf(command.target)
     const hold = heldForCode.hold(command, delivery, target, { position: position + this.entries.length, at })
     if (hold === undefined) return false
@@ -321,7 +322,8 @@ export class Batch {
   /** The owner of the other shard may start actors on another version. */
   #withCallerVersion(command: Command): Command {
     const { bindings, deploy, format } = this.#deps
-    const callerVersion = deploy && format >= 5 ? callerVersionFor(command, bindings, deploy) : undefined
+    const callerVersion =
+      deploy && format >= FORMAT_OF.callerVersions ? callerVersionFor(command, bindings, deploy) : undefined
     return callerVersion === undefined ? command : { callerVersion, ...command }
   }
 
@@ -393,7 +395,8 @@ export class Batch {
   /** Notifies the observer, which may return a modified command. */
   #announce(given: Command): Command {
     const { observer, format } = this.#deps
-    const command = observer?.isTracing === true && format >= 5 ? given : droppingBaggage(given)
+    const command =
+      observer?.isTracing === true && format >= FORMAT_OF.baggage ? given : droppingBaggage(given)
     return observer === undefined ? command : observer.stepping(command, this.#before(command.target))
   }
 
@@ -564,13 +567,13 @@ export class Batch {
   }
 
   #inFormat(command: Command): Command {
-    return this.#deps.format < AUDIT_FORMAT ? withoutCaller(command) : command
+    return this.#deps.format < FORMAT_OF.audit ? withoutCaller(command) : command
   }
 
   /** Adds the command to the audit log, if it belongs there. */
   #record(command: Command, seq?: number): void {
     const record = auditRecordOf(command, this.#deps.now, seq)
-    if (record === undefined || this.#deps.format < AUDIT_FORMAT) return
+    if (record === undefined || this.#deps.format < FORMAT_OF.audit) return
     if (!isSameRetry(this.#audit.at(-1), record)) this.#audit.push(record)
   }
 
@@ -631,7 +634,7 @@ export class Batch {
     const { record } = instance
     const change = { record, index: indexOf(instance), persistSnapshot: this.#snapshots.has(record.address) }
     const before = this.predecessors.get(record.address)?.record
-    return before === undefined || this.#deps.format < 5 ? change : { before, ...change }
+    return before === undefined || this.#deps.format < FORMAT_OF.listChanges ? change : { before, ...change }
   }
 }
 

@@ -4,9 +4,11 @@
  *
  * Invariant: commands carried over to the next batch are not measured again.
  */
+
 import { encodedLength } from '../../../actors/codec/codec.js'
 import { idOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { Queue } from '../../util/queue.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
@@ -82,7 +84,8 @@ export function partitionPending({
   format,
 }: Pick<ShardHostOptions, 'journal' | 'bindings' | 'logger' | 'deploy' | 'format'>): PartitionedPending {
   // A member holds them when they are stepped (held-for-code.ts).
-  if (deploy !== undefined && (format?.() ?? 5) >= 5) return { pending: journal.pending(), held: [] }
+  if (deploy !== undefined && (format?.() ?? CURRENT_FORMAT) >= FORMAT_OF.heldForCode)
+    return { pending: journal.pending(), held: [] }
   const pending: Command[] = []
   const held: Command[] = []
   for (const command of journal.pending())

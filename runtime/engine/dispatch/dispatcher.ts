@@ -11,6 +11,7 @@ import { errorOf } from '../../../actors/errors/wire-error.js'
 import { type Limits, recordIdsMax } from '../../../actors/limits/limits.js'
 import { type Address, identityOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { LogLine } from '../../../actors/model/logic.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
@@ -266,7 +267,7 @@ export function createDispatch(
     logger,
     hooks,
     began: onAttempt,
-    member: () => ((options.format?.() ?? 0) >= 5 ? options.member : undefined),
+    member: () => ((options.format?.() ?? 0) >= FORMAT_OF.workerNames ? options.member : undefined),
     observer,
   })
   const dispatcher = new Dispatcher({

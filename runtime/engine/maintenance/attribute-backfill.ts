@@ -9,7 +9,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Address } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
 import type { Behavior } from '../../../actors/model/definition.js'
-import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { AttributeIndexProgress, ListedActor } from '../../../actors/ports/journal.js'
 import { runDeterministically } from '../../../machines/index.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
@@ -26,8 +26,6 @@ const ACTORS = 64
 const PAUSE_MS = 5
 /** Longest interval between checks whether the backfill can start. */
 const WAIT_MS_MAX = 60_000
-/** The first format in which steps record attributes. */
-const FORMAT = 3
 
 export class AttributeBackfill {
   readonly #deps: BackfillDeps
@@ -73,7 +71,7 @@ export class AttributeBackfill {
     if (behavior === undefined) return
     const { journal, format = () => CURRENT_FORMAT } = this.#deps
     const { since } = journal.backlog()
-    if (format() < FORMAT || (since !== undefined && since <= this.#since)) {
+    if (format() < FORMAT_OF.attributes || (since !== undefined && since <= this.#since)) {
       this.#waitMs = Math.min(WAIT_MS_MAX, 2 * this.#waitMs)
       return this.#later(this.#waitMs)
     }

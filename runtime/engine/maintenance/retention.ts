@@ -10,18 +10,16 @@ import { UnavailableError } from '../../../actors/errors/errors.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import type { Commit, Removals } from '../../../actors/model/commit.js'
-import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { warnOnce } from '../../../actors/options/option-names.js'
 import type { EndedActor } from '../../../actors/ports/journal.js'
 import type { ActorCache } from '../commit/actor-cache.js'
-import { AUDIT_FORMAT, erasureRecord } from '../commit/audit-records.js'
+import { erasureRecord } from '../commit/audit-records.js'
 import type { Batch } from '../commit/batch.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { HistoryPruner } from './history-pruner.js'
 
-/** The format with which commits have removals. */
-const FORMAT = 4
 /** Time between two batches of removals while more actors have expired, and between two sweeps while actors keep expiring. */
 const BATCH_MS = 5
 const BUSY_SWEEP_MS = 250
@@ -158,7 +156,7 @@ export class Retention {
       return undefined
     }
     const removals = { roots, bases, isErasure }
-    if (erased.length === 0 || this.#format < AUDIT_FORMAT) return { removals }
+    if (erased.length === 0 || this.#format < FORMAT_OF.audit) return { removals }
     const erasures = erased.map(({ root, caller }) => erasureRecord(root, caller, at))
     return { removals, audit: [...audit, ...erasures] }
   }
@@ -196,7 +194,7 @@ export class Retention {
   }
 
   get #mayRemove(): boolean {
-    return this.#format >= FORMAT
+    return this.#format >= FORMAT_OF.removals
   }
 
   get #format(): number {

@@ -57,7 +57,7 @@ export function applyCommand(
   if (repeated !== undefined) return repeated
   if (isResumption(command)) return applyResumption(before, command, deps)
   if (isRevision(command)) return applyRevision(before, command, deps)
-  if (before !== undefined && deps.format >= 5 && isForSuccessor(before.record, command))
+  if (before !== undefined && deps.format >= FORMAT_OF.successors && isForSuccessor(before.record, command))
     return holdCommand(before, command, deps)
   const of = subject(before, command, deps)
   if ('kind' in of) return of
@@ -114,14 +114,14 @@ export function applyCommand(
 function refusalIn(draft: Draft, command: Command): PerdureError | undefined {
   const { address, binding } = draft
   const isCall = command.kind === 'message' && command.isCall === true
-  if ((isCall || isExternalCancel(command)) && !draft.mayUse(5))
+  if ((isCall || isExternalCancel(command)) && !draft.mayUse(FORMAT_OF.callsAndCancels))
     return new UnavailableError(
       `'${isCall ? 'call' : 'cancel'}' is unavailable until all members of the cluster are upgraded`,
       address,
       false,
     )
   const newer = command.kind === 'start' ? binding.behavior.newerInput?.(command.input) : undefined
-  if (newer !== undefined && !draft.mayUse(5))
+  if (newer !== undefined && !draft.mayUse(FORMAT_OF.batchFilters))
     return new UnavailableError(
       `'${newer}' is unavailable until all members of the cluster are upgraded`,
       address,
@@ -168,7 +168,7 @@ function applyRevision(
   try {
     const revised = revise(before, command, deps)
     if (revised === undefined) return { kind: 'existing' }
-    revised.draft.mayUse(4)
+    revised.draft.mayUse(FORMAT_OF.revisions)
     complete(revised.draft, deps)
     return applied(before, revised.draft, revised.recorded, true)
   } catch (error) {
@@ -354,7 +354,7 @@ function isCurrent(instance: ActorInstance, command: Command, { isReplay }: Step
 function perform(draft: Draft, command: Command): void {
   switch (command.kind) {
     case 'start':
-      if (command.isDetached === true && draft.mayUse(5))
+      if (command.isDetached === true && draft.mayUse(FORMAT_OF.detachedStarts))
         sendResult(draft, command.link!, { status: 'done', output: undefined })
       return applyEffects(draft, draft.begin(command.input))
     case 'message':
@@ -432,7 +432,7 @@ function applied(
     draft.status === 'error' && (before?.record.status !== 'error' || isRetryOf(command))
       ? endingError(draft, command)
       : undefined
-  if (endedIn !== undefined && draft.mayUse(5)) entry.error = endedIn
+  if (endedIn !== undefined && draft.mayUse(FORMAT_OF.endingErrors)) entry.error = endedIn
   const unreceivedCount = before === undefined ? 0 : reportUnreceived(before.record, draft, entry)
   return {
     kind: 'applied',

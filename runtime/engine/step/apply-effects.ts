@@ -50,7 +50,7 @@ function fitByKind(draft: Draft, effects: readonly Effect[]): boolean {
   if (draft.binding.logic.cancel === undefined) return false
   const starts = effects.filter(({ type }) => type === 'invoke' || type === 'spawn')
   const sent = effects.filter(({ type }) => type === 'send' || type === 'publish')
-  return Math.max(starts.length, sent.length) <= draft.effectsMax && draft.mayUse(5)
+  return Math.max(starts.length, sent.length) <= draft.effectsMax && draft.mayUse(FORMAT_OF.queuedSteps)
 }
 
 /**
@@ -66,7 +66,7 @@ function sortKeyOfStep(draft: Draft, effects: readonly Effect[]): TimerSortKey |
   if (sent === -1) return undefined
   const timer = effects.findLastIndex(effect => effect.type === 'timer')
   if (timer === -1 || (timer < sent && !draft.isStartEntry)) return undefined
-  return draft.mayUse(3) ? [draft.position] : undefined
+  return draft.mayUse(FORMAT_OF.sortKeys) ? [draft.position] : undefined
 }
 
 /** @param place sort key of the effect, if the position of the entry does not suffice */
@@ -195,7 +195,7 @@ function inputsOf(draft: Draft, id: string, input: unknown): readonly unknown[] 
 export function startState(source: TaskSource, draft: Draft): 'ready' | 'offered' | 'asked' | 'linked' {
   if (source.kind === 'start') return 'linked'
   if (source.kind === 'ask') return 'asked'
-  return isQueued(source.policy) && draft.mayUse(4) ? 'offered' : 'ready'
+  return isQueued(source.policy) && draft.mayUse(FORMAT_OF.queues) ? 'offered' : 'ready'
 }
 
 /** Sends the event of an ask, or starts an actor. An activity needs neither: it is dispatched from the record. */
@@ -208,7 +208,7 @@ export function beginTask(draft: Draft, invocation: Invocation, index: number, s
     const { key, event } = question(task.input)
     assertNames(draft, QUESTION_NAMES, task.input)
     const { argument } = task.input as Question<ActorEvent>
-    const hasArgument = argument !== undefined && draft.mayUse(5)
+    const hasArgument = argument !== undefined && draft.mayUse(FORMAT_OF.askArguments)
     draft.send({
       kind: 'message',
       commandId: draft.mintCommandId(),
@@ -304,7 +304,9 @@ function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
   sendOperation(
     draft,
     id,
-    cleansUp && draft.mayUse(5) ? { type: 'stop', epoch, cleansUp } : { type: 'stop', epoch },
+    cleansUp && draft.mayUse(FORMAT_OF.cleanUps)
+      ? { type: 'stop', epoch, cleansUp }
+      : { type: 'stop', epoch },
   )
 }
 
@@ -360,7 +362,7 @@ function setTimer(
   }
   if (effect.instance !== undefined) timer.instance = effect.instance
   if (place !== undefined) timer.place = place
-  else if (draft.mayUse(2)) timer.position = draft.position
+  else if (draft.mayUse(FORMAT_OF.timerPositions)) timer.position = draft.position
   draft.timers = [...draft.timers, timer]
 }
 
@@ -397,7 +399,8 @@ function reportOutcome(draft: Draft): void {
   const report = (outcome: Outcome) => sendResult(draft, token, outcome, draft.at)
   if (draft.status === 'done') report({ status: 'done', output: draft.stored('its output', snapshot.output) })
   else if (draft.status === 'error') {
-    const isOfCleanUp = draft.binding.logic.isCancelled?.(draft.state) === true && draft.mayUse(5)
+    const isOfCleanUp =
+      draft.binding.logic.isCancelled?.(draft.state) === true && draft.mayUse(FORMAT_OF.cleanUps)
     report({
       status: 'error',
       error: toErrorValue(snapshot.error),

@@ -10,6 +10,7 @@ import type {
   Operation,
   RecoverOperation,
 } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { invocationIn, itemsOf, partsOf, taskAt, withItem } from '../../../actors/model/large-record.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
@@ -142,7 +143,7 @@ export function applyOperation(draft: Draft, order: Operation): void {
       for (const invocation of draft.invocations)
         loseAttempts(draft, invocation, (task, policy) => {
           if (!isSame(task.away, order.at)) return task
-          const isRepeated = order.isInOrder === true && !policy.once && draft.mayUse(2)
+          const isRepeated = order.isInOrder === true && !policy.once && draft.mayUse(FORMAT_OF.orderedLosses)
           return isRepeated ? returnToOwner(task) : lostTask(task, policy, draft)
         })
       return
@@ -217,7 +218,7 @@ function terminate(draft: Draft, reason: string, cleansUp: boolean): void {
 
 function cancel(draft: Draft, order: Extract<Operation, { type: 'cancel' }>): void {
   const reason = 'reason' in order ? order.reason : `cancelled by ${order.token.actor}, which started it`
-  if (draft.mayUse(5)) draft.cancelled ??= reason
+  if (draft.mayUse(FORMAT_OF.cancelReasons)) draft.cancelled ??= reason
   if (!cleanUp(draft)) terminate(draft, reason, true)
 }
 

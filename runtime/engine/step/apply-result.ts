@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import {
   type ById,
   firstQueued,
@@ -73,7 +74,7 @@ const EMPTY: Task = { input: undefined, attempt: 1, state: 'done' }
 
 export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning {
   const { token, outcome } = command
-  if (outcome.status === 'error' && outcome.ends !== undefined && draft.mayUse(2))
+  if (outcome.status === 'error' && outcome.ends !== undefined && draft.mayUse(FORMAT_OF.failureHints))
     return endAll(draft, token, outcome)
   const child = itemIn(draft.children, token.id)
   if (child?.epoch === token.epoch) {
@@ -119,7 +120,8 @@ function retry(draft: Draft, invocation: Invocation, index: number, failure: Fai
   const { retryAfterMs = 0 } = failure
   const key = `${draft.address}.${draft.incarnation}.${invocation.epoch}.${index}`
   const waitMs = backoffMs(of.policy, key, task.attempt)
-  const dueAt = draft.at + (retryAfterMs > waitMs && draft.mayUse(2) ? retryAfterMs : waitMs)
+  const dueAt =
+    draft.at + (retryAfterMs > waitMs && draft.mayUse(FORMAT_OF.failureHints) ? retryAfterMs : waitMs)
   if (dueAt >= invocation.deadlineAt) return false
   const { error, heartbeat = task.heartbeat } = failure
   const next: Task = { ...task, attempt: task.attempt + 1, state: 'waiting', dueAt, error }

@@ -10,6 +10,7 @@ import {
 } from '../../../actors/errors/errors.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { OperatorCommand } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { type ActorRecord, childInstance, type Invocation, type Task } from '../../../actors/model/record.js'
 import {
   type RestorePoint,
@@ -40,7 +41,7 @@ export function revise(
   deps: StepDeps,
 ): Revised | undefined {
   const { order, target, trace } = command
-  if (deps.format < 4)
+  if (deps.format < FORMAT_OF.revisions)
     throw new UnavailableError(
       `'${order.type}' needs a newer Perdure on every member of the cluster`,
       target,

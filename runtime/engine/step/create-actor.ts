@@ -8,6 +8,7 @@ import { NotStartedError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
 import type { Command, OperatorCommand, StartCommand } from '../../../actors/model/command.js'
 import { implicitStartIdOf } from '../../../actors/model/command-id.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
@@ -107,7 +108,7 @@ export function mayReopen(
   { address, status, child }: ActorRecord,
   { bindings, format }: Pick<StepDeps, 'bindings' | 'format'>,
 ): boolean {
-  if (status === 'active' || child !== undefined || format < 4) return false
+  if (status === 'active' || child !== undefined || format < FORMAT_OF.reopening) return false
   const { reopen } = bindings.current(typeOf(address))
   return reopen === 'ended' || (reopen === 'failed' && status !== 'done')
 }

@@ -12,7 +12,7 @@ import { type Address, parentOf } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
 import type { ActorEvent, Command, InvocationToken } from '../../../actors/model/command.js'
 import type { JournalEntry, PublishedEvent, RestartUpgrade } from '../../../actors/model/commit.js'
-import { type Capacity, FIRST_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
+import { type Capacity, FIRST_FORMAT, FORMAT_OF, type FormatGate } from '../../../actors/model/formats.js'
 import {
   areShared,
   type ById,
@@ -249,7 +249,7 @@ export class Draft implements FormatGate {
   /** A workflow, the logic that has `cancel`, runs again from recorded seeds, also in a fork. So its seed names the actor. */
   get #seed(): number {
     const seed = seedOf(this.incarnation, this.seq)
-    return this.binding.logic.cancel !== undefined && this.mayUse(5)
+    return this.binding.logic.cancel !== undefined && this.mayUse(FORMAT_OF.actorSeeds)
       ? seedWithActor(seed, this.address)
       : seed
   }
@@ -260,7 +260,9 @@ export class Draft implements FormatGate {
 
   get effectsMax(): number {
     const { stepEffectsMax, format4StepEffectsMax } = this.limits
-    return this.#format > 4 ? stepEffectsMax : Math.min(stepEffectsMax, format4StepEffectsMax)
+    return this.#format >= FORMAT_OF.queuedSteps
+      ? stepEffectsMax
+      : Math.min(stepEffectsMax, format4StepEffectsMax)
   }
 
   mayUse(format: number): boolean {
@@ -271,7 +273,7 @@ export class Draft implements FormatGate {
 
   adoptsChange(change: string): boolean {
     if (this.#recordedPatches?.includes(change) === false) return false
-    if (this.mayUse(2)) this.#patches = appended(this.#patches, change)
+    if (this.mayUse(FORMAT_OF.patches)) this.#patches = appended(this.#patches, change)
     return true
   }
 
@@ -301,7 +303,7 @@ export class Draft implements FormatGate {
     const read = changed && fields.filter(field => changed.fields.includes(field))
     if (changed === undefined || !read?.length) return source
     // Older members could not replay the new values.
-    if (!this.mayUse(5)) return withValues(source, changed.original)
+    if (!this.mayUse(FORMAT_OF.changedPolicies)) return withValues(source, changed.original)
     this.#policies = { ...this.#policies, [src]: { ...this.#policies?.[src], ...pickValues(source, read) } }
     return source
   }
@@ -383,10 +385,15 @@ export class Draft implements FormatGate {
     const { bytes } = this
     const { stateBytesMax } = this.limits
     const exempt =
-      bytes instanceof SplitBytes && bytes.head.length > 0 && this.mayUse(5) ? bytes.head.length : 0
+      bytes instanceof SplitBytes && bytes.head.length > 0 && this.mayUse(FORMAT_OF.longRecordedSteps)
+        ? bytes.head.length
+        : 0
     if (lengthMaxOf(bytes) - exempt <= stateBytesMax) return
     const length = bytes.length - exempt
-    if (length > stateBytesMax && length > stateBytesMax + this.#errorBytesMax(2))
+    if (
+      length > stateBytesMax &&
+      length > stateBytesMax + this.#errorBytesMax(FORMAT_OF.errorsBeyondStateLimit)
+    )
       throw new ValueTooLargeError(this.address, 'its state', length, stateBytesMax)
   }
 
@@ -441,7 +448,11 @@ export class Draft implements FormatGate {
       invocations,
       ...defined({ quarantine, successor, undelivered }),
     })
-    if (this.#weight <= recordBytesMax || this.#weight <= recordBytesMax + this.#errorBytesMax(5)) return
+    if (
+      this.#weight <= recordBytesMax ||
+      this.#weight <= recordBytesMax + this.#errorBytesMax(FORMAT_OF.errorsBeyondRecordLimit)
+    )
+      return
     const isMostlyRecorded = state instanceof SplitBytes && 2 * state.head.length > this.#weight
     const advice = isMostlyRecorded ? 'call continueAsNew to drop the recorded steps' : undefined
     throw new ValueTooLargeError(this.address, 'its record', this.#weight, recordBytesMax, advice)
@@ -471,7 +482,7 @@ export class Draft implements FormatGate {
     if (attributes === undefined) this.#attributes = undefined
     if (attributes === undefined || this.child !== undefined) return
     const isSame = this.#before !== undefined && partsOf(this.#before.record).state === this.bytes
-    if ((isSame && this.#attributes !== undefined) || !this.mayUse(3)) return
+    if ((isSame && this.#attributes !== undefined) || !this.mayUse(FORMAT_OF.attributes)) return
     try {
       // The function may change its argument, so it gets a copy of the state.
       const snapshot = logic.snapshot(logic.decode(withoutRecordedSteps(this.bytes)))

@@ -3,6 +3,7 @@
 import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors.js'
 import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import type { DeadLetter } from '../../../actors/model/commit.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { isWorkflowMistake } from '../../../machines/index.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
@@ -38,7 +39,7 @@ export function failed(
     sendResult(draft, command.ask.replyTo, { status: 'error', error: asStepFailed(error), retry: false })
   if (command.kind === 'result') followWithError(draft, command, error)
   const { address, seq, position } = draft
-  const recordedError = draft.mayUse(2) ? thrown : error
+  const recordedError = draft.mayUse(FORMAT_OF.errorStacks) ? thrown : error
   const entry = draft.withFormat({
     address,
     seq,

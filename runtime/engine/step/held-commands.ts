@@ -79,7 +79,8 @@ export function hold(before: ActorInstance, command: Command, at: number, deps: 
   const draft = new Draft(before, { ...deps, at, trace: command.trace })
   const { attempts: _, ...kept } = command
   const { quarantine, successor = [], undelivered = [] } = before.record
-  if (isForSuccessor(before.record, command) && draft.mayUse(5)) draft.successor = [...successor, kept]
+  if (isForSuccessor(before.record, command) && draft.mayUse(FORMAT_OF.successors))
+    draft.successor = [...successor, kept]
   else if (quarantine !== undefined) draft.quarantine = { ...quarantine, held: [...quarantine.held, kept] }
   else if (draft.mayUse(FORMAT_OF.undeliveredCommands)) draft.undelivered = [...undelivered, kept]
   draft.addSize(kept)

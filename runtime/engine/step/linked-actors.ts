@@ -9,6 +9,7 @@
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
 import type { InvocationToken } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { invocationIn, taskAt } from '../../../actors/model/large-record.js'
 import type { StartSource } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
@@ -48,7 +49,7 @@ export function startLinked(
     if (isDetached && (task.input as Start<unknown>).cancel !== undefined)
       throw new TypeError('cancel: not allowed with { wait: false }, since such an actor is never cancelled')
     const target = addressOf(actorType, key)
-    if (!draft.mayUse(isDetached ? 5 : 3)) {
+    if (!draft.mayUse(isDetached ? FORMAT_OF.detachedStarts : FORMAT_OF.links)) {
       replaceTask(draft, invocation, index, { ...task, state: 'waiting', dueAt: draft.at + FORMAT_WAIT_MS })
       return
     }
@@ -96,12 +97,12 @@ const START_NAMES = new OptionNames<Start<unknown>>('the input of starts', {
 /** Before format 5 wrong names in the input of a start or an ask were ignored. @throws TypeError */
 export function assertNames(draft: Draft, names: OptionNames<never>, input: unknown): void {
   const problem = names.problem(input)
-  if (problem !== undefined && draft.mayUse(5)) throw new TypeError(problem.message)
+  if (problem !== undefined && draft.mayUse(FORMAT_OF.checkedInputNames)) throw new TypeError(problem.message)
 }
 
 /** An actor watches with one invocation at a time, so its newest token replaces the one before. */
 export function addWatcher(draft: Draft, token: InvocationToken): void {
-  draft.mayUse(5)
+  draft.mayUse(FORMAT_OF.watchers)
   draft.watchers = [...draft.watchers.filter(({ actor }) => actor !== token.actor), token]
 }
 

@@ -5,7 +5,7 @@
 
 import { isQueued } from '../../../actors/contract/queues.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
-import type { FormatGate } from '../../../actors/model/formats.js'
+import { FORMAT_OF, type FormatGate } from '../../../actors/model/formats.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
@@ -60,9 +60,9 @@ export function lostTask({ away: _, ...task }: Task, policy: ActivityPolicy, for
     : {
         ...task,
         attempt: task.attempt + 1,
-        state: isQueued(policy) && formats.mayUse(4) ? 'offered' : 'ready',
+        state: isQueued(policy) && formats.mayUse(FORMAT_OF.queues) ? 'offered' : 'ready',
       }
-  return formats.mayUse(3) ? { ...next, deaths: (task.deaths ?? 0) + 1 } : next
+  return formats.mayUse(FORMAT_OF.taskDeaths) ? { ...next, deaths: (task.deaths ?? 0) + 1 } : next
 }
 
 /** Removes the count of ended processes, since this attempt did not end one. */

@@ -84,7 +84,9 @@ function leftMsOf(draft: Draft, { commandId, at }: RecentCommand): number {
 /** The ids of an ended actor stay known to the next one at its address, so that a repeated start does not begin yet another. */
 export function inheritIds(draft: Draft, { recent, hasOlderIds }: ActorRecord): void {
   const isKept =
-    draft.child === undefined ? draft.mayUse(4) : recent.length > 0 && draft.mayUse(FORMAT_OF.idIndex)
+    draft.child === undefined
+      ? draft.mayUse(FORMAT_OF.reopening)
+      : recent.length > 0 && draft.mayUse(FORMAT_OF.idIndex)
   if (!isKept) return
   draft.recent = recent
   draft.hasOlderIds = hasOlderIds
@@ -174,7 +176,9 @@ export function withSentHash(parsed: Command, sent: Command, draft: Draft): Comm
   if (parsed === sent || sent.sender !== undefined || (parsed.kind !== 'start' && parsed.kind !== 'message'))
     return parsed
   const sentHash = commandHash(sent)
-  return sentHash !== commandHash(parsed) && draft.mayUse(5) ? { ...parsed, sentHash } : parsed
+  return sentHash !== commandHash(parsed) && draft.mayUse(FORMAT_OF.sentHashes)
+    ? { ...parsed, sentHash }
+    : parsed
 }
 
 /** Before format 5, only the hash of the parsed command is known. */

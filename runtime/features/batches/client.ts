@@ -11,7 +11,7 @@ import { type Address, addressOf, idOf, isBuiltIn, parentOf, typeOf } from '../.
 import type { Caller } from '../../../actors/model/caller.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
-import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import { startBounds } from '../../../actors/model/list.js'
 import { withMs } from '../../../actors/options/duration.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
@@ -131,9 +131,6 @@ export interface OwnClient {
   readonly format?: () => number
 }
 
-/** From this format on, the owner of every actor can check a query in the actor's step. */
-const CHECKING_FORMAT = 5
-
 /** The outcome for one actor. `again`: the page must be retried. */
 type Outcome = 'applied' | 'skipped' | { readonly failure: string } | { readonly again: unknown }
 
@@ -151,13 +148,13 @@ export function batchAccess({
       if (query.problem !== undefined) return { actors: await addressesIn(query, api, after, limit) }
       const found = await service.list({ ...filterOf(query, now), after, limit })
       const actors = found.map(({ address }) => address)
-      return format() >= CHECKING_FORMAT ? { actors } : actors
+      return format() >= FORMAT_OF.conditions ? { actors } : actors
     },
     async apply({ batch, actors, order, onlyIf }, { isRepeat, isLast, signal }) {
       // Stable across attempts, so that the operation is applied once.
       const id = `${BATCH_TYPE}/${batch}`
       const condition =
-        onlyIf ?? (format() >= CHECKING_FORMAT ? await startedWith(service, batch) : undefined)
+        onlyIf ?? (format() >= FORMAT_OF.conditions ? await startedWith(service, batch) : undefined)
       const filter = condition && filterOf(condition.query, condition.now)
       const caller = filter && (await callerOfBatch(service, batch, order))
       const problem = condition?.query.problem

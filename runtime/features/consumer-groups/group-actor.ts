@@ -13,7 +13,7 @@ import type { Address } from '../../../actors/model/address.js'
 import { auditKeyOf } from '../../../actors/model/audit.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import { behavior } from '../../../actors/model/definition.js'
-import { mayUse } from '../../../actors/model/formats.js'
+import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type { ActorLogic, StepContext } from '../../../actors/model/logic.js'
 import { isAfter, type LoggedEvent, START_OFFSET } from '../../../actors/ports/event-log.js'
 import type { AnyDefinition } from '../../../machines/common/definition-types.js'
@@ -69,7 +69,8 @@ export function groupActor(): AnyDefinition {
   })
   const { logic } = definition[behavior]
   const initial: ActorLogic['initial'] = (input, context) => {
-    if (!mayUse(context, 4)) throw new Error('consumer groups need all members of the cluster to be upgraded')
+    if (!mayUse(context, FORMAT_OF.consumerGroups))
+      throw new Error('consumer groups need all members of the cluster to be upgraded')
     return logic.initial(input, context)
   }
   const step: ActorLogic['step'] = (state, stimulus, context) =>
@@ -120,7 +121,9 @@ function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
   const event: ActorEvent = context.at > 0 ? { ...given, at: context.at } : given
   const { readAt, lostUntil, ...older } = event
   // Members that read an older format ignore these fields, and a replay must do the same.
-  return (readAt === undefined && lostUntil === undefined) || mayUse(context, 5) ? event : older
+  return (readAt === undefined && lostUntil === undefined) || mayUse(context, FORMAT_OF.missedEvents)
+    ? event
+    : older
 }
 
 function redeliver(state: GroupState, { generation, offset, actor, reason, copy }: Redeliver): GroupState {

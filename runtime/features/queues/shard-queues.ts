@@ -11,7 +11,7 @@ import type { QueueView } from '../../../actors/contract/system.js'
 import { JournalFullError, UnavailableError } from '../../../actors/errors/errors.js'
 import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
-import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import { invocationIn, partsOf } from '../../../actors/model/large-record.js'
 import type { InvocationChange } from '../../../actors/model/list-changes.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
@@ -112,7 +112,7 @@ export class ShardQueues implements Queues {
   }
 
   get #isSupported(): boolean {
-    return (this.#options.format?.() ?? CURRENT_FORMAT) >= 4
+    return (this.#options.format?.() ?? CURRENT_FORMAT) >= FORMAT_OF.queues
   }
 
   activate(): void {
@@ -306,7 +306,7 @@ export class ShardQueues implements Queues {
     attempts: readonly IndexedAttempt[],
     { leaseMs, worker }: Grant,
   ): Promise<readonly (number | undefined)[]> {
-    const name = (this.#options.format?.() ?? CURRENT_FORMAT) >= 5 ? worker : undefined
+    const name = (this.#options.format?.() ?? CURRENT_FORMAT) >= FORMAT_OF.workerNames ? worker : undefined
     const positions: (number | undefined)[] = attempts.map(() => undefined)
     let left = attempts.length
     return new Promise(resolve => {

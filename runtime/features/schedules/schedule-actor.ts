@@ -5,7 +5,7 @@
  */
 import { encode } from '../../../actors/codec/codec.js'
 import { behavior } from '../../../actors/model/definition.js'
-import { mayUse } from '../../../actors/model/formats.js'
+import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type {
   ActorLogic,
   ActorSnapshot,
@@ -95,12 +95,14 @@ function scheduleLogic(machine: ActorLogic, access: () => ScheduleAccess): Actor
   const logic: ActorLogic = {
     initial(input, context) {
       const first = machine.initial(input, context)
-      return mayUse(context, 5) ? finished(converted(machine.snapshot(first.state), context), true) : first
+      return mayUse(context, FORMAT_OF.scheduleRuns)
+        ? finished(converted(machine.snapshot(first.state), context), true)
+        : first
     },
     step(state, stimulus, context) {
       const snapshot = machine.snapshot(state)
       const isConverted = 'runs' in (snapshot.context as ScheduleContext)
-      if (!(mayUse(context, 5) || isConverted) || stimulus.type === 'fatal')
+      if (!(mayUse(context, FORMAT_OF.scheduleRuns) || isConverted) || stimulus.type === 'fatal')
         return machine.step(state, stimulus, context)
       if (isConverted) {
         const step = new ScheduleStep(

@@ -19,7 +19,7 @@ import {
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
-import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import { BlobPins, type BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { CommitLog, Journal } from '../../../actors/ports/journal.js'
@@ -28,7 +28,6 @@ import { errorIn } from '../../api/control/wire-reply.js'
 import { assertSize, blobsIn } from '../../engine/shared/blobs.js'
 import type { HostLogger } from '../../util/default-logger.js'
 
-const FORMAT = 5
 const BLOBS_AT_ONCE = 1_000
 const POLL_MS = 10
 
@@ -250,7 +249,7 @@ export class ShardBlobs implements BlobStore {
   }
 
   async #create(): Promise<[]> {
-    if ((this.#deps.format?.() ?? CURRENT_FORMAT) < FORMAT) throw new BlobsUnsupportedError()
+    if ((this.#deps.format?.() ?? CURRENT_FORMAT) < FORMAT_OF.blobs) throw new BlobsUnsupportedError()
     await this.#bucket.create()
     return []
   }
