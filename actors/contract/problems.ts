@@ -69,6 +69,8 @@ export const RetryPreview = object(
   {
     /** Why it would be left as it is. */
     reason: string,
+    /** Types of the events that it has published since the failure. Their consumers may have acted on them. */
+    published: array(string),
   },
 )
 export type RetryPreview = Described<typeof RetryPreview>

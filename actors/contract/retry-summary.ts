@@ -17,6 +17,8 @@ export interface RetrySummary {
   readonly left: number
   /** The most frequent first. */
   readonly reasons: readonly LeftActors[]
+  /** By the type of an event: how many of the resumed actors have published it since their failure. */
+  readonly published: readonly (readonly [type: string, count: number])[]
   /** Whether the problem has more actors than were looked at. */
   readonly isPartial: boolean
 }
@@ -30,6 +32,7 @@ export async function retrySummary(
   actorsMax = Number.POSITIVE_INFINITY,
 ): Promise<RetrySummary> {
   const reasons = new Map<string, LeftActors>()
+  const counts = new Map<string, number>()
   let [resumed, left] = [0, 0]
   let page = await api.problemMembers({ id: problem, limit: PAGE_ACTORS })
   while (page.length > 0 && resumed + left < actorsMax) {
@@ -38,9 +41,10 @@ export async function retrySummary(
       const previews = await Promise.all(
         members.map(({ address }) => api.previewRetry({ address }).catch(unlessDeleted)),
       )
-      for (const [index, { reason }] of previews.entries()) {
+      for (const [index, { reason, published = [] }] of previews.entries()) {
         if (reason === undefined) {
           resumed++
+          for (const type of published) counts.set(type, (counts.get(type) ?? 0) + 1)
           continue
         }
         left++
@@ -53,7 +57,7 @@ export async function retrySummary(
     page = await api.problemMembers({ id: problem, after: page.at(-1)!.address, limit: PAGE_ACTORS })
   }
   const sorted = [...reasons.values()].sort((one, other) => other.count - one.count)
-  return { resumed, left, reasons: sorted, isPartial: page.length > 0 }
+  return { resumed, left, reasons: sorted, published: [...counts], isPartial: page.length > 0 }
 }
 
 function unlessDeleted(error: unknown): RetryPreview {

@@ -156,12 +156,14 @@ async function previewRetry(problem: string, flags: Flags): Promise<void> {
       'a problem of failed actors for --preview',
       'one whose members are all retried',
     )
-  const { resumed, left, reasons } = await withApi(flags, async api => {
+  const { resumed, left, reasons, published } = await withApi(flags, async api => {
     await typeOfProblem(api, problem)
     return retrySummary(api, problem)
   })
-  if (flags.json) return printJson({ resumed, left, reasons })
+  if (flags.json) return printJson({ resumed, left, reasons, published: Object.fromEntries(published) })
   printLine(`${resumed} would be resumed, ${left} left`)
+  for (const [type, count] of published)
+    printLine(`${count} published '${type}' after the failure: check that no consumer has compensated for it`)
   if (left === 0) return
   const rows = reasons.map(({ count, example, reason }) => [count, example, reason])
   printTable(['left', 'example', 'reason'], rows, [0])

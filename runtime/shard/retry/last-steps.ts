@@ -29,6 +29,8 @@ export interface ReplayedStep {
   readonly before: ActorInstance | undefined
   readonly after: ActorInstance | undefined
   readonly sends: readonly Command[]
+  /** Types of the events that it has published. */
+  readonly published: readonly string[]
   /** Whether today's code fails in this step or ignores its command, and the recorded one did not, or the reverse. */
   readonly differs: boolean
   /** False if the entry does not show its effects. */
@@ -95,8 +97,9 @@ export async function* stepsBetween(
     const differs = applied === undefined || entry.outcome !== applied.entry.outcome
     const hasOtherEffects = applied !== undefined && effectsDiffer(entry, applied.entry)
     // Corrected code may send what the recorded step did not.
-    const sends = applied === undefined || hadNoEffects(entry) ? [] : applied.sends
-    yield { entry, before, after: instance, sends, differs, hasOtherEffects }
+    const effects = hadNoEffects(entry) ? undefined : applied
+    const published = effects?.published.map(({ event }) => event.type) ?? []
+    yield { entry, before, after: instance, sends: effects?.sends ?? [], published, differs, hasOtherEffects }
   }
 }
 

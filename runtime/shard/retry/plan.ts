@@ -18,6 +18,8 @@ export interface Plan {
   /** Actors that it will resume in turn. */
   readonly children: readonly Address[]
   readonly started: readonly Address[]
+  /** Types of the events that were published in the steps that it undoes. */
+  readonly published: readonly string[]
 }
 
 /** @param waiter absent for the root that the retry is for. @throws NotResumable */
@@ -39,7 +41,7 @@ export async function planOf(
   const indexes = [stop, failure, hasFailedItems ? steps.length - 1 : -1].filter(index => index !== -1)
   if (indexes.length === 0) {
     if (record.status === 'stopped' && !steps.some(isStopBy(waiter))) throw leave(whyStopped(record))
-    return { point: pointOf(record), children: [], started: [] }
+    return { point: pointOf(record), children: [], started: [], published: [] }
   }
   const index = Math.min(...indexes)
   const changed = steps.slice(0, index).find(step => step.differs)
@@ -52,7 +54,11 @@ export async function planOf(
   const why = whyNoPoint(undone[0]!, waiter) ?? whyNotUndone(undone, record)
   if (why !== undefined) throw leave(why)
   const repeated = index === failure ? commandToRepeat(steps, index, history) : undefined
-  return planBefore(undone, [...(repeated ?? []), ...acceptedIn(undone.slice(1), waiter, now)], history)
+  const commands = [...(repeated ?? []), ...acceptedIn(undone.slice(1), waiter, now)]
+  return {
+    ...(await planBefore(undone, commands, history)),
+    published: undone.flatMap(step => step.published),
+  }
 }
 
 function isStopBy(waiter: Waiter | undefined): (step: ReplayedStep) => boolean {
@@ -80,7 +86,7 @@ async function planBefore(
   undone: readonly ReplayedStep[],
   commands: readonly Command[],
   history: History,
-): Promise<Plan> {
+): Promise<Omit<Plan, 'published'>> {
   const { entry, before, after } = undone[0]!
   if (before === undefined) {
     const { input } = (entry.command.kind === 'operator' ? entry.command.order : entry.command) as {

@@ -31,6 +31,8 @@ export interface RetriesDeps {
 interface Tree {
   readonly actors: { readonly record: ActorRecord; readonly point: ResumePoint }[]
   readonly started: { readonly address: Address; readonly waiter: Waiter }[]
+  /** Types of the events that any of them has published since the failure. */
+  readonly published: Set<string>
 }
 
 export class Retries {
@@ -67,8 +69,10 @@ export class Retries {
   /** For an actor that was started by one that is being retried, possibly in another shard. */
   prepareStarted({ address, waiter, isPreview }: Input<'prepareResume'>): Promise<RetryPreview> {
     return previewOf(async () => {
-      if (isPreview === true) await this.#checked(address, waiter)
-      else await this.#prepare(await this.#planned(address, waiter))
+      if (isPreview === true) return this.#checked(address, waiter)
+      const tree = await this.#planned(address, waiter)
+      await this.#prepare(tree)
+      return tree
     })
   }
 
@@ -100,10 +104,12 @@ export class Retries {
       )
   }
 
-  async #askOwners({ started }: Tree, isPreview: boolean): Promise<void> {
+  async #askOwners({ started, published }: Tree, isPreview: boolean): Promise<void> {
     for (const { address, waiter } of started) {
-      const { reason } = await this.#deps.owners().prepareResume({ address, waiter, isPreview })
-      if (reason !== undefined) throw new NotResumable(rootOf(waiter.address), `in ${address}, ${reason}`)
+      const preview = await this.#deps.owners().prepareResume({ address, waiter, isPreview })
+      if (preview.reason !== undefined)
+        throw new NotResumable(rootOf(waiter.address), `${address} cannot be resumed: ${preview.reason}`)
+      for (const type of preview.published ?? []) published.add(type)
     }
   }
 
@@ -114,7 +120,7 @@ export class Retries {
         root,
         false,
       )
-    const tree: Tree = { actors: [], started: [] }
+    const tree: Tree = { actors: [], started: [], published: new Set() }
     const toPlan = [{ address: root, waiter: rootWaiter }]
     for (const { address, waiter } of toPlan)
       try {
@@ -124,7 +130,7 @@ export class Retries {
         const why = ended === undefined ? 'it does not exist' : whyNotWaitedFor(ended.record, waiter)
         if (why !== undefined) throw new NotResumable(address, why)
         const { record } = ended!
-        const { point, children, started } = await planOf(
+        const { point, children, started, published } = await planOf(
           ended!,
           waiter,
           this.#deps.service.clock.now(),
@@ -132,6 +138,7 @@ export class Retries {
         )
         const self = { address, incarnation: record.incarnation, seq: point.seq }
         tree.actors.push({ record, point })
+        for (const type of published) tree.published.add(type)
         for (const child of children) toPlan.push({ address: child, waiter: self })
         for (const actor of started) tree.started.push({ address: actor, waiter: self })
       } catch (error) {
@@ -162,10 +169,10 @@ function whyNotWaitedFor(
 }
 
 /** Errors that a later request may not get are thrown. */
-async function previewOf(plan: () => Promise<unknown>): Promise<RetryPreview> {
+async function previewOf(plan: () => Promise<Tree>): Promise<RetryPreview> {
   try {
-    await plan()
-    return { resumes: true }
+    const { published } = await plan()
+    return { resumes: true, ...(published.size > 0 && { published: [...published] }) }
   } catch (error) {
     if (error instanceof NotResumable) return { resumes: false, reason: error.reason }
     if (!(error instanceof PerdureError) || error.retryable || error instanceof NotStartedError) throw error

@@ -11,12 +11,14 @@ test('a preview says how many actors resume and why the others are left, and the
   const order = workflow({
     type: 'order',
     version: '1',
-    types: { events: {} as { type: 'NOTE'; text: string } },
+    types: { events: {} as { type: 'NOTE'; text: string }, emitted: {} as { type: 'BEGUN' | 'FAILED' } },
     actors: { act: outside.activity() },
-    *run({ act, receive, sleep }, isReserved: boolean) {
+    *run({ act, emit, receive, sleep }, isReserved: boolean) {
+      emit({ type: 'BEGUN' })
       try {
         yield* act('ship')
       } catch (error) {
+        emit({ type: 'FAILED' })
         if (isReserved) yield* act('release')
         yield* sleep(1)
         throw error
@@ -36,7 +38,10 @@ test('a preview says how many actors resume and why the others are left, and the
   const attempts = outside.attempts.length
   const preview = await perdure(path, 'problems', 'retry', id, '--preview')
   assert.equal(preview.code, 0)
-  assert.match(preview.stdout, /^1 would be resumed, 2 left\n/)
+  assert.match(
+    preview.stdout,
+    /^1 would be resumed, 2 left\n1 published 'FAILED' after the failure: .*\nLEFT/,
+  )
   assert.match(preview.stdout, /2 +order\/b +'act\.2' had succeeded after the failure/)
   assert.equal(outside.attempts.length, attempts)
   const { code, stdout } = await perdure(path, 'problems', 'retry', id)

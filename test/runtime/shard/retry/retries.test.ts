@@ -4,6 +4,7 @@ import { assign, setup } from 'xstate'
 import { z } from 'zod'
 import { defineActor, each, ref, starts, workflow } from '../../../../runtime/index.js'
 import { getJson, Outside, retryAll, runtimeFor } from '../../../support/retry-world.js'
+import { until } from '../../../support/until.js'
 
 const RESUMED = { applied: 1, left: 0, reason: undefined }
 
@@ -79,7 +80,7 @@ test('the other branches of an all continue: finished ones are kept, unanswered 
   outside.down.add('mail')
   outside.silent.add('pay').add('ship milk')
   await handle.start()
-  while (outside.done.length < 6) await new Promise(setImmediate)
+  await until(() => outside.done.length >= 6 || undefined)
   await handle.waitFor(({ value }) => Object.keys(value).length === 3)
   await handle.ask({ type: 'GO' }, { until: 'done' })
   outside.repair()
@@ -232,7 +233,7 @@ const stock = defineActor({
 for (const [name, where, reason] of [
   ['a refund', 'root', /'act\.\d' had succeeded after the failure, in entry 4/],
   ['a refund', 'child', /in its child 'saga', 'act\.\d' had succeeded after the failure/],
-  ['a refund', 'started actor', /in saga\/s, 'act\.\d' had succeeded after the failure/],
+  ['a refund', 'started actor', /saga\/s cannot be resumed: 'act\.\d' had succeeded after the failure/],
   ['a step whose error was ignored', 'root', /began after the failure, and may have taken effect/],
   ['a message', 'root', /'take' was sent to stock\/tea after the failure/],
 ] as const)
@@ -364,7 +365,7 @@ test('an actor is left if an activity that runs at most once has an unknown outc
   outside.down.add('ship')
   outside.silent.add('print')
   await runtime.actor(order, 'o').start()
-  while (outside.done.length === 0) await new Promise(setImmediate)
+  await until(() => outside.done.length > 0 || undefined)
   await runtime.advance(1)
   await assert.rejects(runtime.actor(order, 'o').output())
   assert.match(

@@ -28,7 +28,7 @@ export function RetryPreview({ problem }: { problem: string }) {
   )
   return (
     <Loaded query={query}>
-      {({ resumed, left, reasons, isPartial }) => (
+      {({ resumed, left, reasons, published, isPartial }) => (
         <>
           <p>
             {isPartial && `Of the first ${formatCount(resumed + left)}, `}
@@ -44,6 +44,12 @@ export function RetryPreview({ problem }: { problem: string }) {
           {reasons.length > REASONS_MAX && (
             <p class="small muted">and {plural(reasons.length - REASONS_MAX, 'other reason')}</p>
           )}
+          {published.map(([type, count]) => (
+            <p key={type}>
+              {plural(count, 'actor')} that will resume published <Text>{type}</Text> after the failure. Check
+              that no consumer has compensated for it.
+            </p>
+          ))}
         </>
       )}
     </Loaded>
