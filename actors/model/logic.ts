@@ -3,7 +3,7 @@
  * stimulus.
  */
 
-import type { SplitBytes } from '../codec/split-bytes.js'
+import type { SplitBytes, StateBytes } from '../codec/split-bytes.js'
 import type { ErrorValue, PerdureError } from '../errors/errors.js'
 import type { Logger } from '../util/logger.js'
 import type { ActorIdentity, Address, InstanceId } from './address.js'
@@ -127,6 +127,8 @@ export interface ActorLogic<State = unknown> {
   /** @throws UnserialisableError when the state contains something that cannot be encoded. */
   encode(state: State): Uint8Array
   decode(bytes: Uint8Array): State
+  /** Absent if its states have none of the parts that a reader finds. */
+  readonly reader?: StateReader | undefined
   /** The state as users see it. */
   snapshot(state: State): ActorSnapshot
   /** What `src` in an effect refers to; undefined when there is nothing of that name. */
@@ -135,6 +137,36 @@ export interface ActorLogic<State = unknown> {
   readonly sourceNames?: readonly string[] | undefined
   /** Plain data that are equal for equal states, for digests. With `formats`, a running hash may stand for a large part. */
   canonical(state: State, formats?: FormatGate): unknown
+}
+
+/** Reads parts of the encoded state of a workflow or an agent. Runs no user code. */
+export interface StateReader {
+  /** A state that has the same snapshot, without long recorded steps. It cannot be stepped. */
+  visible(state: StateBytes): Uint8Array
+  /** Whether it has the recorded steps that `replayProblem` needs. */
+  isReplayable(state: Uint8Array): boolean
+  /** The ids of the children and invocations that it has asked to end, and still waits for. */
+  ending(state: StateBytes): readonly string[]
+  /** The events that it has not received yet. */
+  mailbox(state: StateBytes): readonly ActorEvent[] | undefined
+  /** The types of the events that it waits for. Undefined for an agent. */
+  awaitedEvents(state: Uint8Array): readonly string[] | undefined
+  /** The call with that command id, while the state keeps it. */
+  call(state: Uint8Array, id: string): CallState | undefined
+  /** The names of the steps that it has taken or waits for. */
+  stepNames(state: Uint8Array): readonly string[]
+  /** The state of the actor at `from`, for its fork at `to`. */
+  relocated(state: Uint8Array, from: Address, to: Address): Uint8Array
+}
+
+export interface CallState {
+  /**
+   * - `unanswered`: the workflow received it, and restarted without a reply.
+   * - `expired`: it got a reply, which was removed to save space.
+   */
+  readonly status: 'pending' | 'replied' | 'unanswered' | 'expired'
+  /** The reply. */
+  readonly value?: unknown
 }
 
 /** Compares a state that was rebuilt from an actor's history with its present one, which shows the calls that it has made. */

@@ -22,6 +22,7 @@ import { sourceStructure, tagged } from '../invoke/source-tag.js'
 import { rememberMachine } from '../statechart/machine-of.js'
 import { assertNotRunning } from '../statechart/migration/resume-machine.js'
 import { RecordedSteps } from '../workflow/recorded-steps.js'
+import { workflowReader } from '../workflow/state-reader.js'
 import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
 import type { WorkflowState } from '../workflow/workflow-logic.js'
 import { storedBytes } from './files.js'
@@ -175,6 +176,7 @@ class AgentActorLogic implements Logic {
   readonly decode: Logic['decode'] = bytes => this.#workflow.decode(bytes)
   readonly snapshot: Logic['snapshot'] = state => this.#workflow.snapshot(state)
   readonly canonical: Logic['canonical'] = (state, formats) => this.#workflow.canonical(state, formats)
+  readonly reader = workflowReader
   readonly #workflow: Logic
   readonly #rules: Rules
 

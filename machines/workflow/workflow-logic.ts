@@ -43,6 +43,7 @@ import { idBytes } from './pending-waits.js'
 import { recordedCalls } from './recorded-calls.js'
 import { RecordedInputs } from './recorded-inputs.js'
 import { type Outcome, type Recorded, RecordedSteps, type Rules } from './recorded-steps.js'
+import { workflowReader } from './state-reader.js'
 import { locatingForgotten, WorkflowMistake } from './steps.js'
 import {
   keyOf,
@@ -164,6 +165,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   readonly #definition: WorkflowDefinition
   readonly #body: BodyDefinition
   readonly copiesValues = true
+  readonly reader = workflowReader
   readonly calls: ActorLogic<WorkflowState>['calls']
 
   constructor(definition: WorkflowDefinition) {

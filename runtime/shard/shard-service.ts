@@ -533,5 +533,5 @@ function stateOf(instance: ActorInstance): CommittedState {
     logic: instance.binding.logic,
     ...quarantineIn(instance.record),
   }
-  return withState(committed, instance.record)
+  return withState(committed, instance)
 }

@@ -64,6 +64,7 @@ function logicWith(logic: ActorLogic, activities: ActivityReplacements): ActorLo
     source: src => sourceWith(logic.source(src), activities[src], activities),
     sourceNames: logic.sourceNames,
     items: logic.items,
+    reader: logic.reader,
     calls: logic.calls,
     cancel: logic.cancel?.bind(logic),
     isCancelled: logic.isCancelled?.bind(logic),

@@ -13,7 +13,7 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { ActorLogic } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import { defined } from '../../../actors/util/defined.js'
-import { awaitedEventsIn } from '../../../machines/index.js'
+import { readerOf } from '../../../machines/index.js'
 import type { Writable } from '../../engine/step/draft.js'
 import { linkedAddress } from '../../engine/step/linked-actors.js'
 import { taskSource } from '../../engine/step/policies.js'
@@ -88,7 +88,7 @@ export class TimelineRows {
   reconcile(known: KnownActor): void {
     const { record, value } = known
     const { incarnation, status } = record
-    const awaited = awaitedEventsIn(record.state)
+    const awaited = readerOf(record.state)?.awaitedEvents(record.state)
     if (status === 'active' || this.#entry?.value !== undefined) {
       this.#states('state', awaited === undefined ? stateLeaves(value) : [])
       this.#states('wait', awaited ?? [])

@@ -14,7 +14,7 @@ import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
-import { awaitedEventsIn, readableState } from '../../../machines/index.js'
+import { readableState, readerOf } from '../../../machines/index.js'
 import { type ActorInstance, revive, snapshotOf } from '../../engine/step/actor-instance.js'
 import type { Applied } from '../../engine/step/application.js'
 import { replay } from '../../engine/step/apply-command.js'
@@ -45,7 +45,7 @@ export async function timelineOf(request: Input<'timeline'>, deps: TimelineDeps)
     for await (const entry of entriesIn(address, replayer.seq, after, deps)) replayer.take(entry)
   const rows = new TimelineRows(
     address,
-    awaitedEventsIn(newest.state) === undefined,
+    readerOf(newest.state)?.awaitedEvents(newest.state) === undefined,
     deps.limits.pageBytesMax / 2,
   )
   if (replayer.instance !== undefined) rows.reconcile(knownFrom(replayer.instance))

@@ -8,7 +8,7 @@ import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
-import { callsIn, readableState } from '../../../machines/index.js'
+import { readableState, readerOf } from '../../../machines/index.js'
 import type { ActorService, CommittedState } from './service.js'
 import { type WaitOptions, wait } from './wait.js'
 
@@ -24,7 +24,7 @@ export type CallOutcome = { readonly reply: unknown } | { readonly error: Error 
 /** What a state at or after a call says about it; undefined while the reply may still come. */
 export function callOutcome(address: Address, id: string, called: CalledState): CallOutcome | undefined {
   const { state, status, seq, failure } = called
-  const call = callsIn(state).get(id)
+  const call = readerOf(state)?.call(state, id)
   const none = (why: string, cause?: ErrorValue) => ({
     error: new NoReplyError(address, id, why, status, cause),
   })

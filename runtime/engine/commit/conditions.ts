@@ -6,8 +6,8 @@ import { type Attributes, storedAttributes } from '../../../actors/model/attribu
 import type { Command } from '../../../actors/model/command.js'
 import { partsOf } from '../../../actors/model/large-record.js'
 import { listedActor, matches } from '../../../journal/index.js'
-import { runDeterministically, withoutRecordedSteps } from '../../../machines/index.js'
-import type { ActorInstance } from '../step/actor-instance.js'
+import { runDeterministically } from '../../../machines/index.js'
+import { type ActorInstance, copiedSnapshot } from '../step/actor-instance.js'
 import type { OlderIds } from '../step/application.js'
 import { repetition } from '../step/recent-commands.js'
 import { indexOf } from './record-index.js'
@@ -43,7 +43,7 @@ function attributesOf({ record, binding }: ActorInstance, limits: Limits): Attri
   const { attributes } = behavior
   if (attributes === undefined) return record.attributes
   try {
-    const snapshot = logic.snapshot(logic.decode(withoutRecordedSteps(partsOf(record).state)))
+    const snapshot = copiedSnapshot(logic, partsOf(record).state)
     const computed = runDeterministically({ at: record.at, seed: 0 }, () => attributes.of(snapshot))
     return storedAttributes(computed, limits)
   } catch {

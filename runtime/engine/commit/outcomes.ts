@@ -56,7 +56,7 @@ export function outcomeOf(application: Applied, isCreated = false): CommandOutco
         created: isCreated || entry.command.kind === 'start',
         snapshot: snapshotOf(instance),
       },
-      instance.record,
+      instance,
     ),
   }
 }
@@ -89,7 +89,7 @@ export function unchangedResult({ commandId }: Command, instance: ActorInstance)
       created: false,
       snapshot: snapshotOf(instance),
     },
-    instance.record,
+    instance,
   )
 }
 

@@ -112,7 +112,7 @@ export class Dispatcher {
     const { logic } = then.binding
     return {
       ok: true,
-      applied: withState({ ...outcome.applied, version, at, logic, snapshot: snapshotOf(then) }, then.record),
+      applied: withState({ ...outcome.applied, version, at, logic, snapshot: snapshotOf(then) }, then),
     }
   }
 
@@ -205,12 +205,7 @@ export class HeldReplies {
       if (seq <= applied.seq) return
       const snapshot = snapshotOf(instance)
       if (matches(snapshot))
-        end(
-          withState(
-            { ...applied, seq, version, at, logic: instance.binding.logic, snapshot },
-            instance.record,
-          ),
-        )
+        end(withState({ ...applied, seq, version, at, logic: instance.binding.logic, snapshot }, instance))
       else if (
         snapshot.status !== 'active' ||
         entry.outcome === 'failed' ||

@@ -7,14 +7,13 @@
  */
 
 import { encode, encodedLength } from '../../../actors/codec/codec.js'
-import { SplitBytes } from '../../../actors/codec/split-bytes.js'
+import { joined, SplitBytes, type StateBytes } from '../../../actors/codec/split-bytes.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import { isLarge, itemCount, partsOf, type RecordParts } from '../../../actors/model/large-record.js'
 import type { ActorLogic, ActorSnapshot, Parser } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
-import { withoutRecordedSteps } from '../../../machines/index.js'
 import type { ChangedPolicies } from './policies.js'
 
 export interface ActorInstance {
@@ -72,16 +71,28 @@ export function snapshotOf({ record, state, binding }: ActorInstance): ActorSnap
   return Object.create(snapshot, { status: { value: record.status, enumerable: true } })
 }
 
+function visibleBytes(logic: ActorLogic, state: StateBytes): Uint8Array {
+  return logic.reader === undefined ? joined(state) : logic.reader.visible(state)
+}
+
+/** The snapshot of a copy of the state, for user code that may change its argument. */
+export function copiedSnapshot(logic: ActorLogic, state: StateBytes): ActorSnapshot {
+  return logic.snapshot(logic.decode(visibleBytes(logic, state)))
+}
+
 /** Sets the encoded state of a reply. That of a large record is built when it is first read, since most replies need none. */
-export function withState<Reply extends { state: Uint8Array }>(reply: Reply, record: ActorRecord): Reply {
+export function withState<Reply extends { state: Uint8Array }>(
+  reply: Reply,
+  { record, binding: { logic } }: ActorInstance,
+): Reply {
   const { state } = partsOf(record)
   if (!(state instanceof SplitBytes)) {
-    reply.state = withoutRecordedSteps(state)
+    reply.state = visibleBytes(logic, state)
     return reply
   }
   let bytes: Uint8Array | undefined
   const get = () => {
-    bytes ??= withoutRecordedSteps(state)
+    bytes ??= visibleBytes(logic, state)
     return bytes
   }
   return Object.defineProperty(reply, 'state', { get, enumerable: true })

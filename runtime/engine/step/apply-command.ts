@@ -27,8 +27,8 @@ import type { EventStimulus } from '../../../actors/model/logic.js'
 import { isInstance } from '../../../actors/model/record.js'
 import { isResumption, type ResumptionCommand } from '../../../actors/model/resumption.js'
 import { isRevision, type RevisionCommand } from '../../../actors/model/revision.js'
-import { isReservedType, runDeterministically, withoutRecordedSteps } from '../../../machines/index.js'
-import type { ActorInstance } from './actor-instance.js'
+import { isReservedType, runDeterministically } from '../../../machines/index.js'
+import { type ActorInstance, copiedSnapshot } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, sendResult } from './apply-effects.js'
 import { affects, applyOperation, isExternalCancel } from './apply-operation.js'
@@ -390,9 +390,7 @@ function select(draft: Draft, name: string, argument: unknown): unknown {
   const selector = Object.hasOwn(selectors, name) ? selectors[name] : undefined
   if (selector === undefined)
     throw new Error(`no selector '${name}': expected one of ${Object.keys(selectors).join(', ') || 'none'}`)
-  // A selector may change its argument, so it gets a copy of the state.
-  const { logic } = draft.binding
-  const snapshot = logic.snapshot(logic.decode(withoutRecordedSteps(draft.bytes)))
+  const snapshot = copiedSnapshot(draft.binding.logic, draft.bytes)
   return draft.stored(
     `what '${name}' selects`,
     runDeterministically(draft.context, () => selector(snapshot, draft.at, normalize(argument))),

@@ -21,7 +21,6 @@ import {
 import type { ActivityPolicy, Source, Stimulus } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import { defined } from '../../../actors/util/defined.js'
-import { endingIn, withoutRecordedSteps } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import { beginTask, startState } from './apply-effects.js'
 import { hasKeyOf } from './attempt-commands.js'
@@ -146,7 +145,8 @@ function applyItem(
   const task = taskAt(invocation, index)
   // Of a cancelled `each`, only the error of a clean-up counts.
   const isEnding = () =>
-    source.of.kind === 'start' && endingIn(withoutRecordedSteps(draft.bytes)).includes(invocation.id)
+    source.of.kind === 'start' &&
+    draft.binding.logic.reader?.ending(draft.bytes).includes(invocation.id) === true
   let now = invocation
   if (task !== undefined) {
     const done: Task =

@@ -17,7 +17,7 @@ import {
   type RevisionCommand,
   WorkInProgressError,
 } from '../../../actors/model/revision.js'
-import { endingIn, type Relocated, relocateMachine, relocateWorkflow } from '../../../machines/index.js'
+import { type Relocated, readerOf, relocateMachine } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
 import { applyEffects, stop } from './apply-effects.js'
@@ -146,7 +146,10 @@ function restore(
   const { state, relocate }: Relocated =
     binding.behavior.kind === 'machine'
       ? relocateMachine(point.state, { from: point.address, to: now.address, instances })
-      : { state: relocateWorkflow(point.state, point.address, now.address), relocate: value => value }
+      : {
+          state: binding.logic.reader?.relocated(point.state, point.address, now.address) ?? point.state,
+          relocate: value => value,
+        }
   const { attributes: _, resumePoint: __, ...rest } = now
   const draft = new Draft(
     revive({ ...rest, version: point.version, status: point.status, state }, binding),
@@ -182,11 +185,16 @@ function asNewCall(task: Task): Task {
 
 /** The epochs of an actor's work that can continue in an earlier state: all, except what it has cancelled since. */
 export function continuing(now: ActorRecord, stateThen: Uint8Array): Set<number> {
-  const cancelled = new Set(endingIn(now.state))
-  for (const id of endingIn(stateThen)) cancelled.delete(id)
+  const cancelled = new Set(endingOf(now.state))
+  for (const id of endingOf(stateThen)) cancelled.delete(id)
   return new Set(
     [...now.invocations, ...now.children].filter(({ id }) => !cancelled.has(id)).map(({ epoch }) => epoch),
   )
+}
+
+/** The two states of a reset may be of different versions, and of different kinds of logic. */
+function endingOf(state: Uint8Array): readonly string[] {
+  return readerOf(state)?.ending(state) ?? []
 }
 
 function assertMayRerun(
@@ -202,7 +210,7 @@ function assertMayRerun(
       names => `entry ${point.seq} has ${names} in progress, ${why}`,
     )
   }
-  const ending = new Set(endingIn(point.state))
+  const ending = new Set(endingOf(point.state))
   refuse(
     again.filter(({ id }) => ending.has(id)),
     'which was cancelled and is running its clean-up: choose another entry',

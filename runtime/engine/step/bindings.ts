@@ -7,7 +7,7 @@ import { idOf, typeOf } from '../../../actors/model/address.js'
 import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
 import type { ChildSource, Policies } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
-import { frozenLogic, stepNamesIn } from '../../../machines/index.js'
+import { frozenLogic, readerOf } from '../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
 import { changedPolicies } from './policies.js'
 
@@ -244,9 +244,8 @@ export function calledOf(
   names: ReadonlySet<string> | undefined,
 ): string | undefined {
   if (names === undefined || state === undefined) return undefined
-  return [...[...invocations, ...children].map(({ src }) => src), ...stepNamesIn(state)].find(name =>
-    names.has(name),
-  )
+  const running = [...invocations, ...children].map(({ src }) => src)
+  return [...running, ...(readerOf(state)?.stepNames(state) ?? [])].find(name => names.has(name))
 }
 
 function childSource(root: Behavior, srcs: readonly string[], address: string): ChildSource {

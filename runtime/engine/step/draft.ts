@@ -47,8 +47,14 @@ import type {
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { appended } from '../../../actors/util/appended.js'
 import { defined } from '../../../actors/util/defined.js'
-import { runDeterministically, seedWithActor, withoutRecordedSteps } from '../../../machines/index.js'
-import { type ActorInstance, type Binding, keptState, recordBytesOf } from './actor-instance.js'
+import { runDeterministically, seedWithActor } from '../../../machines/index.js'
+import {
+  type ActorInstance,
+  type Binding,
+  copiedSnapshot,
+  keptState,
+  recordBytesOf,
+} from './actor-instance.js'
 import { pickValues, taskSource, withValues } from './policies.js'
 
 /** A custom action or a log line of a workflow, to be run or written once after the commit. */
@@ -484,8 +490,7 @@ export class Draft implements FormatGate {
     const isSame = this.#before !== undefined && partsOf(this.#before.record).state === this.bytes
     if ((isSame && this.#attributes !== undefined) || !this.mayUse(FORMAT_OF.attributes)) return
     try {
-      // The function may change its argument, so it gets a copy of the state.
-      const snapshot = logic.snapshot(logic.decode(withoutRecordedSteps(this.bytes)))
+      const snapshot = copiedSnapshot(logic, this.bytes)
       const computed = runDeterministically(this.context, () => attributes.of(snapshot))
       this.#attributes = storedAttributes(computed, this.limits)
     } catch (error) {

@@ -7,7 +7,6 @@ import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
-import { mailboxIn } from '../../../machines/index.js'
 import { DELAYED, type Draft, type Writable } from './draft.js'
 
 /** Of the events that an entry holds whole. Of the others it holds the type. */
@@ -39,7 +38,8 @@ function leftBy(before: ActorRecord, draft: Draft, command: Command): readonly A
   const delayed = before.timers.filter(({ id, number }) => id.startsWith(DELAYED) && number !== fired)
   // A workflow that is terminated takes no step, so its mailbox is still in its state.
   const needsState = delayed.length > 0 || draft.status === 'stopped'
-  const mailbox = draft.unreceived ?? (needsState ? mailboxIn(draft.bytes) : undefined)
+  const mailbox =
+    draft.unreceived ?? (needsState ? draft.binding.logic.reader?.mailbox(draft.bytes) : undefined)
   return mailbox && [...mailbox, ...delayed.map(({ event }) => event)]
 }
 

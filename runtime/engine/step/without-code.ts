@@ -6,7 +6,7 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal, ListedActor } from '../../../actors/ports/journal.js'
-import { endedSnapshot } from '../../../machines/index.js'
+import { endedSnapshot, readerOf } from '../../../machines/index.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
 
@@ -30,6 +30,7 @@ export function withoutCode(record: ActorRecord, journal: Journal, bindings?: Bi
     decode: () => state,
     snapshot: () => endedSnapshot(state, { value, status, tags: new Set(tags) }),
     source: () => undefined,
+    reader: readerOf(state),
   }
   const type = typeOf(address)
   const newest = bindings?.has(type) ? bindings.current(type) : { snapshotEvery: limits.snapshotEvery }

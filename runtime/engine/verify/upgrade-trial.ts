@@ -9,7 +9,6 @@ import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { isWorkInProgress } from '../../../actors/model/revision.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import { stepNamesIn } from '../../../machines/index.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
 import type { Bindings } from '../step/bindings.js'
@@ -115,7 +114,8 @@ async function outcomeOf(read: () => ActorRecord, deps: TrialDeps): Promise<Outc
     } catch (error) {
       if (!isWorkInProgress(error)) throw error
       // `migrate` will see a later state, so any call up to there may be made again.
-      const calls = restarts ? stepNamesIn(record.state).filter(name => newest.logic.source(name)) : []
+      const names = restarts ? before.binding.logic.reader?.stepNames(record.state) : undefined
+      const calls = names?.filter(name => newest.logic.source(name))
       return { status: 'busy', problem: error.message, repeats: [], mayRepeat: [...new Set(calls)] }
     }
   } catch (error) {

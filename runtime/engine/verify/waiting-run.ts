@@ -10,7 +10,7 @@ import { type Address, childAddress, parentOf, typeOf } from '../../../actors/mo
 import type { ActorLogic, ReplayProblem } from '../../../actors/model/logic.js'
 import type { Child } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import { hasRecordedSteps } from '../../../machines/index.js'
+import { readerOf } from '../../../machines/index.js'
 import type { Bindings } from '../step/bindings.js'
 
 export type RunReader = Pick<Api, 'waitingRun' | 'get' | 'restorePoint' | 'history' | 'timeline'>
@@ -62,12 +62,17 @@ export function waitingRunOf(
   const record = journal.read(address)?.record
   if (record?.status !== 'active') return undefined
   const run = { version: record.version, srcs: record.child?.srcs ?? [] }
-  const state = hasRecordedSteps(record.state) ? record.state : undefined
+  const state = replayable(record.state)
   if (withReplay !== true) return { ...run, state, children: someChildren(address, record.children) }
   const logic = logicAt(bindings, address, run)
   const problem = logic && replayProblemOf(logic, address, state)
   const isBroken = logic === undefined || (problem !== undefined && problem.isWarning !== true)
   return { ...run, children: [], isBroken }
+}
+
+/** The state, if it has recorded steps. */
+function replayable(state: Uint8Array | undefined): Uint8Array | undefined {
+  return state !== undefined && readerOf(state)?.isReplayable(state) ? state : undefined
 }
 
 function someChildren(parent: Address, children: readonly Child[]): Address[] {
@@ -93,11 +98,11 @@ async function readOfEarlierRelease(owner: RunReader, address: Address): Promise
   const view = await owner.get({ address })
   if (view?.status !== 'active' || view.state === undefined) return undefined
   const isRoot = parentOf(address) === undefined
-  const { state } = isRoot && !hasRecordedSteps(view.state) ? await owner.restorePoint({ address }) : view
+  const { state } = isRoot && !replayable(view.state) ? await owner.restorePoint({ address }) : view
   const srcs = isRoot ? [] : await namesOfChild(owner, address)
   if (srcs === undefined) return undefined
   const children = evenlySpaced(view.children ?? [])
-  return { version: view.version, srcs, state: hasRecordedSteps(state!) ? state : undefined, children }
+  return { version: view.version, srcs, state: replayable(state), children }
 }
 
 async function namesOfChild(owner: RunReader, address: Address): Promise<readonly string[] | undefined> {

@@ -9,7 +9,6 @@ import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import { invocationIn, itemIn, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord, Invocation } from '../../../actors/model/record.js'
 import type { Waiter } from '../../../actors/model/resumption.js'
-import { endingIn } from '../../../machines/index.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { taskSource } from '../../engine/step/policies.js'
 import type { ReplayedStep } from './last-steps.js'
@@ -69,7 +68,8 @@ function endsStoppedWork(step: ReplayedStep): boolean {
   const result = resultIn(step)
   if (result === undefined || step.before === undefined) return false
   if (result.outcome.status === 'error' && result.outcome.isOfCleanUp === true) return false
-  return endingIn(step.before.record.state).includes(result.token.id)
+  const { binding, record } = step.before
+  return binding.logic.reader?.ending(record.state).includes(result.token.id) === true
 }
 
 /** The end of an attempt, an invocation or a child that the step has applied. */
