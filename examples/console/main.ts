@@ -15,8 +15,8 @@ import { createRuntime } from 'perdure'
 import { callsTools, modelAt, says, startModelServer } from '../agents/model-server.js'
 import { refunds } from '../agents/refunds.js'
 import { riskProfileActor } from '../orders/actors/order-actors.js'
+import { openExternalServices } from '../orders/harness/external-services.js'
 import { startGateway } from '../orders/harness/gateway/start-gateway.js'
-import { openOrderWorld } from '../orders/harness/order-world.js'
 import { Random } from '../orders/harness/random.js'
 import { salesReport, searchableOrder } from './shop.js'
 
@@ -38,7 +38,7 @@ const gateway = await startGateway({
   log: join(directory, 'gateway.log'),
   faults: { latency: 40, spread: 80 },
 })
-const world = await openOrderWorld({
+const external = await openExternalServices({
   directory,
   gatewayPort: gateway.port,
   answerMsMax: gateway.answerMsMax,
@@ -55,7 +55,7 @@ const support = refunds(modelAt(model.url), {
   find: async () => ({ total: 80 }),
   refund: async (id, amount) => `refunded ${amount} for ${id}`,
 })
-const order = searchableOrder(world.services)
+const order = searchableOrder(external.services)
 const runtime = await createRuntime({
   actors: [order, riskProfileActor, support, salesReport],
   path,
@@ -93,7 +93,7 @@ while (await pause(ORDER_EVERY_MS, true, { signal: stop.signal }).catch(() => fa
 page.kill()
 process.exitCode = (await ended)[0] ?? 0
 await runtime.stop()
-await Promise.all([world.close(), gateway.stop(), model[Symbol.asyncDispose]()])
+await Promise.all([external.close(), gateway.stop(), model[Symbol.asyncDispose]()])
 rmSync(directory, { recursive: true, force: true })
 
 /** Every fifth order is by a regular customer; their orders come so often that many look doubtful. */

@@ -12,9 +12,9 @@ export async function lineOfKilled(program: string, args: readonly string[]): Pr
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   const exited = once(child, 'exit')
-  const said = once(createInterface(child.stdout), 'line') as Promise<[string]>
+  const printed = once(createInterface(child.stdout), 'line') as Promise<[string]>
   try {
-    const [line] = await Promise.race([said, exited.then(endedBySelf)])
+    const [line] = await Promise.race([printed, exited.then(endedBySelf)])
     return JSON.parse(line) as Line
   } finally {
     child.kill('SIGKILL')

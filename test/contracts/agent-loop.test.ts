@@ -24,7 +24,7 @@ import fc from 'fast-check'
 import { z } from 'zod'
 import { type Answer, startModelServer } from '../../examples/agents/model-server.js'
 import { chatMessages, chatResponse } from '../../machines/agent/index.js'
-import { agentWorld } from '../support/agent-world.js'
+import { agentFixture } from '../support/agent-fixture.js'
 import { ChatPage } from '../support/chat-page.js'
 import { isFull, isSoak } from '../support/effort.js'
 import { FORMATS, type Format, type Item } from '../support/provider-formats.js'
@@ -320,7 +320,7 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
     stream: conversation.stream,
     historyTokens: 1e6,
   }
-  await using world = await agentWorld([], () => ({ ...settings, model: format.model(server.url) }), {
+  await using world = await agentFixture([], () => ({ ...settings, model: format.model(server.url) }), {
     patienceMs: 0,
   })
   const streams: Promise<string>[] = []

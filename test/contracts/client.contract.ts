@@ -7,7 +7,7 @@ import { PerdureError } from '../../actors/errors/errors.js'
 import { activity, type Client, defineActor, workflow } from '../../runtime/index.js'
 import { alarmMachine } from '../support/engine-alarm.js'
 import { type CounterEvent, counterMachine } from '../support/engine-counter.js'
-import { historyOf } from '../support/engine-world.js'
+import { historyOf } from '../support/engine-fixture.js'
 import type { WorldMaker } from './client-worlds.js'
 
 export const counter = defineActor({

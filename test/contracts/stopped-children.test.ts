@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
 import { type AnyDefinition, activity, defineActor, each, starts, workflow } from '../../runtime/index.js'
-import { assertRefolds, deadLetters, engineWorld, entriesAt } from '../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture, entriesAt } from '../support/engine-fixture.js'
 
 const [MINUTE, DAY] = [60_000, 86_400_000]
 const act = activity(
@@ -61,7 +61,7 @@ const desk = defineActor({
 })
 
 async function world(t: TestContext, actors: readonly AnyDefinition[] = [trip, booking, desk]) {
-  const runtime = await engineWorld(actors, { retentionSweepMs: 20_000 })
+  const runtime = await engineFixture(actors, { retentionSweepMs: 20_000 })
   t.after(() => runtime.stop())
   return { runtime, calls: () => runtime.calls('act').map(({ input }) => input) }
 }

@@ -11,7 +11,7 @@ import { connect } from '../../runtime/index.js'
 import { ChildProgram } from '../support/child-program.js'
 import { counter } from '../support/control-child.js'
 import { isSoak } from '../support/effort.js'
-import { historyOf } from '../support/engine-world.js'
+import { historyOf } from '../support/engine-fixture.js'
 import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 
 const PROGRAM = new URL('../support/control-child.js', import.meta.url)

@@ -9,7 +9,7 @@ import { RemoteService } from '../../runtime/client/remote/remote-service.js'
 import type { RemoteApi } from '../../runtime/client/remote/watching.js'
 import { connect, createRuntime, defineActor, workflow } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
-import { engineWorld, gate, listeningLogger } from '../support/engine-world.js'
+import { engineFixture, gate, listeningLogger } from '../support/engine-fixture.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 import { runningMember } from '../support/running-member.js'
 import { testLimits } from '../support/timeouts.js'
@@ -39,7 +39,7 @@ const notFound = (wait: Promise<unknown>) => assert.rejects(wait, { code: 'NotFo
 
 suite('a wait for a missing actor', () => {
   test('fails after askTimeoutMs if its type has retainMs, unless the actor is started before', async () => {
-    await using rt = await engineWorld(actors)
+    await using rt = await engineFixture(actors)
     const failed = [
       notFound(rt.actor(brief, 'gone').output()),
       notFound(rt.actor(brief, 'gone').waitFor('#GO')),
@@ -58,12 +58,12 @@ suite('a wait for a missing actor', () => {
 
   test('goes on with one warning for other types', async () => {
     const logger = listeningLogger()
-    await using rt = await engineWorld(actors, {}, logger)
+    await using rt = await engineFixture(actors, {}, logger)
     const output = rt.actor(kept, 'late').output()
     await rt.advance(askTimeoutMs - 1)
-    assert.deepEqual(logger.said, [])
+    assert.deepEqual(logger.logged, [])
     await rt.advance(10 * askTimeoutMs)
-    assert.match(logger.said.join('\n'), /^the awaited actor does not exist.*$/)
+    assert.match(logger.logged.join('\n'), /^the awaited actor does not exist.*$/)
     await rt.actor(kept, 'late').start()
     await rt.actor(kept, 'late').send({ type: 'GO' })
     assert.equal(await output, 7)
@@ -71,7 +71,7 @@ suite('a wait for a missing actor', () => {
 })
 
 test('an actor that is deleted while a client is disconnected fails only its own waits', async () => {
-  await using rt = await engineWorld(actors)
+  await using rt = await engineFixture(actors)
   const { api, bindings, service } = rt.engine
   const back = gate()
   const remote = new RemoteService({

@@ -101,7 +101,9 @@ function assertTold(args: readonly string[], env: NodeJS.ProcessEnv, cause: RegE
     encoding: 'utf8',
     env: { ...process.env, ...env },
   })
-  const { before, full, overHttp, after, said } = JSON.parse(stdout || `{"stderr":${JSON.stringify(stderr)}}`)
+  const { before, full, overHttp, after, logged } = JSON.parse(
+    stdout || `{"stderr":${JSON.stringify(stderr)}}`,
+  )
   const well = { status: 200, gauge: '0' }
   assert.deepEqual(before, [1, well], stderr)
   const [{ message, ...refusal }, health, next] = full
@@ -111,7 +113,7 @@ function assertTold(args: readonly string[], env: NodeJS.ProcessEnv, cause: RegE
   assert.equal(next.code, 'JournalFull')
   assert.equal(overHttp, 507)
   assert.deepEqual(after, [well, 2], 'nothing of what was refused is applied')
-  assert.deepEqual(said, [
+  assert.deepEqual(logged, [
     'commits cannot be stored at present; they will be tried again',
     'commits can be stored again',
   ])

@@ -65,7 +65,7 @@ function assertRedrives(path: string, letter: string): void {
   do runs.push(run('look'))
   while (runs.at(-1) === 'SIGKILL' && runs.length < 10)
   assert.deepEqual(runs, [...Array(limits.poisonAttemptsMax - 2).fill('SIGKILL'), [letter]])
-  assert.deepEqual(run('mended'), [])
+  assert.deepEqual(run('fixed'), [])
   const journal = openJournal({ path, readOnly: true })
   const last = journal.entries('counter/poisoned', 0, 100).at(-1)
   journal.close()

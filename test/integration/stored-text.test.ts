@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { compareStrings } from '../../actors/model/attributes.js'
 import { createRuntime, defineActor } from '../../runtime/index.js'
-import { historyOf } from '../support/engine-world.js'
+import { historyOf } from '../support/engine-fixture.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 
 const ODD = [

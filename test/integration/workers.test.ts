@@ -17,13 +17,13 @@ import {
   type RuntimeOptions,
   type WorkerOptions,
 } from '../../runtime/index.js'
-import { gate, historyOf, listeningLogger } from '../support/engine-world.js'
+import { gate, historyOf, listeningLogger } from '../support/engine-fixture.js'
 import { hasPython, startPythonWorker } from '../support/python-worker.js'
 import { queuedJob, startJobs, type Work } from '../support/queued-job.js'
 import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
-async function world(t: TestContext, options: ActivityOptions = {}, own?: Work) {
+async function fixture(t: TestContext, options: ActivityOptions = {}, own?: Work) {
   const job = queuedJob({ queue: 'mail', attemptMs: TIMEOUT_MS, ...options }, own)
   const path = mkdtempSync(join(tmpdir(), 'perdure-workers-'))
   const logger = listeningLogger()
@@ -59,7 +59,7 @@ async function world(t: TestContext, options: ActivityOptions = {}, own?: Work) 
 }
 
 test('workers share a queue, each within its concurrency, and metrics show waiting tasks', async t => {
-  const { job, runtime, url, worker } = await world(t)
+  const { job, runtime, url, worker } = await fixture(t)
   const outputs = await startJobs(runtime, job, 12)
   const { open, opened } = gate()
   const begun: string[] = []
@@ -94,7 +94,7 @@ test('workers share a queue, each within its concurrency, and metrics show waiti
 })
 
 test('a slot is free before its result is confirmed, but a worker holds at most two leases for each', async t => {
-  const w = await world(t)
+  const w = await fixture(t)
   const outputs = await startJobs(w.runtime, w.job, 6)
   const { open, opened } = gate()
   w.reportsPass = opened
@@ -108,7 +108,7 @@ test('a slot is free before its result is confirmed, but a worker holds at most 
 })
 
 test('a stopping worker hands over attempt and heartbeat; the next survives a runtime restart', async t => {
-  const w = await world(t, { retry: { attempts: 1 } })
+  const w = await fixture(t, { retry: { attempts: 1 } })
   await startJobs(w.runtime, w.job, 1)
   const [first, second, finish] = [gate(), gate(), gate()]
   const old = await w.worker(
@@ -134,7 +134,7 @@ test('a stopping worker hands over attempt and heartbeat; the next survives a ru
 })
 
 test("a worker's errors follow the actor's policy, and its live events reach listeners in order", async t => {
-  const { job, runtime, worker, logger } = await world(t, {
+  const { job, runtime, worker, logger } = await fixture(t, {
     retry: { initialMs: 0, nonRetryable: ['Bounced'] },
   })
   class Bounced extends Error {}
@@ -148,11 +148,11 @@ test("a worker's errors follow the actor's policy, and its live events reach lis
   })
   assert.deepEqual(await outputs(), ['bounced at 2'])
   assert.deepEqual(heard, [...Array(250).keys()])
-  assert.ok(logger.said.includes('an activity failed'))
+  assert.ok(logger.logged.includes('an activity failed'))
 })
 
 test('a worker renews its lease by itself, and aborts the attempt of an actor that has ended', async t => {
-  const { job, runtime, worker } = await world(t, { retry: { attempts: 1_000, maxMs: 100 } })
+  const { job, runtime, worker } = await fixture(t, { retry: { attempts: 1_000, maxMs: 100 } })
   await startJobs(runtime, job, 1)
   const signals: AbortSignal[] = []
   await using _worker = await worker(({ signal }) => new Promise(() => signals.push(signal)), {
@@ -165,7 +165,7 @@ test('a worker renews its lease by itself, and aborts the attempt of an actor th
 })
 
 test('an attempt that a worker hands off frees its slot and is completed by its token', async t => {
-  const { job, runtime, url, worker } = await world(t)
+  const { job, runtime, url, worker } = await fixture(t)
   const outputs = await startJobs(runtime, job, 2)
   const tokens: string[] = []
   const handOff: Work = call => {
@@ -186,7 +186,7 @@ test('an attempt that a worker hands off frees its slot and is completed by its 
 
 test('an attempt started by the runtime goes to a worker after a restart with queues elsewhere', async t => {
   const begun = gate()
-  const w = await world(t, {}, ({ signal }) => {
+  const w = await fixture(t, {}, ({ signal }) => {
     begun.open()
     return delay(TIMEOUT_MS, undefined, { signal })
   })
@@ -201,7 +201,7 @@ test('an attempt started by the runtime goes to a worker after a restart with qu
 })
 
 test('a worker with bad options or no runtime fails at startup with the reason', async t => {
-  const { url, worker, runtime } = await world(t)
+  const { url, worker, runtime } = await fixture(t)
   const refused = (options: object, message: RegExp) =>
     assert.rejects(
       worker(async () => 1, options),
@@ -222,7 +222,7 @@ test('a worker with bad options or no runtime fails at startup with the reason',
 test('the Python worker of the manual reports results and errors', {
   skip: !hasPython && 'needs python3',
 }, async t => {
-  const { job, runtime, url } = await world(t, { retry: { nonRetryable: ['KeyError'] } })
+  const { job, runtime, url } = await fixture(t, { retry: { nonRetryable: ['KeyError'] } })
   const handles = ['good', 'bad'].map(key => runtime.actor(job, key))
   await handles[0]!.start({ to: 'ann' })
   await handles[1]!.start({})
@@ -234,7 +234,7 @@ test('the Python worker of the manual reports results and errors', {
 })
 
 test('`stop` takes another grace period than the worker was created with', async t => {
-  const { job, runtime, worker } = await world(t)
+  const { job, runtime, worker } = await fixture(t)
   const began = gate()
   const finish = gate()
   const one = await worker(
@@ -255,7 +255,7 @@ test('`stop` takes another grace period than the worker was created with', async
 })
 
 test("with onStop: 'wait' a cancelled workflow aborts the attempt on a worker, and ends after it", async t => {
-  const { job, runtime, worker } = await world(t, { onStop: 'wait' })
+  const { job, runtime, worker } = await fixture(t, { onStop: 'wait' })
   const [began, aborted, end] = [gate(), gate(), gate()]
   await using _ = await worker(async ({ signal, heartbeat }) => {
     signal.addEventListener('abort', () => aborted.open())

@@ -14,7 +14,7 @@ import {
   workflow,
 } from '../../runtime/index.js'
 import { counterMachine } from '../support/engine-counter.js'
-import { historyOf } from '../support/engine-world.js'
+import { historyOf } from '../support/engine-fixture.js'
 import { createRuntime } from '../support/runtime-here.js'
 import { NEVER_MS } from '../support/timeouts.js'
 import { ended } from '../support/until.js'

@@ -14,7 +14,7 @@ import {
   startModelServer,
   status,
 } from '../../examples/agents/model-server.js'
-import { haltAfter } from '../support/agent-world.js'
+import { haltAfter } from '../support/agent-fixture.js'
 import { ChildProgram } from '../support/child-program.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 import { findChromium } from '../support/programs.js'

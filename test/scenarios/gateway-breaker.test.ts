@@ -8,13 +8,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { orderV1, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
+import { openExternalServices } from '../../examples/orders/harness/external-services.js'
 import type { CircuitName } from '../../examples/orders/harness/gateway/circuit-breaker.js'
 import { countLedger } from '../../examples/orders/harness/gateway/ledger.js'
 import { startGateway } from '../../examples/orders/harness/gateway/start-gateway.js'
-import { openOrderWorld } from '../../examples/orders/harness/order-world.js'
 import { createRuntime } from '../../runtime/index.js'
 import { approved, purchased } from '../examples/orders/actors/order-life.js'
-import { gate } from '../support/engine-world.js'
+import { gate } from '../support/engine-fixture.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
@@ -24,7 +24,7 @@ it('orders survive a gateway outage, and few requests are sent during it', async
   const gateway = await startGateway({ ledger, log: join(directory, 'log'), faults: { '5xx': 1 } })
   const states: CircuitName[] = []
   const thirdProbe = gate()
-  const world = openOrderWorld({
+  const fixture = openExternalServices({
     directory,
     gatewayPort: gateway.port,
     answerMsMax: gateway.answerMsMax,
@@ -34,7 +34,7 @@ it('orders survive a gateway outage, and few requests are sent during it', async
     },
     review: async () => {},
   })
-  const order = orderV1(world.services)
+  const order = orderV1(fixture.services)
   const path = join(directory, 'journal')
   const runtime = await createRuntime({ actors: [order, riskProfileActor], path, control: false })
   const handles = Array.from({ length: 100 }, (_, nth) => ({
@@ -69,7 +69,7 @@ it('orders survive a gateway outage, and few requests are sent during it', async
     assert.deepEqual([charges, duplicateCharges], [100, 0])
   } finally {
     await runtime.stop()
-    await world.close()
+    await fixture.close()
     await gateway.stop()
     rmSync(directory, { recursive: true, maxRetries: 20 })
   }

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { type ActivityArguments, activity, each, workflow } from '../../runtime/index.js'
-import { BackupWorld } from '../support/bank.js'
-import { retryAll } from '../support/retry-world.js'
+import { BackupFixture } from '../support/bank.js'
+import { retryAll } from '../support/retry-fixture.js'
 import { until } from '../support/until.js'
 
 /** Kept outside the repository; not for commercial use. */
@@ -111,8 +111,8 @@ test('after an outage, Retry all charges and ships each real order once', {
   skip: !existsSync(realOrders) && `no ${realOrders}`,
 }, async t => {
   const { order, gateway, warehouse, carrier } = shop()
-  const world = await BackupWorld.open(t, [order])
-  const runtime = await world.start('data', { verify: false })
+  const fixture = await BackupFixture.open(t, [order])
+  const runtime = await fixture.start('data', { verify: false })
   const orders = readOrders()
   const due = orders.filter(one => one.isApproved).map(one => one.purchase)
   const countDue = (is: (order: number) => boolean) => due.filter(one => is(one.shipment.order)).length

@@ -7,9 +7,9 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { PipelineFixture } from '../examples/orders/actors/pipeline-fixture.js'
 import { nameOf, type Path, pathsOf } from '../examples/orders/actors/pipeline-paths.js'
 import { runPath } from '../examples/orders/actors/pipeline-run.js'
-import { PipelineWorld } from '../examples/orders/actors/pipeline-world.js'
 import { isSoak } from '../support/effort.js'
 
 describe('the order pipeline, crashing at every commit of every path', () => {
@@ -18,17 +18,17 @@ describe('the order pipeline, crashing at every commit of every path', () => {
     ['split', isSoak ? 1 : 0],
   ] as const)
     it(`of an order with ${kind} payment and seller, up to ${mishapsMax} deviations`, async t => {
-      const world = new PipelineWorld()
+      const fixture = new PipelineFixture()
       const paths = pathsOf(kind, mishapsMax)
       let deaths = 0
       for (const [index, path] of paths.entries()) {
-        const calm = await runPath(path, world)
+        const calm = await runPath(path, fixture)
         const shared = isSoak
           ? 0
           : Math.max(0, ...paths.slice(0, index).map(other => sharedMoves(path, other)))
         for (let commit = calm.commitsBefore[shared]! + 1; commit <= calm.commits; commit++)
           for (const written of [true, false]) {
-            const ended = await runPath(path, world, { commit, written })
+            const ended = await runPath(path, fixture, { commit, written })
             const when = `${nameOf(path)}: commit ${commit}, ${written ? 'written' : 'lost'}`
             assert.ok(ended.died, `${when}: it did not die`)
             assert.deepEqual([ended.output, ended.effects], [calm.output, calm.effects], when)

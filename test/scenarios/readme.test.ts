@@ -168,10 +168,10 @@ async function shell(command: string, cwd: string, env: NodeJS.ProcessEnv) {
 async function started(command: string, cwd: string, env: NodeJS.ProcessEnv): Promise<ChildProcess> {
   const [program = '', ...args] = local(command).split(' ')
   const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
-  const said: string[] = []
+  const printed: string[] = []
   const failed = new Promise<never>((_, reject) => {
     child.once('exit', code =>
-      reject(new Error(`'${command.trim()}' ended with ${code}:\n${said.join('\n')}`)),
+      reject(new Error(`'${command.trim()}' ended with ${code}:\n${printed.join('\n')}`)),
     )
   })
   failed.catch(() => {})
@@ -179,7 +179,7 @@ async function started(command: string, cwd: string, env: NodeJS.ProcessEnv): Pr
   const ready = new Promise<void>(resolve => {
     for (const line of lines)
       line.on('line', text => {
-        said.push(text)
+        printed.push(text)
         if (/order/.test(text)) resolve()
       })
   })

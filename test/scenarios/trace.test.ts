@@ -14,7 +14,7 @@ async function live(t: TestContext, path: string, url: string, life: number) {
   const child = new ChildProgram(PROGRAM, [path, url, `${life}`])
   t.after(() => child.end())
   return {
-    said: await child.ready(),
+    printed: await child.ready(),
     kill: async () => {
       await child.end()
       return child.ended()
@@ -31,12 +31,12 @@ test('an order that outlives two killed processes is one trace', async t => {
   })
 
   for (const life of [1, 2]) {
-    const { said, kill } = await live(t, path, receiver.url, life)
-    assert.equal(said, 'hanging')
+    const { printed, kill } = await live(t, path, receiver.url, life)
+    assert.equal(printed, 'hanging')
     assert.equal(await kill(), 'SIGKILL')
   }
   const last = await live(t, path, receiver.url, 3)
-  assert.equal(last.said, 'packed')
+  assert.equal(last.printed, 'packed')
 
   const { spans } = receiver
   const [checkout] = spans.filter(span => span.name === 'checkout')

@@ -10,24 +10,24 @@ import { reminderDefinition } from './machines/reminder.js'
 import { subscriptionDefinition, tickDefinition } from './machines/subscription.js'
 import { tourDefinition } from './machines/tour.js'
 import { transferDefinition } from './machines/transfer.js'
-import type { World } from './world.js'
+import type { Outside } from './outside.js'
 
 export type Definitions = ReturnType<typeof definitionsFor>
 
-export function definitionsFor(world: World, snapshotEvery: number, impureBody = false) {
+export function definitionsFor(outside: Outside, snapshotEvery: number, impureBody = false) {
   const account = accountDefinition(snapshotEvery)
-  const excursion = excursionDefinition(world, snapshotEvery)
+  const excursion = excursionDefinition(outside, snapshotEvery)
   return {
-    counter: counterDefinition(world, snapshotEvery),
+    counter: counterDefinition(outside, snapshotEvery),
     account,
-    transfer: transferDefinition(world, account),
+    transfer: transferDefinition(outside, account),
     reminder: reminderDefinition(snapshotEvery),
     family: familyDefinition(snapshotEvery),
-    job: jobDefinition(world, snapshotEvery),
-    mailing: mailingDefinition(world, snapshotEvery),
+    job: jobDefinition(outside, snapshotEvery),
+    mailing: mailingDefinition(outside, snapshotEvery),
     excursion,
     subscription: subscriptionDefinition(snapshotEvery),
     tick: tickDefinition,
-    tour: tourDefinition(world, excursion, snapshotEvery, impureBody),
+    tour: tourDefinition(outside, excursion, snapshotEvery, impureBody),
   }
 }

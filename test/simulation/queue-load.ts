@@ -21,10 +21,10 @@ import { refusedReport } from '../../runtime/features/queues/worker-verbs.js'
 import { noBlobs } from '../support/no-blobs.js'
 import type { DurableModel } from './durable-model.js'
 import { foldKey, MAILING_LIMITS, mailingActivities } from './machines/mailing.js'
+import { type EffectLedger, Outside } from './outside.js'
 import type { Random } from './random.js'
 import type { RunRecord } from './run-record.js'
 import { type Owner, ProcessClock, type Scheduler } from './scheduler.js'
-import { type EffectLedger, World } from './world.js'
 
 const TIMEOUT_MS = 2_000
 /** The share of seeds with queues. */
@@ -133,7 +133,7 @@ export class QueueLoad {
     const process = { alive: true }
     this.#processes.push(process)
     const door = (actor: Address) => owner(this.#shardOf(actor))?.service
-    const world = new World(
+    const outside = new Outside(
       {
         scheduler,
         random,
@@ -146,7 +146,7 @@ export class QueueLoad {
       },
       books,
     )
-    const sources = Object.entries(mailingActivities(world)).map(
+    const sources = Object.entries(mailingActivities(outside)).map(
       ([name, logic]) => [name, sourceTag(logic) as ActivitySource] as const,
     )
     const log = (_: object, message: string) => trace(`worker of ${queue}: ${message}`)

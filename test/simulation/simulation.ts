@@ -19,6 +19,7 @@ import { attemptName, DurableModel } from './durable-model.js'
 import { MAILING_QUEUES } from './machines/mailing.js'
 import { Maintenance } from './maintenance.js'
 import { Operator } from './operator.js'
+import { Outside } from './outside.js'
 import { type Plan, planFor } from './plan.js'
 import { QueueLoad } from './queue-load.js'
 import { Random } from './random.js'
@@ -27,7 +28,6 @@ import type { Sabotage } from './sabotage.js'
 import { ProcessClock, Scheduler } from './scheduler.js'
 import { type MaterializeFault, simulatedJournal, type WriteFault } from './simulated-journal.js'
 import { Watch } from './watch.js'
-import { World } from './world.js'
 
 const START_MS = Date.UTC(2026, 0, 1)
 /** A run that is still not idle after this many tasks has stalled. */
@@ -76,7 +76,7 @@ class Simulation {
   readonly #plan: Plan
   readonly #scheduler: Scheduler
   readonly #faults: Random
-  readonly #world: World
+  readonly #outside: Outside
   readonly #definitions: Definitions
   readonly #disk: Disk
   readonly #durableModel: DurableModel
@@ -106,7 +106,7 @@ class Simulation {
     const record = new RunRecord(scheduler, START_MS, options.onTrace)
     this.#record = record
     const { count, trace, fail } = record
-    this.#world = new World({
+    this.#outside = new Outside({
       scheduler,
       random: stream('world'),
       caller: () => this.#caller,
@@ -116,7 +116,7 @@ class Simulation {
       trace,
       fail,
     })
-    this.#definitions = definitionsFor(this.#world, this.#plan.snapshotEvery, options.sabotage?.impureBody)
+    this.#definitions = definitionsFor(this.#outside, this.#plan.snapshotEvery, options.sabotage?.impureBody)
     this.#durableModel = new DurableModel({
       fail,
       timerFired: (dueAt, at, what) => this.#timerFired(dueAt, at, what),
@@ -162,7 +162,7 @@ class Simulation {
     return new QueueLoad({
       scheduler: this.#scheduler,
       random,
-      books: this.#world.books,
+      books: this.#outside.books,
       plan: this.#plan,
       record: this.#record,
       durableModels: [this.#durableModel],
@@ -226,7 +226,7 @@ class Simulation {
     this.#record.trace('calm')
     this.#isStormy = false
     this.#noteCalm()
-    this.#world.books.kind = true
+    this.#outside.books.kind = true
     this.#clients.patient = true
     this.#operator.leave()
   }
@@ -364,7 +364,7 @@ class Simulation {
       of: () => here,
       limits: this.#plan.limits,
       given: this.#clients.given,
-      books: this.#world.books,
+      books: this.#outside.books,
       fail: this.#record.fail,
     }
     checkAll(evidence)

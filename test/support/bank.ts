@@ -77,7 +77,7 @@ export async function textsIn(runtime: Runtime, key: string): Promise<string[]> 
 }
 
 /** Directories and runtimes that are removed and stopped when the test ends. */
-export class BackupWorld {
+export class BackupFixture {
   readonly #directory: string
   readonly #actors: readonly AnyDefinition[]
   readonly #running: Runtime[] = []
@@ -88,13 +88,13 @@ export class BackupWorld {
     this.#actors = actors
   }
 
-  static async open(t: TestContext, actors: readonly AnyDefinition[]): Promise<BackupWorld> {
-    const world = new BackupWorld(await mkdtemp(join(tmpdir(), 'perdure-backup-')), actors)
+  static async open(t: TestContext, actors: readonly AnyDefinition[]): Promise<BackupFixture> {
+    const fixture = new BackupFixture(await mkdtemp(join(tmpdir(), 'perdure-backup-')), actors)
     t.after(async () => {
-      await world.stopAll()
-      await rm(world.#directory, { recursive: true, maxRetries: 20 })
+      await fixture.stopAll()
+      await rm(fixture.#directory, { recursive: true, maxRetries: 20 })
     })
-    return world
+    return fixture
   }
 
   path(name: string): string {

@@ -12,7 +12,7 @@ import { commitForm } from '../../journal/segment/commit-bytes.js'
 import { waitForStreams } from '../../runtime/client/cluster/connect-cluster.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
 import { CommitMaker } from './journal-commits.js'
-import { managerOf } from './nats/nats-world.js'
+import { managerOf } from './nats/nats-fixture.js'
 import { inspectionLimits, testLimits } from './timeouts.js'
 
 type Ends = Pick<TestContext, 'after'>

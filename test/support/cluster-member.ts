@@ -136,7 +136,7 @@ export class ShardOwner {
 }
 
 /** A NATS server and the members of one new cluster on it. All are stopped when the test ends. */
-export class OwnersWorld {
+export class OwnersFixture {
   readonly server: NatsServer
   readonly owners: ShardOwner[] = []
   readonly #setting: Omit<OwnerSetting, 'id' | 'cluster'>
@@ -150,13 +150,13 @@ export class OwnersWorld {
     t: Pick<TestContext, 'after'>,
     setting: Omit<OwnerSetting, 'id' | 'cluster'>,
     options: ServerOptions = {},
-  ): Promise<OwnersWorld> {
-    const world = new OwnersWorld(await startNatsServer(options), setting)
+  ): Promise<OwnersFixture> {
+    const fixture = new OwnersFixture(await startNatsServer(options), setting)
     t.after(async () => {
-      await Promise.all(world.owners.map(owner => owner.leave(0)))
-      await world.server.stop()
+      await Promise.all(fixture.owners.map(owner => owner.leave(0)))
+      await fixture.server.stop()
     })
-    return world
+    return fixture
   }
 
   async join(id: string, more: Partial<OwnerSetting> = {}): Promise<ShardOwner> {

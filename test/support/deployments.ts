@@ -8,7 +8,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import { shardOf } from '../../cluster/index.js'
 import { type AnyDefinition, createRuntime, type RuntimeOptions } from '../../runtime/index.js'
 import type { ClusterMember } from '../../runtime/member/cluster-member.js'
-import { serverFor } from './nats/nats-world.js'
+import { serverFor } from './nats/nats-fixture.js'
 import { testLimits } from './timeouts.js'
 import { until } from './until.js'
 

@@ -12,8 +12,8 @@ import { counter } from './control-child.js'
 import { until } from './until.js'
 
 const [path, flag] = process.argv.slice(2)
-const said: string[] = []
-const say = (_: object, message: string) => void said.push(message)
+const logged: string[] = []
+const say = (_: object, message: string) => void logged.push(message)
 
 function allowGrowth(isAllowed: boolean): void {
   if (flag === undefined)
@@ -62,4 +62,4 @@ const after = [await health(), await add('second')]
 await runtime.stop()
 server.close()
 server.closeAllConnections()
-process.stdout.write(JSON.stringify({ before, full, overHttp: overHttp.status, after, said }))
+process.stdout.write(JSON.stringify({ before, full, overHttp: overHttp.status, after, logged }))

@@ -162,9 +162,9 @@ export function checkSnapshots({ byActor }: History, shown: readonly ObservedSna
 
 /** Each ADD published exactly one event, with the right count. */
 export function checkReceived({ entries, heard }: History): void {
-  const said = new Map(heard.map(({ address, seq, added }) => [`${address}@${seq}`, added]))
-  assert.equal(heard.length, said.size, 'an event was heard twice')
-  assert.deepEqual([...said].sort(), [...addedOf(entries)].sort())
+  const published = new Map(heard.map(({ address, seq, added }) => [`${address}@${seq}`, added]))
+  assert.equal(heard.length, published.size, 'an event was heard twice')
+  assert.deepEqual([...published].sort(), [...addedOf(entries)].sort())
 }
 
 /**

@@ -21,7 +21,7 @@ function say(): void {
 }
 
 const { connect, createRuntime } = await import('../../runtime/index.js')
-const { strict } = await import('./http-world.js')
+const { strict } = await import('./http-fixture.js')
 const path = mkdtempSync(join(tmpdir(), 'perdure-embedded-'))
 const runtime = await createRuntime({ actors: [strict], path })
 await runtime.actor(strict, 's-1').send({ type: 'ADD', n: 1 })

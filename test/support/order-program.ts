@@ -4,16 +4,19 @@
  */
 import { join } from 'node:path'
 import { orderV1, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
-import { openOrderWorld } from '../../examples/orders/harness/order-world.js'
+import { openExternalServices } from '../../examples/orders/harness/external-services.js'
 import { createRuntime } from '../../runtime/index.js'
 
 const [directory = '.', gatewayPort = '0', answerMsMax = '1000'] = process.argv.slice(2)
-const world = openOrderWorld({
+const fixture = openExternalServices({
   directory,
   gatewayPort: Number(gatewayPort),
   answerMsMax: Number(answerMsMax),
   onCircuit: state => console.log(`circuit ${state}`),
   review: async () => {},
 })
-await createRuntime({ actors: [orderV1(world.services), riskProfileActor], path: join(directory, 'journal') })
+await createRuntime({
+  actors: [orderV1(fixture.services), riskProfileActor],
+  path: join(directory, 'journal'),
+})
 console.log('ready')

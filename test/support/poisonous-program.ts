@@ -1,15 +1,15 @@
 /**
  * A program whose machine kills the process on one event. It sends that event between two harmless ones and prints the
- * outcome of each as a line of JSON. With the task `redrive` it redrives the first dead letter instead, with `mended`
+ * outcome of each as a line of JSON. With the task `redrive` it redrives the first dead letter instead, with `fixed`
  * it does so with a fixed machine, and with `look` it does nothing; each then prints the remaining dead letters.
  */
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { createRuntime, defineActor, PerdureError } from '../../runtime/index.js'
-import { mortalCounter } from './troubled-machines.js'
+import { mortalCounter } from './faulty-machines.js'
 
 const [path = '', run = '', task = ''] = process.argv.slice(2)
 const counter = defineActor({
-  machine: mortalCounter(() => task === 'mended'),
+  machine: mortalCounter(() => task === 'fixed'),
   version: '1',
   create: () => undefined,
 })

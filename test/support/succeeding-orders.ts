@@ -1,7 +1,7 @@
 /** The order actor with services that always succeed, as a module for a runtime in a child process. */
-import { PipelineWorld } from '../examples/orders/actors/pipeline-world.js'
+import { PipelineFixture } from '../examples/orders/actors/pipeline-fixture.js'
 
-const world = new PipelineWorld()
-world.answerAll()
+const fixture = new PipelineFixture()
+fixture.answerAll()
 
-export const order = world.definition
+export const order = fixture.definition

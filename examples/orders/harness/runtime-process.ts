@@ -9,13 +9,13 @@ import { createRuntime } from 'perdure'
 import { orderV1, riskProfileActor } from '../actors/order-actors.js'
 import type { OrderEvent } from '../actors/order-events.js'
 import { journalDirectory } from './demo-directory.js'
+import { openExternalServices } from './external-services.js'
 import type { OrderCommand } from './order-record.js'
-import { openOrderWorld } from './order-world.js'
 import { type FromRuntime, inFlightMax, type ToRuntime } from './protocol.js'
 import { reviewAnswer, reviewAnswerId } from './reviewer.js'
 
 const [directory = '.', gatewayPort = '0', answerMsMax = '1000'] = process.argv.slice(2)
-const world = openOrderWorld({
+const external = openExternalServices({
   directory,
   gatewayPort: Number(gatewayPort),
   answerMsMax: Number(answerMsMax),
@@ -25,7 +25,7 @@ const world = openOrderWorld({
   },
   review,
 })
-const orders = orderV1(world.services)
+const orders = orderV1(external.services)
 const runtime = await createRuntime({
   time: 'event',
   // Not needed: only the supervisor uses this runtime, and restarts are frequent.
@@ -64,7 +64,7 @@ async function hear(message: ToRuntime): Promise<void> {
       return say({ type: 'finished' })
     case 'stop':
       await runtime.stop()
-      await world.close()
+      await external.close()
       process.disconnect()
   }
 }

@@ -82,7 +82,7 @@ function assertReplays({ entry, published, instance }: Applied): void {
   assert.deepEqual(again.instance.record, instance.record)
 }
 
-for (const [format, said] of [
+for (const [format, expected] of [
   [1, undefined],
   [2, 2],
   [3, 3],
@@ -90,7 +90,7 @@ for (const [format, said] of [
   test(`a step in a cluster that reads format ${format}`, () => {
     const applied = step(born, message('ADD'), format)
     assert.equal(applied.published.at(-1)?.event.newest, format)
-    assert.equal(applied.entry.format, said)
+    assert.equal(applied.entry.format, expected)
     assertReplays(applied)
     const failed = step(born, message('BREAK'), format)
     assert.equal(failed.entry.outcome, 'failed')

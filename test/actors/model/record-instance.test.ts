@@ -9,7 +9,7 @@ import type { ActorInstance } from '../../../runtime/engine/step/actor-instance.
 import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { defineActor } from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineWorld } from '../../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
 
 const kid = setup({
   types: {
@@ -97,7 +97,7 @@ const machine = setup({
 for (const executor of ['compiled', 'reference'] as const)
   test(`a later child with the same id does not get the event, also after a crash: ${executor}`, async () => {
     const parent = defineActor({ machine, version: '1', executor })
-    await using runtime = await engineWorld([parent])
+    await using runtime = await engineFixture([parent])
     const p = runtime.actor(parent, 'p')
     const send = async (...events: Parameters<typeof p.send>[0][]) => {
       for (const event of events) await p.send(event)

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { type ActivityArguments, activity, createWorker, workflow } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/testing/index.js'
-import { listeningLogger } from '../../support/engine-world.js'
+import { listeningLogger } from '../../support/engine-fixture.js'
 import { createRuntime } from '../../support/runtime-here.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 
@@ -56,7 +56,7 @@ test("a queue for one worker's machine: a file is processed where it was downloa
   const urls = ['u1', 'u2', 'u3', 'u4']
   await Promise.all(urls.map(url => runtime.actor(job, url).start(url)))
   const outputs = await Promise.all(urls.map(url => runtime.actor(job, url).output()))
-  assert.deepEqual([outputs, logger.said], [urls.map(url => `bytes of ${url}`), []])
+  assert.deepEqual([outputs, logger.logged], [urls.map(url => `bytes of ${url}`), []])
 })
 
 const greet = activity(async ({ input, services }: ActivityArguments<string>) =>

@@ -5,9 +5,9 @@ import { modelAt, says, startModelServer } from '../../../examples/agents/model-
 import { agent, chatMessages, chatResponse, chatStream } from '../../../machines/agent/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { localWorld, remoteWorld } from '../../contracts/client-worlds.js'
-import { haltAfter, StreamReader } from '../../support/agent-world.js'
+import { haltAfter, StreamReader } from '../../support/agent-fixture.js'
 import { ChatPage } from '../../support/chat-page.js'
-import { clusterWorld } from '../../support/cluster-world.js'
+import { clusterWorld } from '../../support/cluster-fixture.js'
 import { until } from '../../support/until.js'
 
 let nats: NatsServer
@@ -16,13 +16,13 @@ before(async () => {
 })
 after(() => nats.stop())
 
-const worlds = {
+const fixtures = {
   embedded: localWorld,
   'through the socket': remoteWorld,
   'in a cluster': clusterWorld(() => nats.url),
 }
 
-for (const [where, open] of Object.entries(worlds))
+for (const [where, open] of Object.entries(fixtures))
   test(`${where}: early and late readers get the complete answer once, across a restart`, async () => {
     const halt = haltAfter(2)
     const long = 'x'.repeat(100_000)
@@ -32,15 +32,15 @@ for (const [where, open] of Object.entries(worlds))
       says('A second attempt ends', halt),
     ])
     const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
-    await using world = await open([definition], { leaseMs: 6_000 })
-    const chat = world.client.actor(definition, 'c')
+    await using fixture = await open([definition], { leaseMs: 6_000 })
+    const chat = fixture.client.actor(definition, 'c')
     await chat.ask({ type: 'MESSAGE', message: 'One' }, { until: 'idle' })
     await chat.send({ type: 'MESSAGE', message: 'Two' })
     const early = new StreamReader(chatStream(chat))
     await early.shows('The first')
     const late = new StreamReader(chatStream(chat))
     await late.shows('The first')
-    await world.crash()
+    await fixture.crash()
     await early.shows('A second')
     halt.resume()
     await late.shows('A second attempt ends')
@@ -57,8 +57,8 @@ for (const where of ['through the socket', 'in a cluster'] as const)
   test(`${where}: a page sends a photo and regenerates its answer; an ended conversation refuses it`, async () => {
     await using server = await startModelServer([says('A cat'), says('A dog')])
     const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
-    await using world = await worlds[where]([definition])
-    const chat = world.client.actor(definition, 'c')
+    await using fixture = await fixtures[where]([definition])
+    const chat = fixture.client.actor(definition, 'c')
     const page = new ChatPage(request => chatResponse(chat, request))
     const url = `data:image/png;base64,${Buffer.alloc(2 << 20, 'photo').toString('base64')}`
     await page.sendMessage({ text: 'What?', files: [{ type: 'file', mediaType: 'image/png', url }] })
@@ -83,8 +83,8 @@ for (const where of ['embedded', 'in a cluster'] as const)
     const definitions = ['a', 'b'].map(type =>
       agent({ type, version: '1', model: modelAt(server.url), modelCallConcurrency: 2 }),
     )
-    await using world = await worlds[where](definitions)
-    const actors = definitions.flatMap(one => ['1', '2', '3'].map(key => world.client.actor(one, key)))
+    await using fixture = await fixtures[where](definitions)
+    const actors = definitions.flatMap(one => ['1', '2', '3'].map(key => fixture.client.actor(one, key)))
     for (const actor of actors) await actor.start({ prompt: 'Hello' })
     for (let left = actors.length; left > 0; left--) {
       await until(() => open.length >= Math.min(2, left) || undefined)

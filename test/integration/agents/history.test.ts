@@ -8,7 +8,7 @@ import { type ChatRequest, callsTools, hangs, says, status } from '../../../exam
 import { chatMessages } from '../../../machines/agent/index.js'
 import { noUsage } from '../../../machines/agent/state.js'
 import { costOf } from '../../../machines/agent/tokens.js'
-import { agentWorld } from '../../support/agent-world.js'
+import { agentFixture } from '../../support/agent-fixture.js'
 import { until } from '../../support/until.js'
 
 const bytesOf = (length: number) => Buffer.alloc(length, `${length} bytes \xff`, 'latin1')
@@ -24,11 +24,11 @@ const file = (mediaType: string, bytes: Buffer) => ({
 })
 
 test('at least 90 % of the bytes of a long conversation repeat the beginning of the request before', async () => {
-  await using world = await agentWorld(Array(60).fill(says('word '.repeat(80))), () => ({
+  await using fixture = await agentFixture(Array(60).fill(says('word '.repeat(80))), () => ({
     historyTokens: 5_000,
   }))
-  for (let turn = 0; turn < 60; turn++) await world.say(`question ${turn}`)
-  const prompts = world.server.prompts.map(one => JSON.stringify(one).slice(0, -1))
+  for (let turn = 0; turn < 60; turn++) await fixture.say(`question ${turn}`)
+  const prompts = fixture.server.prompts.map(one => JSON.stringify(one).slice(0, -1))
   const sum = (texts: string[]) => texts.join('').length
   const repeated = prompts.filter((one, index) => prompts[index + 1]?.startsWith(one))
   assert.ok(sum(repeated) / sum(prompts) >= 0.9, `${sum(repeated)} of ${sum(prompts)}`)
@@ -47,7 +47,7 @@ test('a summary is made once, also across a crash; an edit goes back to a summar
     return says('a'.padEnd(20_000, '.'))
   }
   let summaries = 0
-  await using world = await agentWorld(
+  await using fixture = await agentFixture(
     script,
     () => ({
       historyTokens: 22_000,
@@ -59,19 +59,19 @@ test('a summary is made once, also across a crash; an edit goes back to a summar
     }),
     { patienceMs: 0 },
   )
-  for (let turn = 0; turn < 5; turn++) await world.say(posted(`q${turn}`))
-  await world.say(posted('q5'), 'model')
+  for (let turn = 0; turn < 5; turn++) await fixture.say(posted(`q${turn}`))
+  await fixture.say(posted('q5'), 'model')
   await until(() => !hangsOnce || undefined)
-  await world.runtime.crash()
-  await world.runtime.advance(5_000)
-  const { usage } = (await world.actor.waitFor('idle')).context
+  await fixture.runtime.crash()
+  await fixture.runtime.advance(5_000)
+  const { usage } = (await fixture.actor.waitFor('idle')).context
   assert.deepEqual(
     [summaries, usage.inputTokens, prompts.at(-1)],
     [1, 1_060, ['c:q0,q1,q2', 'q3', 'a', 'q4', 'a', 'q5']],
   )
-  for (let turn = 6; turn < 12; turn++) await world.say(posted(`q${turn}`))
+  for (let turn = 6; turn < 12; turn++) await fixture.say(posted(`q${turn}`))
   assert.deepEqual([summaries, (prompts.at(-1) as string[])[0]], [3, 'c:q0,q1,q2,q3,q4,q5,q6,q7,q8'])
-  await world.actor.ask({ type: 'MESSAGE', message: 'edited', replaces: 'q5' }, { until: 'idle' })
+  await fixture.actor.ask({ type: 'MESSAGE', message: 'edited', replaces: 'q5' }, { until: 'idle' })
   assert.deepEqual(prompts.at(-1), ['c:q0,q1,q2', 'q3', 'a', 'q4', 'a', 'edited'])
 })
 
@@ -83,9 +83,9 @@ test("summarize: true asks the agent's model, in halves if that is too much for 
       return says(text === 'q2' ? messages[0]!.content! : 'a'.padEnd(3_000, '.'))
     return text.length > 2_500 ? tooLong : says(`part ${asked.push(text)}`)
   }
-  await using world = await agentWorld(script, () => ({ historyTokens: 1_000, summarize: true }))
-  for (const id of ['q0', 'q1']) await world.say(id)
-  const { messages } = await world.say('q2')
+  await using fixture = await agentFixture(script, () => ({ historyTokens: 1_000, summarize: true }))
+  for (const id of ['q0', 'q1']) await fixture.say(id)
+  const { messages } = await fixture.say('q2')
   assert.match(JSON.stringify(messages.at(-1)), /earlier conversation:\\n\\npart 3"/)
   assert.deepEqual(
     asked.map(one => one.replace(/\s+|\.+|Summary.*/g, '')),
@@ -101,12 +101,12 @@ test('after "prompt is too long" the window shrinks; a message or result that is
     return messages.at(-1)!.content === 'read' ? callsTools(['read', {}]) : says('a'.padEnd(2_000, '.'))
   }
   const read = tool({ inputSchema: z.object({}), execute: () => 'log '.repeat(5_000) })
-  await using world = await agentWorld(script, () => ({ tools: { read } }))
-  await world.say('q0')
-  assert.match((await world.say(posted('log '.repeat(5_000)))).error!.message, /prompt is too long/)
-  await world.say('read')
+  await using fixture = await agentFixture(script, () => ({ tools: { read } }))
+  await fixture.say('q0')
+  assert.match((await fixture.say(posted('log '.repeat(5_000)))).error!.message, /prompt is too long/)
+  await fixture.say('read')
   assert.deepEqual(answered.at(-1), ['q0', 'a', 'read', undefined, 'The result i'])
-  for (const id of ['q1', 'q2', 'q3', 'q4']) assert.equal((await world.say(id)).error, undefined)
+  for (const id of ['q1', 'q2', 'q3', 'q4']) assert.equal((await fixture.say(id)).error, undefined)
   assert.deepEqual(answered.at(-1), ['q2', 'a', 'q3', 'a', 'q4'])
 })
 
@@ -114,7 +114,7 @@ test('messages that prepareStep has compacted outlast a crash and moves of the w
   const script = [...Array(30).fill(callsTools(['read', {}])), says('Done')].with(20, hangs)
   let reads = 0
   const read = tool({ inputSchema: z.object({}), execute: () => `${++reads}`.padEnd(8_000, '.') })
-  await using world = await agentWorld(
+  await using fixture = await agentFixture(
     script,
     () => ({
       tools: { read },
@@ -126,13 +126,13 @@ test('messages that prepareStep has compacted outlast a crash and moves of the w
     }),
     { patienceMs: 0 },
   )
-  await world.actor.start({ prompt: 'Go' })
-  await until(() => world.server.requests[20])
-  assert.ok(JSON.stringify((await world.actor.getSnapshot())!.context).length < 150_000)
-  await world.runtime.crash()
-  await world.runtime.advance(5_000)
-  await world.actor.output()
-  assert.deepEqual(starts(world.server.prompts.at(-1)!).filter(Boolean), ['Go', '1', '2', '29'])
+  await fixture.actor.start({ prompt: 'Go' })
+  await until(() => fixture.server.requests[20])
+  assert.ok(JSON.stringify((await fixture.actor.getSnapshot())!.context).length < 150_000)
+  await fixture.runtime.crash()
+  await fixture.runtime.advance(5_000)
+  await fixture.actor.output()
+  assert.deepEqual(starts(fixture.server.prompts.at(-1)!).filter(Boolean), ['Go', '1', '2', '29'])
 })
 
 test('files of megabytes stay out of the state, keep the history in the window, and come back unchanged', async () => {
@@ -143,21 +143,21 @@ test('files of megabytes stay out of the state, keep the history in the window, 
     execute: () => new Blob([bytesOf(600_000)], { type: 'image/png' }),
   })
   const script = [says('A cat'), callsTools(['scan', {}]), says('A bill'), says('Both')]
-  await using world = await agentWorld(script, () => ({ tools: { scan }, fileBytesMax: 4 << 20 }))
+  await using fixture = await agentFixture(script, () => ({ tools: { scan }, fileBytesMax: 4 << 20 }))
   const messages = [posted('photo', photo), posted('pdf', pdf)]
-  for (const message of [...messages, messages[1]!]) await world.say(message)
-  await world.runtime.crash()
-  assert.ok(JSON.stringify(await world.say('And?')).length < 10_000)
-  const sent = JSON.stringify(world.server.prompts.at(-1))
+  for (const message of [...messages, messages[1]!]) await fixture.say(message)
+  await fixture.runtime.crash()
+  assert.ok(JSON.stringify(await fixture.say('And?')).length < 10_000)
+  const sent = JSON.stringify(fixture.server.prompts.at(-1))
   assert.deepEqual(
-    [world.server.prompts.at(-1)!.length, sent.includes(photo.url), sent.includes(pdf.url)],
+    [fixture.server.prompts.at(-1)!.length, sent.includes(photo.url), sent.includes(pdf.url)],
     [7, true, true],
   )
-  const stored = await chatMessages(world.actor)
+  const stored = await chatMessages(fixture.actor)
   assert.deepEqual([stored[0], stored[2]], messages)
   assert.match(JSON.stringify(stored[3]), /"output":"data:image\/png;base64,/)
   await assert.rejects(
-    world.say(posted('huge', file('image/png', Buffer.alloc(5 << 20)))),
+    fixture.say(posted('huge', file('image/png', Buffer.alloc(5 << 20)))),
     /5242880 bytes.*fileBytesMax/,
   )
 })
@@ -165,8 +165,8 @@ test('files of megabytes stay out of the state, keep the history in the window, 
 test('a prompt takes files as bytes, Blobs and URLs, and a stopped question keeps its file', async () => {
   const bytes = bytesOf(600_000)
   const url = `data:image/png;base64,${bytes.toString('base64')}`
-  await using world = await agentWorld([says('Cats'), hangs, says('A cat')], undefined, { patienceMs: 0 })
-  const task = world.runtime.actor(world.definition, 'task')
+  await using fixture = await agentFixture([says('Cats'), hangs, says('A cat')], undefined, { patienceMs: 0 })
+  const task = fixture.runtime.actor(fixture.definition, 'task')
   const content = [bytes, new Blob([bytes]) as never, new URL(url)].map(data => ({
     type: 'file' as const,
     mediaType: 'image/png',
@@ -174,15 +174,15 @@ test('a prompt takes files as bytes, Blobs and URLs, and a stopped question keep
   }))
   await task.start({ prompt: [{ role: 'user', content }] })
   await task.output()
-  await world.say(
+  await fixture.say(
     posted('look', { type: 'file', mediaType: 'image/png', url: new Blob([bytes], { type: 'image/png' }) }),
     'model',
   )
-  await until(() => world.server.requests[1])
-  await world.actor.ask({ type: 'STOP' }, { until: 'idle' })
-  await world.say('Well?')
+  await until(() => fixture.server.requests[1])
+  await fixture.actor.ask({ type: 'STOP' }, { until: 'idle' })
+  await fixture.say('Well?')
   assert.deepEqual(
-    world.server.prompts.map(one => JSON.stringify(one).split(url).length - 1),
+    fixture.server.prompts.map(one => JSON.stringify(one).split(url).length - 1),
     [3, 1, 1],
   )
 })
@@ -204,7 +204,7 @@ test("a provider's large metadata is kept for prepareStep, outside the state", a
   const providerMetadata = { test: { logprobs: Array(200_000).fill(-0.5) } }
   const counts: unknown[] = []
   const read = tool({ inputSchema: z.object({}), execute: () => 'read' })
-  await using world = await agentWorld([callsTools(['read', {}]), says('Done')], model => ({
+  await using fixture = await agentFixture([callsTools(['read', {}]), says('Done')], model => ({
     model: wrapLanguageModel({
       model: model as never,
       middleware: { wrapGenerate: async ({ doGenerate }) => ({ ...(await doGenerate()), providerMetadata }) },
@@ -212,6 +212,6 @@ test("a provider's large metadata is kept for prepareStep, outside the state", a
     tools: { read },
     prepareStep: ({ steps }) => void counts.push(Object(steps[0]?.providerMetadata?.test?.logprobs).length),
   }))
-  await world.actor.start({ prompt: 'Go' })
-  assert.deepEqual([(await world.actor.output()).text, counts], ['Done', [undefined, 200_000]])
+  await fixture.actor.start({ prompt: 'Go' })
+  assert.deepEqual([(await fixture.actor.output()).text, counts], ['Done', [undefined, 200_000]])
 })

@@ -12,7 +12,7 @@ import type { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
 import { createRuntime } from '../../../runtime/index.js'
-import { agentWorld } from '../../support/agent-world.js'
+import { agentFixture } from '../../support/agent-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { sourceRoot } from '../../support/source-root.js'
 
@@ -133,16 +133,16 @@ test('a conversation keeps its messages through an upgrade, and a reset rolls it
 for (const how of ['expired', 'erased'])
   test(`an ${how} conversation loses all its messages; pruning its history removes none`, async () => {
     const settings = { idleMs: 3_600_000, retainMs: 0, keep: { entries: 2 } }
-    await using world = await agentWorld(
+    await using fixture = await agentFixture(
       () => says('x'.repeat(70_000)),
       () => settings,
     )
-    for (const message of ['One', 'Two', 'Three']) await world.say(message)
-    await world.runtime.advance(600_000)
-    assert.equal((await chatMessages(world.actor)).length, 6)
-    const stored = () => world.runtime.engine.shard.journal.list({ limit: 100 })
+    for (const message of ['One', 'Two', 'Three']) await fixture.say(message)
+    await fixture.runtime.advance(600_000)
+    assert.equal((await chatMessages(fixture.actor)).length, 6)
+    const stored = () => fixture.runtime.engine.shard.journal.list({ limit: 100 })
     assert.ok(stored().length > 1)
-    if (how === 'expired') await world.runtime.advance(3_600_000)
-    else await world.actor.erase()
+    if (how === 'expired') await fixture.runtime.advance(3_600_000)
+    else await fixture.actor.erase()
     assert.deepEqual(stored(), [])
   })

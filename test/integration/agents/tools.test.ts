@@ -8,7 +8,7 @@ import { z } from 'zod'
 import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
 import { agent, eventTools } from '../../../machines/agent/index.js'
 import { type Client, defineActor, workflow } from '../../../runtime/index.js'
-import { agentWorld, type TestSettings } from '../../support/agent-world.js'
+import { agentFixture, type TestSettings } from '../../support/agent-fixture.js'
 
 const delegate = tool({ inputSchema: z.object({ prompt: z.string() }) })
 const pay = tool({ inputSchema: z.object({}), execute: () => 'paid' })
@@ -20,7 +20,7 @@ test('a sub-agent below a workflow reports its tokens, and is approved through t
     says('Paid'),
     says('Done'),
   ]
-  await using world = await agentWorld(script, model => {
+  await using fixture = await agentFixture(script, model => {
     const cashier = agent({ type: 'cashier', model, tools: { pay }, toolApproval: { pay: 'user-approval' } })
     const office = workflow({
       type: 'office',
@@ -31,22 +31,22 @@ test('a sub-agent below a workflow reports its tokens, and is approved through t
     })
     return { tools: { delegate }, actors: { delegate: office } }
   })
-  const { waiting, usage } = await world.say('Go', '#waiting')
+  const { waiting, usage } = await fixture.say('Go', '#waiting')
   assert.deepEqual([waiting[0]?.toolName, usage.totalTokens], ['pay', 30])
-  await world.runtime.crash()
-  const { snapshot } = await world.actor.ask(
+  await fixture.runtime.crash()
+  const { snapshot } = await fixture.actor.ask(
     { type: 'TOOL_APPROVAL', toolCallId: waiting[0]!.toolCallId, approved: true },
     { until: 'idle' },
   )
   assert.equal(snapshot.context.usage.totalTokens, 60)
   assert.deepEqual(
-    world.server.prompts.map(one => one.at(-1)?.content),
+    fixture.server.prompts.map(one => one.at(-1)?.content),
     ['Go', 'Pay it', 'paid', '{"said":"Paid"}'],
   )
 })
 
 test('the budget stops a sub-agent that would never end', async () => {
-  await using world = await agentWorld(
+  await using fixture = await agentFixture(
     [callsTools(['delegate', { prompt: 'Go' }]), ...Array(9).fill(callsTools(['pay', {}]))],
     model => ({
       tools: { delegate },
@@ -54,10 +54,10 @@ test('the budget stops a sub-agent that would never end', async () => {
       tokenBudget: 45,
     }),
   )
-  await world.actor.start({ prompt: 'Go' })
-  await assert.rejects(world.actor.output(), /45 tokens are used, of 45/)
-  await world.runtime.advance(60_000)
-  assert.equal(world.server.requests.length, 3)
+  await fixture.actor.start({ prompt: 'Go' })
+  await assert.rejects(fixture.actor.output(), /45 tokens are used, of 45/)
+  await fixture.runtime.advance(60_000)
+  assert.equal(fixture.server.requests.length, 3)
 })
 
 test('machines as tools run one at a time if toolCallConcurrency says so', async () => {
@@ -68,17 +68,17 @@ test('machines as tools run one at a time if toolCallConcurrency says so', async
     output: 'baked',
   })
   const bake = ['delegate', { prompt: '' }] as const
-  await using world = await agentWorld([callsTools(bake, bake), says('Done')], () => ({
+  await using fixture = await agentFixture([callsTools(bake, bake), says('Done')], () => ({
     tools: { delegate },
     actors: { delegate: defineActor({ machine }) },
     toolCallConcurrency: 1,
   }))
-  await world.say('Bake', 'tool')
-  await world.runtime.advance(1_999)
-  assert.equal(world.server.requests.length, 1)
-  await world.runtime.advance(1)
+  await fixture.say('Bake', 'tool')
+  await fixture.runtime.advance(1_999)
+  assert.equal(fixture.server.requests.length, 1)
+  await fixture.runtime.advance(1)
   assert.deepEqual(
-    world.server.prompts[1]?.slice(-2).map(one => one.content),
+    fixture.server.prompts[1]?.slice(-2).map(one => one.content),
     ['baked', 'baked'],
   )
 })
@@ -108,12 +108,12 @@ test('the model is offered the events that a machine can take now', async () => 
     callsTools(['order_ship', {}]),
     says('Shipped'),
   ]
-  await using world = await agentWorld(script, () => ({ tools }), { others: [order] })
-  const client: Client = world.runtime
+  await using fixture = await agentFixture(script, () => ({ tools }), { others: [order] })
+  const client: Client = fixture.runtime
   await client.actor(order, 'c').start(undefined)
-  await world.say('Go')
+  await fixture.say('Go')
   assert.deepEqual(
-    world.server.requests.map(({ body }) => [
+    fixture.server.requests.map(({ body }) => [
       body.messages.at(-1)?.content,
       body.tools?.map(one => one.function.name),
     ]),
@@ -156,28 +156,28 @@ test('the tools of an MCP server are called once', async t => {
   const client = await createMCPClient({ transport: { type: 'http', url: mcp.url } })
   t.after(() => client.close())
   const tools = (await client.tools()) as TestSettings['tools']
-  await using world = await agentWorld(
+  await using fixture = await agentFixture(
     [callsTools(['weather', { city: 'Oslo' }]), says('Sunny'), says('Yes')],
     () => ({ tools }),
   )
-  assert.equal((await world.say('Weather?')).messages[1]?.parts[1]?.type, 'dynamic-tool')
-  await world.runtime.crash()
-  await world.say('Sure?')
+  assert.equal((await fixture.say('Weather?')).messages[1]?.parts[1]?.type, 'dynamic-tool')
+  await fixture.runtime.crash()
+  await fixture.say('Sure?')
   assert.deepEqual(called, [{ city: 'Oslo' }])
-  assert.match(world.server.prompts[2]![2]!.content!, /sunny/)
+  assert.match(fixture.server.prompts[2]![2]!.content!, /sunny/)
 })
 
 test('the model gets an error result when a tool times out', async () => {
   const wait = tool({ inputSchema: z.object({}), execute: () => new Promise<string>(() => {}) })
-  await using world = await agentWorld(
+  await using fixture = await agentFixture(
     [callsTools(['wait', {}]), says('Late')],
     () => ({ tools: { wait }, timeout: { tools: { waitMs: 50 } } }),
     { patienceMs: 0 },
   )
-  await world.say('Go', 'tool')
-  await world.runtime.advance(50)
-  await world.actor.waitFor('idle')
-  assert.match(world.server.prompts[1]!.at(-1)!.content!, /no result within 50 ms/)
+  await fixture.say('Go', 'tool')
+  await fixture.runtime.advance(50)
+  await fixture.actor.waitFor('idle')
+  assert.match(fixture.server.prompts[1]!.at(-1)!.content!, /no result within 50 ms/)
 })
 
 function loggingSettings(log: unknown[], stopAt: number): TestSettings {
@@ -237,11 +237,11 @@ for (const [ending, stopAt] of [
       ...loggingSettings(expected, stopAt),
       model: modelAt(server.url),
     }).generate({ prompt })
-    await using world = await agentWorld(script, () => loggingSettings(found, stopAt))
-    await world.actor.start({ prompt })
-    assert.equal((await world.actor.output()).text, text)
+    await using fixture = await agentFixture(script, () => loggingSettings(found, stopAt))
+    await fixture.actor.start({ prompt })
+    assert.equal((await fixture.actor.output()).text, text)
     assert.deepEqual(found, expected)
-    assert.deepEqual(world.server.requests, server.requests)
+    assert.deepEqual(fixture.server.requests, server.requests)
   })
 
 test('a workflow that returns nothing gives the result null, and its record replays', async () => {
@@ -252,11 +252,14 @@ test('a workflow that returns nothing gives the result null, and its record repl
       yield* sleep(input.prompt.length)
     },
   })
-  await using world = await agentWorld([callsTools(['delegate', { prompt: 'Wait' }]), says('Done')], () => ({
-    tools: { delegate },
-    actors: { delegate: pause },
-  }))
-  await world.say('Go', 'tool')
-  await world.runtime.advance(4)
-  assert.equal(world.server.prompts[1]?.at(-1)?.content, 'null')
+  await using fixture = await agentFixture(
+    [callsTools(['delegate', { prompt: 'Wait' }]), says('Done')],
+    () => ({
+      tools: { delegate },
+      actors: { delegate: pause },
+    }),
+  )
+  await fixture.say('Go', 'tool')
+  await fixture.runtime.advance(4)
+  assert.equal(fixture.server.prompts[1]?.at(-1)?.content, 'null')
 })

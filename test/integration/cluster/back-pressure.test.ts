@@ -10,10 +10,10 @@ import { OverloadedError, PerdureError, TooLargeError } from '../../../actors/er
 import type { ClusterApi } from '../../../runtime/client/cluster/cluster-api.js'
 import type { Client } from '../../../runtime/index.js'
 import { freeze, thaw } from '../../support/faults/processes.js'
-import { managerOf } from '../../support/nats/nats-world.js'
+import { counter, ticker } from '../../support/faulty-actors.js'
+import { FaultyMembers } from '../../support/faulty-members.js'
+import { managerOf } from '../../support/nats/nats-fixture.js'
 import { stopwatch, TIMEOUT_MS } from '../../support/timeouts.js'
-import { counter, ticker } from '../../support/troubled-actors.js'
-import { TroubledMembers } from '../../support/troubled-members.js'
 import { until } from '../../support/until.js'
 
 const MIB = 1024 * 1024
@@ -64,7 +64,7 @@ const residentBytes = (pid: number) =>
   1024 * Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
 
 test("while the member is frozen a client's buffer is bounded; accepted commands apply once", async t => {
-  const members = await TroubledMembers.on(t, { name: 'frozen', shards: 2 })
+  const members = await FaultyMembers.on(t, { name: 'frozen', shards: 2 })
   const member = await members.start('m0')
   const bounds = { inboxBytesMax: 4 * MIB }
   const client = await members.client(bounds)
@@ -95,7 +95,7 @@ test('a full command stream refuses new commands, applies stored ones, and recov
   const clusterAnswerMs = 3_000
   // A purge of applied commands would make room while the stream is expected to be full.
   const limits = { commandsPurgeMs: TIMEOUT_MS }
-  const members = await TroubledMembers.on(t, { name: 'full', shards: 2, limits })
+  const members = await FaultyMembers.on(t, { name: 'full', shards: 2, limits })
   const member = await members.start('m0')
   const client = await members.client({ clusterAnswerMs })
   const { api, reach } = await members.reach()
@@ -145,7 +145,7 @@ test('a full command stream refuses new commands, applies stored ones, and recov
 
 test('an oversized command is refused with its size and the limit, and never reaches its actor', async t => {
   const maxPayloadBytes = 600 * 1024
-  const members = await TroubledMembers.on(t, { name: 'large', shards: 2 }, { maxPayloadBytes })
+  const members = await FaultyMembers.on(t, { name: 'large', shards: 2 }, { maxPayloadBytes })
   await members.start('m0')
   const client = await members.client()
   // The client's own limit applies first: a payload must fit through every stage on its way.
@@ -180,7 +180,7 @@ test('an oversized command is refused with its size and the limit, and never rea
 
 test('while NATS is down calls wait up to their limit; a member stays small and then resumes', async t => {
   const awayMs = Number(process.env.PERDURE_NATS_AWAY_MS ?? 6_000)
-  const members = await TroubledMembers.on(t, { name: 'away', shards: 4 })
+  const members = await FaultyMembers.on(t, { name: 'away', shards: 4 })
   const child = await members.start('m0')
   const impatient = await members.client({ remoteAwayMsMax: 2_000 })
   const patient = await members.client()

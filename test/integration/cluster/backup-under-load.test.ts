@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Runtime } from '../../../runtime/index.js'
-import { account, all, BackupWorld, OPENING, report, textsIn, transfer, vault } from '../../support/bank.js'
+import { account, all, BackupFixture, OPENING, report, textsIn, transfer, vault } from '../../support/bank.js'
 import { isFull, isSoak } from '../../support/effort.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
@@ -30,10 +30,10 @@ const inputOf = (number: number) => ({
 })
 
 test('transfers go on during a backup, and each ends once wherever it is restored', async t => {
-  const world = await BackupWorld.open(t, [account, transfer, vault])
+  const fixture = await BackupFixture.open(t, [account, transfer, vault])
   const server = await serverFor(t)
   const options = { cluster: { servers: server.url, shards: 4 }, limits: PURGING }
-  const [member] = await Promise.all([world.start('a', options), world.start('b', options)])
+  const [member] = await Promise.all([fixture.start('a', options), fixture.start('b', options)])
 
   /** Idempotency keys by booking: of those that were acknowledged before the backup, and of all that were delivered. */
   const [handled, keys] = [new Set<string>(), new Map<string, string>()]
@@ -66,14 +66,14 @@ test('transfers go on during a backup, and each ends once wherever it is restore
   const ended = new Map(outputs)
   const history = await all(member.actor(transfer, 't0').history())
 
-  const backup = world.path('backup')
+  const backup = fixture.path('backup')
   const saved = await report('backup', backup, '--nats', server.url)
   assert.deepEqual(saved.warnings, [])
   isLoading = false
   await Promise.all(load)
-  await world.stopAll()
+  await fixture.stopAll()
   await server.stop()
-  for (const name of ['a', 'b']) rmSync(world.path(name), { recursive: true })
+  for (const name of ['a', 'b']) rmSync(fixture.path(name), { recursive: true })
 
   async function assertWhole(name: string, runtime: Runtime, entries: number): Promise<void> {
     const delivered = new Map<string, string>()
@@ -116,8 +116,8 @@ test('transfers go on during a backup, and each ends once wherever it is restore
     assert.deepEqual(await all(runtime.actor(transfer, 't0').history()), history)
     assert.ok((await textsIn(runtime, 'v'))[0] === statement)
     assert.equal((await runtime.stats()).deadLetters, 0)
-    await world.stopAll()
-    assert.ok(world.verify(name) > entries)
+    await fixture.stopAll()
+    assert.ok(fixture.verify(name) > entries)
   }
 
   const { url } = await serverFor(t)
@@ -135,10 +135,14 @@ test('transfers go on during a backup, and each ends once wherever it is restore
         `${shards}`,
       )
       assert.deepEqual([restored.shards, restored.warnings], [shards, []])
-      await assertWhole(name, await world.start(name, { cluster: { servers: url, name } }), restored.entries)
+      await assertWhole(
+        name,
+        await fixture.start(name, { cluster: { servers: url, name } }),
+        restored.entries,
+      )
     })
   await t.test('an embedded runtime', async () => {
-    const restored = await report('restore', backup, world.path('embedded'))
-    await assertWhole('embedded', await world.start('embedded'), restored.entries)
+    const restored = await report('restore', backup, fixture.path('embedded'))
+    await assertWhole('embedded', await fixture.start('embedded'), restored.entries)
   })
 })

@@ -12,9 +12,9 @@ import { namesOf } from '../../../cluster/connection/names.js'
 import { defineActor, type Runtime, workflow } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
-import { account, all, BackupWorld, OPENING, report, textsIn, vault } from '../../support/bank.js'
+import { account, all, BackupFixture, OPENING, report, textsIn, vault } from '../../support/bank.js'
 import { connectionFor } from '../../support/cluster-log.js'
-import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-world.js'
+import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { filesWith } from '../../support/stored-text.js'
 import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -62,9 +62,9 @@ async function textsOf(runtime: Runtime, count: number): Promise<string[]> {
 }
 
 test('an embedded runtime moves to a cluster and back with its timers, schedules, dead letters and groups', async t => {
-  const world = await BackupWorld.open(t, actors)
+  const fixture = await BackupFixture.open(t, actors)
   const { url } = await serverFor(t)
-  const first = await world.start('first')
+  const first = await fixture.start('first')
   await first.actor(account, 'ann').send(book(1), { id: 'once' })
   await first.actor(account, 'ann').send(book(5), { delayMs: NEVER_MS })
   await (await first.schedule('yearly', { cron: '0 0 1 1 *', start: account, input: {} as never })).pause(
@@ -92,20 +92,20 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   const before = await stateOf(first)
   assert.deepEqual([before.letters.length, before.isDuplicate], [1, true])
   assert.match(before.audit, /"reason":"closed"/)
-  await report('backup', world.path('up'), '--path', world.path('first'))
-  await world.stopAll()
+  await report('backup', fixture.path('up'), '--path', fixture.path('first'))
+  await fixture.stopAll()
 
-  await report('restore', world.path('up'), '--nats', url, '--shards', '3')
-  const member = await world.start('member', { cluster: { servers: url } })
+  await report('restore', fixture.path('up'), '--nats', url, '--shards', '3')
+  const member = await fixture.start('member', { cluster: { servers: url } })
   assert.deepEqual(await stateOf(member), before)
   for (const text of ['new', 'secret', 'third']) await member.actor(notice, text).start(text)
   // The events of these actors stay in the cluster's event log, although retention removes the actors.
   await until(async () => (await member.count(notice)) === 0 || undefined)
-  await report('backup', world.path('down'), '--nats', url)
-  await world.stopAll()
+  await report('backup', fixture.path('down'), '--nats', url)
+  await fixture.stopAll()
 
-  await report('restore', world.path('down'), world.path('last'))
-  const last = await world.start('last')
+  await report('restore', fixture.path('down'), fixture.path('last'))
+  const last = await fixture.start('last')
   assert.deepEqual(await stateOf(last), before)
   await last.actor(notice, 'secret').erase()
   assert.deepEqual(await textsOf(last, 3), ['new', 'third', 'unread'])
@@ -113,21 +113,24 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   await last.deadLetters.drop(letter!.id)
   await last.actor(vault, 'v').erase()
   for (const erased of ['deed', 'secret'])
-    assert.ok(!filesWith(world.path('last'), erased).includes(join(world.path('last'), 'journal.db')), erased)
+    assert.ok(
+      !filesWith(fixture.path('last'), erased).includes(join(fixture.path('last'), 'journal.db')),
+      erased,
+    )
   await last.actor(account, 'ann').reset({ toSeq: 1, reason: 'a test' })
   assert.equal(await last.actor(account, 'ann').select('balance'), OPENING)
-  await world.stopAll()
-  for (const name of ['member', 'last']) world.verify(name)
-  assert.deepEqual(world.errors, [])
+  await fixture.stopAll()
+  for (const name of ['member', 'last']) fixture.verify(name)
+  assert.deepEqual(fixture.errors, [])
 })
 
 test('commands that a stopped cluster has acknowledged are validated and applied once, in order', async t => {
-  const world = await BackupWorld.open(t, actors)
+  const fixture = await BackupFixture.open(t, actors)
   const { url } = await serverFor(t)
-  const member = await world.start('a', { cluster: { servers: url, shards: 2 } })
+  const member = await fixture.start('a', { cluster: { servers: url, shards: 2 } })
   await member.actor(list, 'l').send({ type: 'add', item: 0 })
   await member.actor(vault, 'first').send({ type: 'put', file: new Blob(['creates the object store']) })
-  await world.stopAll()
+  await fixture.stopAll()
   const js = jetstreamOf(await connectionTo(t, url))
   const items = Array.from({ length: 1_200 }, (_, item) => item)
   const bodies = [...items.slice(1), 'invalid'].map(item => JSON.stringify({ type: 'add', item }))
@@ -135,19 +138,19 @@ test('commands that a stopped cluster has acknowledged are validated and applied
   const file = { $blob: hash('sha256', 'unread'), size: 6 }
   await (await new Objm(js).open('perdure_blobs')).putBlob({ name: file.$blob }, Buffer.from('unread'))
   await js.publish('perdure.cmd.vault.v', JSON.stringify({ type: 'put', file }))
-  const saved = await report('backup', world.path('backup'), '--nats', url)
+  const saved = await report('backup', fixture.path('backup'), '--nats', url)
   assert.deepEqual([saved.commands, saved.warnings], [items.length + 2, []])
 
   // No runtime has started on this directory, so its own backup must hold the commands too.
-  await report('restore', world.path('backup'), world.path('embedded'))
-  await report('backup', world.path('second'), '--path', world.path('embedded'))
-  await report('restore', world.path('second'), '--nats', url, '--cluster-name', 'copy', '--shards', '3')
-  const embedded = await world.start('embedded')
+  await report('restore', fixture.path('backup'), fixture.path('embedded'))
+  await report('backup', fixture.path('second'), '--path', fixture.path('embedded'))
+  await report('restore', fixture.path('second'), '--nats', url, '--cluster-name', 'copy', '--shards', '3')
+  const embedded = await fixture.start('embedded')
   assert.deepEqual(await itemsOf(embedded), items)
-  await world.stopAll()
+  await fixture.stopAll()
   for (const runtime of [
-    await world.start('embedded'),
-    await world.start('b', { cluster: { servers: url, name: 'copy' } }),
+    await fixture.start('embedded'),
+    await fixture.start('b', { cluster: { servers: url, name: 'copy' } }),
   ]) {
     await until(async () => (await runtime.stats()).deadLetters === 2 || undefined)
     assert.deepEqual(await itemsOf(runtime), items)
@@ -156,10 +159,10 @@ test('commands that a stopped cluster has acknowledged are validated and applied
 })
 
 test('history that no copy has any more is reported, and the states are restored', async t => {
-  const world = await BackupWorld.open(t, actors)
+  const fixture = await BackupFixture.open(t, actors)
   const { url } = await serverFor(t)
   const limits = { imageEntriesMin: 2, imageEntriesPerActor: 1, imageLookMs: 20 }
-  const member = await world.start('a', { cluster: { servers: url, shards: 1 }, limits })
+  const member = await fixture.start('a', { cluster: { servers: url, shards: 1 }, limits })
   const floors = new LogFloors(await connectionFor(t, url), { names: namesOf() })
   let balance = OPENING
   const bookOne = async () => {
@@ -175,31 +178,31 @@ test('history that no copy has any more is reported, and the states are restored
     await bookOne()
     return ((await floors.get(0))?.position ?? 0) > position || undefined
   })
-  assert.deepEqual((await report('backup', world.path('running'), '--nats', url)).warnings, [])
-  assert.deepEqual(readdirSync(join(world.path('a'), 'transfers')), [])
-  await world.stopAll()
-  const saved = await report('backup', world.path('stopped'), '--nats', url)
-  const restored = await report('restore', world.path('stopped'), world.path('embedded'))
+  assert.deepEqual((await report('backup', fixture.path('running'), '--nats', url)).warnings, [])
+  assert.deepEqual(readdirSync(join(fixture.path('a'), 'transfers')), [])
+  await fixture.stopAll()
+  const saved = await report('backup', fixture.path('stopped'), '--nats', url)
+  const restored = await report('restore', fixture.path('stopped'), fixture.path('embedded'))
   assert.match(
     saved.warnings.join(),
     /history of shard 0 before position \d+ is not in the backup: no running member/,
   )
   assert.match(restored.warnings.join(), /lacks the history of its shard 0/)
-  const embedded = await world.start('embedded')
+  const embedded = await fixture.start('embedded')
   await embedded.actor(account, 'ann').send(book(1))
   assert.equal(await embedded.actor(account, 'ann').select('balance'), balance + 1)
-  await world.stopAll()
-  world.verify('embedded')
+  await fixture.stopAll()
+  fixture.verify('embedded')
 })
 
 test('a restore refuses a damaged backup and an existing cluster, and leaves nothing behind', async t => {
-  const world = await BackupWorld.open(t, actors)
+  const fixture = await BackupFixture.open(t, actors)
   const { url } = await serverFor(t)
   const connection = await connectionTo(t, url)
   const { streams } = await managerOf(connection)
-  const member = await world.start('a', { cluster: { servers: url, shards: 2 } })
+  const member = await fixture.start('a', { cluster: { servers: url, shards: 2 } })
   await member.actor(account, 'ann').send(book(1))
-  const backup = world.path('backup')
+  const backup = fixture.path('backup')
   await report('backup', backup, '--nats', url)
   const before = await all(streams.names())
   const refused = async (pattern: RegExp, ...args: string[]) => {
@@ -210,17 +213,17 @@ test('a restore refuses a damaged backup and an existing cluster, and leaves not
   }
   const elsewhere = ['--nats', url, '--cluster-name', 'copy']
   await refused(/cluster 'perdure' already exists/, backup, '--nats', url)
-  await refused(/'--shards' is for a new cluster/, backup, world.path('new'), '--shards', '2')
+  await refused(/'--shards' is for a new cluster/, backup, fixture.path('new'), '--shards', '2')
   await refused(/only one shard of a cluster/, join(backup, 'shard-1'), ...elsewhere)
-  const damaged = world.path('damaged')
+  const damaged = fixture.path('damaged')
   cpSync(backup, damaged, { recursive: true })
   appendFileSync(join(damaged, 'shard-1', 'journal.db'), 'x')
   await refused(/shard-1.journal.db does not match the backup's manifest/, damaged, ...elsewhere)
   rmSync(join(damaged, 'events'))
-  await refused(/events is damaged/, damaged, world.path('new'))
-  assert.ok(!existsSync(world.path('new')) && !existsSync(world.path('new.unfinished')))
+  await refused(/events is damaged/, damaged, fixture.path('new'))
+  assert.ok(!existsSync(fixture.path('new')) && !existsSync(fixture.path('new.unfinished')))
 
-  const one = await perdure(undefined, 'restore', join(backup, 'shard-1'), world.path('one'))
+  const one = await perdure(undefined, 'restore', join(backup, 'shard-1'), fixture.path('one'))
   assert.match(one.stderr, /warning: .* is only one shard of a cluster/)
 
   // A stream that cannot be created, after others were.
@@ -236,13 +239,13 @@ test('a restore refuses a damaged backup and an existing cluster, and leaves not
   const notes = await new Kvm(jetstreamOf(connection)).open('copy_shards')
   await notes.put('restore', JSON.stringify({ id: 'killed', expiresAt: 0 }))
   const cluster = { servers: url, name: 'copy' }
-  await assert.rejects(world.start('b', { cluster }), /the restore of cluster 'copy' is not complete/)
+  await assert.rejects(fixture.start('b', { cluster }), /the restore of cluster 'copy' is not complete/)
   await report('restore', backup, ...elsewhere)
   // The cluster knows the structure that its actors ran, although no member has a journal yet.
   const outlines = (await all(await notes.keys('outline.>'))).length
   assert.equal(outlines, 1)
   assert.equal(
-    await (await world.start('b', { cluster })).actor(account, 'ann').select('balance'),
+    await (await fixture.start('b', { cluster })).actor(account, 'ann').select('balance'),
     OPENING + 1,
   )
 })

@@ -9,10 +9,10 @@ import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-
 import { clientBlobsContract } from '../../contracts/client-blobs.contract.js'
 import { bytesOf, gone, report, sha256, shelf } from '../../support/blob-actors.js'
 import { ChildMembers } from '../../support/child-members.js'
-import { clusterWorld } from '../../support/cluster-world.js'
+import { clusterWorld } from '../../support/cluster-fixture.js'
 import { isFull } from '../../support/effort.js'
-import { connectionTo, jetstreamOf, managerOf } from '../../support/nats/nats-world.js'
-import { RepairWorld } from '../../support/repair-world.js'
+import { connectionTo, jetstreamOf, managerOf } from '../../support/nats/nats-fixture.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
 import { filesWith } from '../../support/stored-text.js'
 import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -28,17 +28,17 @@ clientBlobsContract(
   clusterWorld(() => server.url),
 )
 
-async function storeOf(t: TestContext, world: RepairWorld) {
-  const connection = await connectionTo(t, world.server.url)
+async function storeOf(t: TestContext, fixture: RepairFixture) {
+  const connection = await connectionTo(t, fixture.server.url)
   const { streams } = await managerOf(connection)
   return { js: jetstreamOf(connection), state: async () => (await streams.info('OBJ_perdure_blobs')).state }
 }
 
 test('a 50 MB file passes three steps and a failover, is stored once, and is erased from all files', async t => {
   const size = isFull ? 50_000_000 : 5_000_000
-  const world = await RepairWorld.open(t, [report])
+  const fixture = await RepairFixture.open(t, [report])
   const children = new ChildMembers(t, new URL('../../support/blob-member.js', import.meta.url))
-  const servers = world.server.url
+  const servers = fixture.server.url
   await children.start('a', {
     path: join(children.directory, 'a'),
     cluster: { servers, shards: 2, member: 'a' },
@@ -47,40 +47,40 @@ test('a 50 MB file passes three steps and a failover, is stored once, and is era
   const actor = client.actor(report, 'r')
   await actor.start({ text: 'secret-', size }, { until: state => state.context.file !== undefined })
   await children.end('a', 'SIGKILL')
-  await world.start('b', { shards: 2 }, { leaseMs: 10_000 })
+  await fixture.start('b', { shards: 2 }, { leaseMs: 10_000 })
   await actor.send({ type: 'GO' })
   const { hash, copy } = (await actor.output())!
   const expected = await sha256(bytesOf('secret-', size))
   assert.deepEqual([hash, await sha256(copy)], [expected, expected])
 
-  const store = await storeOf(t, world)
+  const store = await storeOf(t, fixture)
   const { bytes } = await store.state()
   assert.ok(bytes > size && bytes < 1.01 * size, `${bytes} bytes are stored`)
-  assert.deepEqual(filesWith(world.path('b'), 'secret-secret-'), [])
-  assert.notDeepEqual(filesWith(world.server.storeDir, 'secret-secret-'), [])
+  assert.deepEqual(filesWith(fixture.path('b'), 'secret-secret-'), [])
+  assert.notDeepEqual(filesWith(fixture.server.storeDir, 'secret-secret-'), [])
   // Another object, so that the server keeps the last file of the stream.
   const other = client.actor(report, 'other')
   await other.start({ text: 'other', size: 10 }, { until: state => state.context.file !== undefined })
   await actor.erase({ wait: true })
   assert.equal((await store.state()).messages, 2)
-  assert.deepEqual(filesWith(world.server.storeDir, 'secret-secret-'), [])
+  assert.deepEqual(filesWith(fixture.server.storeDir, 'secret-secret-'), [])
 })
 
 test('the sweep deletes objects and chunks that no commit named, and nothing that is held', async t => {
-  const world = await RepairWorld.open(t, [shelf])
+  const fixture = await RepairFixture.open(t, [shelf])
   const limits = { leaseMs: 10_000, blobUnusedMs: 0, blobSweepMs: 20 }
-  const member = await world.start('a', { shards: 2 }, { leaseMs: 10_000 })
-  const store = await storeOf(t, world)
+  const member = await fixture.start('a', { shards: 2 }, { leaseMs: 10_000 })
+  const store = await storeOf(t, fixture)
   const held = (await member.actor(shelf, 'a').start({ item: new Blob(['held']) })).snapshot.context.item!
   await member.handlerDeps.blobs!().write(await sha256(Buffer.from('unused')), new Blob(['unused']))
   await store.js.publish('$O.perdure_blobs.C.left-by-a-killed-client', 'chunk')
-  await world.stop('a')
-  const sweeping = await world.start('a', { shards: 2 }, limits)
+  await fixture.stop('a')
+  const sweeping = await fixture.start('a', { shards: 2 }, limits)
   // The description and the chunk of one object.
   await until(async () => (await store.state()).messages === 2 || undefined)
   assert.equal(await held.text(), 'held')
   assert.deepEqual(
-    world.warnings.filter(({ message }) => /blob/.test(message)),
+    fixture.warnings.filter(({ message }) => /blob/.test(message)),
     [],
   )
   await sweeping.actor(shelf, 'a').erase()
@@ -104,9 +104,9 @@ test('a blob is not deleted with its last holder while a command that names it w
       return item
     },
   })
-  const world = await RepairWorld.open(t, [shelf, slow])
-  const member = await world.start('a', {}, { leaseMs: 10_000 })
-  const store = await storeOf(t, world)
+  const fixture = await RepairFixture.open(t, [shelf, slow])
+  const member = await fixture.start('a', {}, { leaseMs: 10_000 })
+  const store = await storeOf(t, fixture)
   const { item } = (await member.actor(shelf, 'first').start({ item: new Blob(['in transit']) })).snapshot
     .context
   const { last_seq: stored } = await store.state()
@@ -133,9 +133,9 @@ test('a worker reads and returns blobs', async t => {
       return yield* double(item)
     },
   })
-  const world = await RepairWorld.open(t, [doubling])
-  const member = await world.start('a', {}, { leaseMs: 10_000 })
-  await using _ = await createWorker({ servers: world.server.url, queue: 'files', activities: { double } })
+  const fixture = await RepairFixture.open(t, [doubling])
+  const member = await fixture.start('a', {}, { leaseMs: 10_000 })
+  await using _ = await createWorker({ servers: fixture.server.url, queue: 'files', activities: { double } })
   const bytes = bytesOf('worker', 1_000_000)
   await member.actor(doubling, 'd').start(new Blob([bytes]))
   const output = await member.actor(doubling, 'd').output()

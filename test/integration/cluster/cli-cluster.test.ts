@@ -14,9 +14,9 @@ import { assertGolden } from '../../scenarios/cli/golden.js'
 import { until } from '../../support/until.js'
 
 const cli = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
-const definitions = new URL('../../support/http-world.js', import.meta.url).href
+const definitions = new URL('../../support/http-fixture.js', import.meta.url).href
 
-interface Said {
+interface Printed {
   readonly code: number
   readonly out: string
   readonly err: string
@@ -29,7 +29,7 @@ let directory: string
 let env: NodeJS.ProcessEnv
 const members: ChildProcess[] = []
 
-function perdure(...args: string[]): Promise<Said> {
+function perdure(...args: string[]): Promise<Printed> {
   return new Promise(resolve => {
     execFile(process.execPath, [cli, ...args], { env, cwd: directory }, (error, out, err) => {
       const isJson = args.includes('--json')
@@ -73,14 +73,14 @@ function shapeOf(text: string): string {
 }
 
 /** Polls `perdure shards` until the predicate holds for every shard. */
-async function shardsOnce(holds: (shard: Record<string, unknown>) => boolean): Promise<Said> {
-  let said: Said | undefined
+async function shardsOnce(holds: (shard: Record<string, unknown>) => boolean): Promise<Printed> {
+  let printed: Printed | undefined
   return await until(
     async () => {
-      said = await perdure('shards', '--json')
-      return said.code === 0 && said.lines.every(holds) ? said : undefined
+      printed = await perdure('shards', '--json')
+      return printed.code === 0 && printed.lines.every(holds) ? printed : undefined
     },
-    () => `${said?.out}${said?.err}`,
+    () => `${printed?.out}${printed?.err}`,
   )
 }
 
@@ -111,9 +111,9 @@ after(async () => {
 })
 
 test('a missing cluster or an unreachable server is reported with exit code 3', async () => {
-  const said = await perdure('members', '--json')
-  assert.equal(said.code, 3)
-  assert.match(said.err, /StreamMismatch.*PERDURE_COMMANDS/)
+  const printed = await perdure('members', '--json')
+  assert.equal(printed.code, 3)
+  assert.match(printed.err, /StreamMismatch.*PERDURE_COMMANDS/)
   env = { ...env, NATS_URL: 'nats://127.0.0.1:1' }
   const away = await perdure('shards')
   assert.deepEqual([away.code, away.out], [3, ''])
@@ -216,9 +216,9 @@ test('doctor and the console show a healthy cluster, and then that no member run
 })
 
 test('--path takes precedence over NATS_URL; an embedded journal cannot join a cluster', async () => {
-  const said = await perdure('list', '--path', 'nowhere', '--json')
-  assert.equal(said.code, 2)
-  assert.match(said.err, /JournalMissing/)
+  const printed = await perdure('list', '--path', 'nowhere', '--json')
+  assert.equal(printed.code, 2)
+  assert.match(printed.err, /JournalMissing/)
   env = { ...env, NATS_URL: '' }
   const embedded = spawn(process.execPath, [cli, 'start', './actors.mjs', '--path', 'alone'], {
     env,

@@ -5,7 +5,7 @@ import { clientContract } from '../../contracts/client.contract.js'
 import { clientFollowingContract } from '../../contracts/client-following.contract.js'
 import { clientListingContract } from '../../contracts/client-listing.contract.js'
 import { clientOperationsContract } from '../../contracts/client-operations.contract.js'
-import { clusterWorld } from '../../support/cluster-world.js'
+import { clusterWorld } from '../../support/cluster-fixture.js'
 
 let server: NatsServer
 before(async () => {
@@ -13,9 +13,9 @@ before(async () => {
 })
 after(() => server.stop())
 
-const world = clusterWorld(() => server.url)
+const fixture = clusterWorld(() => server.url)
 
-clientContract('through a cluster', world)
-clientFollowingContract('through a cluster', world)
-clientListingContract('through a cluster', world)
-clientOperationsContract('through a cluster', world)
+clientContract('through a cluster', fixture)
+clientFollowingContract('through a cluster', fixture)
+clientListingContract('through a cluster', fixture)
+clientOperationsContract('through a cluster', fixture)

@@ -10,7 +10,7 @@ import { namesOf } from '../../../cluster/connection/names.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { tally, tillOf } from '../../support/faults/till.js'
-import { RepairWorld } from '../../support/repair-world.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 4
@@ -34,8 +34,8 @@ async function heardBy(member: ClusterMember): Promise<number> {
 }
 
 test('commands between shards are delivered once when members start from checkpoints', async t => {
-  const world = await RepairWorld.open(t, [till, tally])
-  const connection = await connectionFor(t, world.server.url)
+  const fixture = await RepairFixture.open(t, [till, tally])
+  const connection = await connectionFor(t, fixture.server.url)
   const inLog = async (filter: string) => {
     const info = await connection.jsm.streams.info(names.journalStream, { subjects_filter: filter })
     return Object.values(info.state.subjects ?? {}).reduce((sum, count) => sum + count, 0)
@@ -43,7 +43,7 @@ test('commands between shards are delivered once when members start from checkpo
   try {
     let told = 0
     for (const id of ['m1', 'm2', 'm3']) {
-      const member = await world.start(id, { shards: SHARDS }, LIMITS)
+      const member = await fixture.start(id, { shards: SHARDS }, LIMITS)
       await tell(member, told, told + 40)
       told += 40
       await until(async () => (await heardBy(member)) === told || undefined)
@@ -57,8 +57,8 @@ test('commands between shards are delivered once when members start from checkpo
         return sent <= told / 2 && published <= told / 2 ? true : undefined
       })
       await until(async () => (await heardBy(member)) === told || undefined)
-      await world.stop(id)
-      await rm(world.path(id), { recursive: true, maxRetries: 20 })
+      await fixture.stop(id)
+      await rm(fixture.path(id), { recursive: true, maxRetries: 20 })
     }
     // The server copies events from the log to their stream after the commit.
     const events = await until(async () => {
@@ -66,7 +66,7 @@ test('commands between shards are delivered once when members start from checkpo
       return messages >= told ? messages : undefined
     })
     assert.equal(events, told)
-    const last = await world.start('m4', { shards: SHARDS }, LIMITS)
+    const last = await fixture.start('m4', { shards: SHARDS }, LIMITS)
     assert.equal(await heardBy(last), told)
     const floors = new LogFloors(connection, { names })
     const raised = await Promise.all([0, 1, 2, 3].map(shard => floors.get(shard)))
@@ -74,8 +74,8 @@ test('commands between shards are delivered once when members start from checkpo
       raised.some(one => one !== undefined),
       'some shards could only begin with an image',
     )
-    assert.deepEqual(world.errors, [])
+    assert.deepEqual(fixture.errors, [])
   } finally {
-    await world.stopAll()
+    await fixture.stopAll()
   }
 })

@@ -23,9 +23,9 @@ import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { connectionFor } from '../../support/cluster-log.js'
-import { parcel, strict } from '../../support/http-world.js'
-import { jetstreamOf } from '../../support/nats/nats-world.js'
-import { add, RepairWorld, totalOf } from '../../support/repair-world.js'
+import { parcel, strict } from '../../support/http-fixture.js'
+import { jetstreamOf } from '../../support/nats/nats-fixture.js'
+import { add, RepairFixture, totalOf } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
 
 const LIMITS: Partial<Limits> = {
@@ -40,14 +40,14 @@ const names = namesOf()
 const JOURNAL = names.journalStream
 const COMMITS = names.commits(SHARD)
 
-class World {
-  readonly repair: RepairWorld
+class Fixture {
+  readonly repair: RepairFixture
   readonly connection: ClusterConnection
   readonly checkpoints: CheckpointStore
   readonly floors: LogFloors
   readonly #children: ChildProgram[] = []
 
-  private constructor(repair: RepairWorld, connection: ClusterConnection) {
+  private constructor(repair: RepairFixture, connection: ClusterConnection) {
     this.repair = repair
     this.connection = connection
     const layout = { names, maxPayload: connection.maxPayload }
@@ -56,22 +56,22 @@ class World {
   }
 
   /** Defines a test whose members are stopped before their server. */
-  static test(name: string, body: (world: World) => Promise<void>): void {
+  static test(name: string, body: (fixture: Fixture) => Promise<void>): void {
     test(name, async t => {
-      const world = await World.open(t)
+      const fixture = await Fixture.open(t)
       try {
-        await body(world)
+        await body(fixture)
       } finally {
-        await world.killAll()
-        await world.repair.stopAll()
+        await fixture.killAll()
+        await fixture.repair.stopAll()
       }
     })
   }
 
-  private static async open(t: TestContext): Promise<World> {
-    const repair = await RepairWorld.open(t)
+  private static async open(t: TestContext): Promise<Fixture> {
+    const repair = await RepairFixture.open(t)
     const connection = await connectionFor(t, repair.server.url)
-    return new World(repair, connection)
+    return new Fixture(repair, connection)
   }
 
   get jsm(): JetStreamManager {
@@ -156,44 +156,44 @@ class World {
   }
 }
 
-World.test('a member with an empty disk starts from a checkpoint if the log was purged', async world => {
-  const first = await world.start('m1')
+Fixture.test('a member with an empty disk starts from a checkpoint if the log was purged', async fixture => {
+  const first = await fixture.start('m1')
   await add(first, 's-1', 10)
-  await world.settled(first)
-  const total = await world.addUntilFloor(first, 20)
-  const floor = await world.floors.get(SHARD)
+  await fixture.settled(first)
+  const total = await fixture.addUntilFloor(first, 20)
+  const floor = await fixture.floors.get(SHARD)
   assert.ok(floor !== undefined)
   // The floor is stored before the log is purged.
-  await until(async () => (await world.firstCommit()) >= floor.log.sequence || undefined)
-  await world.repair.stop('m1')
-  const second = await world.start('m2')
+  await until(async () => (await fixture.firstCommit()) >= floor.log.sequence || undefined)
+  await fixture.repair.stop('m1')
+  const second = await fixture.start('m2')
   assert.equal(await add(second, 's-1', 1), total + 1)
   const journal = second.shard(SHARD)?.journal
   assert.ok(journal !== undefined && journal.historyFrom > 10, String(journal?.historyFrom))
   assert.ok(journal.entries('strict/s-1', 0, 100).every(one => one.position >= journal.historyFrom))
-  assert.deepEqual([await world.repair.aside('m2'), world.repair.errors], [[], []])
+  assert.deepEqual([await fixture.repair.aside('m2'), fixture.repair.errors], [[], []])
   // The new member makes checkpoints of its later commits too.
-  const kept = (await world.checkpoints.kept(SHARD))[0]?.id
-  await world.addUntilFloor(second, journal.position)
-  assert.notEqual((await world.checkpoints.kept(SHARD))[0]?.id, kept)
+  const kept = (await fixture.checkpoints.kept(SHARD))[0]?.id
+  await fixture.addUntilFloor(second, journal.position)
+  assert.notEqual((await fixture.checkpoints.kept(SHARD))[0]?.id, kept)
 })
 
-World.test(
+Fixture.test(
   'the floor is never above the oldest kept checkpoint, and two checkpoints are kept',
-  async world => {
-    const member = await world.start('m1')
-    let floor: Awaited<ReturnType<typeof world.floors.get>>
+  async fixture => {
+    const member = await fixture.start('m1')
+    let floor: Awaited<ReturnType<typeof fixture.floors.get>>
     for (let n = 0; n < 60 || floor === undefined; n++) {
       assert.ok(n < 2_000, 'the floor does not rise')
       await add(member, 's-1', 1)
       // Read in this order, because both values only rise.
-      floor = await world.floors.get(SHARD)
-      const first = await world.firstCommit()
-      const kept = await world.checkpoints.kept(SHARD)
+      floor = await fixture.floors.get(SHARD)
+      const first = await fixture.firstCommit()
+      const kept = await fixture.checkpoints.kept(SHARD)
       assert.ok(kept.length <= 2)
       if (first > 1 && floor === undefined) {
         // Nothing is purged before the floor is stored.
-        assert.equal((await world.floors.get(SHARD))?.log.sequence, first)
+        assert.equal((await fixture.floors.get(SHARD))?.log.sequence, first)
       }
       if (floor === undefined) continue
       assert.equal(kept.length, 2)
@@ -202,13 +202,13 @@ World.test(
   },
 )
 
-World.test('a member started from a checkpoint reports where its history begins', async world => {
-  const first = await world.start('m1')
+Fixture.test('a member started from a checkpoint reports where its history begins', async fixture => {
+  const first = await fixture.start('m1')
   await add(first, 's-old', 3)
-  await world.settled(first)
-  await world.addUntilFloor(first, 10)
-  await world.repair.stop('m1')
-  const second = await world.start('m2')
+  await fixture.settled(first)
+  await fixture.addUntilFloor(first, 10)
+  await fixture.repair.stop('m1')
+  const second = await fixture.start('m2')
   const old = second.actor(strict, 's-old')
   assert.equal(await totalOf(second, 's-old'), 3)
   const { historyFrom = 0 } = second.shard(SHARD)?.journal ?? {}
@@ -238,140 +238,146 @@ World.test('a member started from a checkpoint reports where its history begins'
   assert.ok(report.entries > 0)
 })
 
-World.test(
+Fixture.test(
   'a damaged checkpoint is reported and skipped, and the previous checkpoint is used',
-  async world => {
-    const total = await world.addUntilFloor(await world.start('m1'), 20)
-    await world.repair.stop('m1')
-    const [newest, older] = await world.checkpoints.kept(SHARD)
+  async fixture => {
+    const total = await fixture.addUntilFloor(await fixture.start('m1'), 20)
+    await fixture.repair.stop('m1')
+    const [newest, older] = await fixture.checkpoints.kept(SHARD)
     assert.ok(newest !== undefined && older !== undefined)
-    await world.damage(newest.id)
-    const second = await world.start('m2')
+    await fixture.damage(newest.id)
+    const second = await fixture.start('m2')
     assert.equal(await add(second, 's-1', 1), total + 1)
     assert.equal(second.shard(SHARD)?.journal?.historyFrom, older.historyFrom)
-    const report = world.repair.errors.find(one => one.message === 'an unusable checkpoint was skipped')
+    const report = fixture.repair.errors.find(one => one.message === 'an unusable checkpoint was skipped')
     assert.equal(report?.facts.image, newest.id)
   },
 )
 
-World.test('a checkpoint that finishes after a newer checkpoint is not stored', async world => {
-  const member = await world.start('m1')
-  await world.addUntilFloor(member)
-  await world.repair.stop('m1')
-  const kept = await world.checkpoints.kept(SHARD)
+Fixture.test('a checkpoint that finishes after a newer checkpoint is not stored', async fixture => {
+  const member = await fixture.start('m1')
+  await fixture.addUntilFloor(member)
+  await fixture.repair.stop('m1')
+  const kept = await fixture.checkpoints.kept(SHARD)
   const [newest, older] = kept
   assert.ok(newest !== undefined && older !== undefined)
   const late = { metadata: older, member: 'late', before: older.sequence }
-  assert.equal(await world.checkpoints.store(SHARD, late, async () => assert.fail('nothing is sent')), false)
-  assert.deepEqual(await world.checkpoints.kept(SHARD), kept)
+  assert.equal(
+    await fixture.checkpoints.store(SHARD, late, async () => assert.fail('nothing is sent')),
+    false,
+  )
+  assert.deepEqual(await fixture.checkpoints.kept(SHARD), kept)
 })
 
-World.test(
+Fixture.test(
   'without a usable checkpoint the shard is refused, and the error names both checkpoints',
-  async world => {
-    await world.addUntilFloor(await world.start('m1'), 20)
-    await world.repair.stop('m1')
-    const [newest, older] = await world.checkpoints.kept(SHARD)
+  async fixture => {
+    await fixture.addUntilFloor(await fixture.start('m1'), 20)
+    await fixture.repair.stop('m1')
+    const [newest, older] = await fixture.checkpoints.kept(SHARD)
     assert.ok(newest !== undefined && older !== undefined)
-    await world.damage(newest.id)
-    await world.jsm.streams.purge(names.checkpointsStream, {
+    await fixture.damage(newest.id)
+    await fixture.jsm.streams.purge(names.checkpointsStream, {
       filter: names.checkpointChunks(SHARD, older.id),
     })
-    const second = await world.start('m2')
+    const second = await fixture.start('m2')
     const error = await until(async () => second.broken.get(SHARD) as Error | undefined)
     assert.match(error.message, /purged: expected the log from its beginning, or a checkpoint/)
     assert.ok(error.message.includes(newest.id) && error.message.includes(older.id), error.message)
     assert.match(error.message, /in the log: entries \d+ to \d+/)
     // The member that still has its journal can continue.
-    await world.repair.stop('m2')
-    assert.ok((await add(await world.start('m1'), 's-1', 1)) > 20)
+    await fixture.repair.stop('m2')
+    assert.ok((await add(await fixture.start('m1'), 's-1', 1)) > 20)
   },
 )
 
-World.test(
+Fixture.test(
   'a standby that lags behind the floor takes a checkpoint; its journal is set aside',
-  async world => {
-    const first = await world.start('m1')
-    const lagging = await world.start('m2')
+  async fixture => {
+    const first = await fixture.start('m1')
+    const lagging = await fixture.start('m2')
     await add(first, 's-1', 3)
     // Until it has followed the log, it has no journal to set aside.
     await until(() => lagging.shard(SHARD)?.journal?.position || undefined)
-    await world.repair.stop('m2')
-    const total = await world.addUntilFloor(first, 20)
-    const second = await world.start('m2')
+    await fixture.repair.stop('m2')
+    const total = await fixture.addUntilFloor(first, 20)
+    const second = await fixture.start('m2')
     await until(
       async () =>
         second.shard(SHARD)?.journal?.position === first.shard(SHARD)?.journal?.position || undefined,
     )
-    await world.repair.stop('m1')
+    await fixture.repair.stop('m1')
     assert.equal(await totalOf(second, 's-1'), total)
     assert.equal(await add(second, 's-1', 1), total + 1)
-    assert.match((await world.repair.aside('m2')).join(), /^shard-0\.set-aside-\d+$/)
-    assert.match(world.repair.errors[0]?.message ?? '', /the shard was restored from a checkpoint/)
+    assert.match((await fixture.repair.aside('m2')).join(), /^shard-0\.set-aside-\d+$/)
+    assert.match(fixture.repair.errors[0]?.message ?? '', /the shard was restored from a checkpoint/)
   },
 )
 
-World.test(
+Fixture.test(
   'the standby makes the checkpoints, and the log is purged only once it has made some',
-  async world => {
+  async fixture => {
     const { owner: owning, standby } = assign([{ id: 'm1' }, { id: 'm2' }], 1)[SHARD]!
     assert.ok(owning !== undefined && standby !== undefined)
     // The owner makes checkpoints itself only after a delay. At first the standby is configured to make none.
-    const owner = await world.start(owning, { imagePatience: 3 })
-    await world.start(standby, { imageEntriesMin: 1_000_000 })
+    const owner = await fixture.start(owning, { imagePatience: 3 })
+    await fixture.start(standby, { imageEntriesMin: 1_000_000 })
     await until(async () => {
       await add(owner, 's-1', 5)
-      return (await world.checkpoints.kept(SHARD)).length === 2 || undefined
+      return (await fixture.checkpoints.kept(SHARD)).length === 2 || undefined
     })
-    assert.deepEqual(await world.makers(), [owning, owning])
-    assert.equal(await world.floors.get(SHARD), undefined)
-    await world.repair.stop(standby)
-    await world.repair.stop(owning)
-    const again = await world.start(owning, { imagePatience: 1_000_000 })
-    await world.start(standby)
+    assert.deepEqual(await fixture.makers(), [owning, owning])
+    assert.equal(await fixture.floors.get(SHARD), undefined)
+    await fixture.repair.stop(standby)
+    await fixture.repair.stop(owning)
+    const again = await fixture.start(owning, { imagePatience: 1_000_000 })
+    await fixture.start(standby)
     const position = await until(() => again.shard(SHARD)?.journal?.position)
     // The floor can get there only through new checkpoints, and the owner now makes none.
-    await world.addUntilFloor(again, position + 1)
-    assert.ok((await world.makers()).includes(standby))
+    await fixture.addUntilFloor(again, position + 1)
+    assert.ok((await fixture.makers()).includes(standby))
   },
 )
 
-World.test('a member that is killed while it makes a checkpoint cleans up at its next start', async world => {
-  // So slow that the upload does not get beyond the first chunk.
-  await world.spawn('m1', { imageBytesPerSecond: 1, imageChunkBytes: 500 })
-  await world.send(12)
-  const chunks = async () => {
-    const info = await world.jsm.streams.info(names.checkpointsStream, {
-      subjects_filter: names.checkpoints(SHARD),
-    })
-    return Object.keys(info.state.subjects ?? {})
-  }
-  const begun = await until(async () => (await chunks())[0])
-  await world.killAll()
-  assert.deepEqual(await world.checkpoints.kept(SHARD), [])
-  assert.ok((await world.files('m1')).includes('shard-0.image'))
-  const again = await world.start('m1')
-  assert.ok((await world.addUntilFloor(again, 20)) > 20)
-  assert.ok(!(await chunks()).includes(begun))
-  await world.repair.stop('m1')
-  assert.deepEqual(await world.files('m1'), ['shard-0'])
-})
+Fixture.test(
+  'a member that is killed while it makes a checkpoint cleans up at its next start',
+  async fixture => {
+    // So slow that the upload does not get beyond the first chunk.
+    await fixture.spawn('m1', { imageBytesPerSecond: 1, imageChunkBytes: 500 })
+    await fixture.send(12)
+    const chunks = async () => {
+      const info = await fixture.jsm.streams.info(names.checkpointsStream, {
+        subjects_filter: names.checkpoints(SHARD),
+      })
+      return Object.keys(info.state.subjects ?? {})
+    }
+    const begun = await until(async () => (await chunks())[0])
+    await fixture.killAll()
+    assert.deepEqual(await fixture.checkpoints.kept(SHARD), [])
+    assert.ok((await fixture.files('m1')).includes('shard-0.image'))
+    const again = await fixture.start('m1')
+    assert.ok((await fixture.addUntilFloor(again, 20)) > 20)
+    assert.ok(!(await chunks()).includes(begun))
+    await fixture.repair.stop('m1')
+    assert.deepEqual(await fixture.files('m1'), ['shard-0'])
+  },
+)
 
-World.test('a member that is killed while it loads a checkpoint starts over', async world => {
-  const total = await world.addUntilFloor(await world.start('m1'), 20)
-  await world.repair.stop('m1')
+Fixture.test('a member that is killed while it loads a checkpoint starts over', async fixture => {
+  const total = await fixture.addUntilFloor(await fixture.start('m1'), 20)
+  await fixture.repair.stop('m1')
   // The directory exists only while the checkpoint is loaded, so polling for it may miss it.
-  const path = world.repair.path('m2')
+  const path = fixture.repair.path('m2')
   await mkdir(path, { mode: 0o700 })
   const seen = new Set<string | null>()
   const watcher = watch(path, (_, name) => void seen.add(name))
-  const starting = world.spawn('m2', {}).catch(() => undefined)
+  const starting = fixture.spawn('m2', {}).catch(() => undefined)
   await until(() => seen.has('shard-0.beginning') || undefined).finally(() => watcher.close())
-  await world.killAll()
+  await fixture.killAll()
   await starting
-  const again = await world.start('m2')
+  const again = await fixture.start('m2')
   assert.equal(await add(again, 's-1', 1), total + 1)
   // Stop it first: a running member has temporary files for the checkpoints that it makes.
-  await world.repair.stop('m2')
-  assert.deepEqual(await world.files('m2'), ['shard-0'])
+  await fixture.repair.stop('m2')
+  assert.deepEqual(await fixture.files('m2'), ['shard-0'])
 })

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import { type Client, connect, defineActor } from '../../../runtime/index.js'
-import { BackupWorld, report } from '../../support/bank.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { BackupFixture, report } from '../../support/bank.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
 
 let centsMax = 100
@@ -26,7 +26,7 @@ const pay = (from: Sender, key: string, id: string) =>
   from.actor(purse, key).send({ type: 'add', cents: 100 }, { id })
 
 test('ids stay known through a failover, restores between both modes, and a stricter schema', async t => {
-  const world = await BackupWorld.open(t, [purse])
+  const fixture = await BackupFixture.open(t, [purse])
   const { url: servers } = await serverFor(t)
   const paid: string[] = []
   const payAndFlood = async (from: Sender, id: string) => {
@@ -47,19 +47,19 @@ test('ids stay known through a failover, restores between both modes, and a stri
     }
   }
 
-  await payAndFlood(await world.start('first'), 'embedded')
+  await payAndFlood(await fixture.start('first'), 'embedded')
   {
-    await using client = await connect({ actors: [purse], path: world.path('first'), limits: testLimits })
+    await using client = await connect({ actors: [purse], path: fixture.path('first'), limits: testLimits })
     await assertKnown(client)
   }
-  await report('backup', world.path('up'), '--path', world.path('first'))
-  await world.stopAll()
+  await report('backup', fixture.path('up'), '--path', fixture.path('first'))
+  await fixture.stopAll()
 
-  await report('restore', world.path('up'), '--nats', servers, '--shards', '2')
-  const a = await world.start('a', { cluster: { servers } })
+  await report('restore', fixture.path('up'), '--nats', servers, '--shards', '2')
+  const a = await fixture.start('a', { cluster: { servers } })
   await assertKnown(a)
   await payAndFlood(a, 'cluster')
-  const b = await world.start('b', { cluster: { servers } })
+  const b = await fixture.start('b', { cluster: { servers } })
   await a.stop()
   await assertKnown(b)
   const posted = await b.fetch(
@@ -70,12 +70,12 @@ test('ids stay known through a failover, restores between both modes, and a stri
     }),
   )
   assert.equal(posted.status, 200, await posted.text())
-  await report('backup', world.path('down'), '--nats', servers)
-  await world.stopAll()
+  await report('backup', fixture.path('down'), '--nats', servers)
+  await fixture.stopAll()
 
-  await report('restore', world.path('down'), world.path('last'))
-  await assertKnown(await world.start('last'))
-  await world.stopAll()
-  world.verify('last')
-  assert.deepEqual(world.errors, [])
+  await report('restore', fixture.path('down'), fixture.path('last'))
+  await assertKnown(await fixture.start('last'))
+  await fixture.stopAll()
+  fixture.verify('last')
+  assert.deepEqual(fixture.errors, [])
 })

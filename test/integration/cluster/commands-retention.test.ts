@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
-import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
-import { add, RepairWorld, totalOf } from '../../support/repair-world.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
+import { add, RepairFixture, totalOf } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 4
@@ -19,10 +19,10 @@ async function fewAreLeft(jsm: JetStreamManager): Promise<void> {
 
 for (const members of [['m1'], ['m1', 'm2']])
   test(`${members.length} member(s) purge consumed commands, and the next owner continues`, async t => {
-    const world = await RepairWorld.open(t)
-    const jsm = await managerOf(await connectionTo(t, world.server.url))
+    const fixture = await RepairFixture.open(t)
+    const jsm = await managerOf(await connectionTo(t, fixture.server.url))
     const cluster = { shards: SHARDS }
-    const [first] = await Promise.all(members.map(id => world.start(id, cluster, OFTEN)))
+    const [first] = await Promise.all(members.map(id => fixture.start(id, cluster, OFTEN)))
     assert.ok(first)
     for (let round = 1; round <= 3; round++) {
       await Promise.all(KEYS.map(key => add(first, key, 5)))
@@ -32,11 +32,11 @@ for (const members of [['m1'], ['m1', 'm2']])
     // One shard advances while the others stay at their positions.
     assert.equal(await add(first, 's-0', 30), 45)
     await fewAreLeft(jsm)
-    await world.stopAll()
-    const next = await world.start('m9', cluster, OFTEN)
+    await fixture.stopAll()
+    const next = await fixture.start('m9', cluster, OFTEN)
     for (const key of KEYS) assert.equal(await totalOf(next, key), key === 's-0' ? 45 : 15)
     for (const key of KEYS) await add(next, key, 1)
     await fewAreLeft(jsm)
     assert.equal(await totalOf(next, 's-1'), 16)
-    assert.deepEqual(world.errors, [])
+    assert.deepEqual(fixture.errors, [])
   })

@@ -9,7 +9,7 @@ import { type CommitReader, followCommits, type ReadCommit } from '../../../clus
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { commitsOf, type LogMember, memberFor } from '../../support/cluster-log.js'
 import { Link } from '../../support/faults/link.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { until } from '../../support/until.js'
 
 let server: NatsServer

@@ -5,8 +5,8 @@ import { setup } from 'xstate'
 import { PerdureError, SetupError } from '../../../actors/errors/errors.js'
 import { connect, defineActor } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { parcel, strict } from '../../support/http-world.js'
-import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { parcel, strict } from '../../support/http-fixture.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
 import { runningMember } from '../../support/running-member.js'
 
 let server: NatsServer

@@ -17,7 +17,7 @@ import { freePort } from '../../../runtime/testing/nats-server/start-server.js'
 import { Link } from '../../support/faults/link.js'
 import { certificatesIn } from '../../support/nats/certificates.js'
 import { nkeyUser, operatorUser, token, userAndPassword } from '../../support/nats/credentials.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until } from '../../support/until.js'
 

@@ -4,19 +4,19 @@ import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { VerifyReport } from '../../../runtime/engine/verify/verify.js'
-import { counter, dice } from '../../support/troubled-actors.js'
-import { TroubledMembers } from '../../support/troubled-members.js'
+import { counter, dice } from '../../support/faulty-actors.js'
+import { FaultyMembers } from '../../support/faulty-members.js'
 import { until } from '../../support/until.js'
 
 const CLI = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
-const ACTORS = fileURLToPath(new URL('../../support/troubled-actors.js', import.meta.url))
+const ACTORS = fileURLToPath(new URL('../../support/faulty-actors.js', import.meta.url))
 
 function verify(
   journal: string,
   salt: string,
   ...more: string[]
 ): Promise<{ code: number; report: VerifyReport }> {
-  const env = { ...process.env, TROUBLE_SALT: salt }
+  const env = { ...process.env, FAULT_SALT: salt }
   return new Promise(resolve =>
     execFile(
       process.execPath,
@@ -30,8 +30,8 @@ function verify(
 test('a value that a step read from outside survives failover; verify names actor and entry', async t => {
   // So that verify names the exact entry. With fewer digests it names the next entry that has a digest.
   const limits = { digestEvery: 1 }
-  const members = await TroubledMembers.on(t, { name: 'dice', shards: 1, limits })
-  await members.start('m0', { TROUBLE_SALT: '10' })
+  const members = await FaultyMembers.on(t, { name: 'dice', shards: 1, limits })
+  await members.start('m0', { FAULT_SALT: '10' })
   const client = await members.client()
   const fickle = client.actor(dice, 'fickle')
   for (let n = 0; n < 3; n++) await fickle.ask({ type: 'ROLL' })
@@ -39,7 +39,7 @@ test('a value that a step read from outside survives failover; verify names acto
   for (let n = 0; n < 3; n++) await honest.ask({ type: 'PASS' })
   await client.actor(counter, 'c').ask({ type: 'ADD' })
 
-  await members.start('m1', { TROUBLE_SALT: '1000' })
+  await members.start('m1', { FAULT_SALT: '1000' })
   const { api } = await members.reach()
   await members.end('m0', 'SIGKILL')
   const before = await until(() => fickle.getSnapshot())
@@ -69,8 +69,8 @@ test('a value that a step read from outside survives failover; verify names acto
 
 test('verify quarantines only the differing actor, which stays so over failover until released', async t => {
   const limits = { digestEvery: 1 }
-  const members = await TroubledMembers.on(t, { name: 'rest', shards: 1, limits })
-  await members.start('m0', { TROUBLE_SALT: '10' })
+  const members = await FaultyMembers.on(t, { name: 'rest', shards: 1, limits })
+  await members.start('m0', { FAULT_SALT: '10' })
   const client = await members.client()
   const [fickle, honest] = [client.actor(dice, 'fickle'), client.actor(dice, 'honest')]
   for (let n = 0; n < 3; n++) await fickle.ask({ type: 'ROLL' })
@@ -95,7 +95,7 @@ test('verify quarantines only the differing actor, which stays so over failover 
   assert.equal((await honest.ask({ type: 'PASS' })).snapshot.context.sum, 4)
 
   // The new member stands for corrected code, which no longer differs.
-  await members.start('m1', { TROUBLE_SALT: '1' })
+  await members.start('m1', { FAULT_SALT: '1' })
   await members.end('m0', 'SIGKILL')
   assert.deepEqual(await resting(), ['dice/fickle'])
   await assert.rejects(fickle.ask({ type: 'PASS' }), refused)

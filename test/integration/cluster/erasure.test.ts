@@ -10,9 +10,9 @@ import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
 import { connect } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { assertOnlyBobIsLeft, giveUpEvents, SECRET_KEY } from '../../support/given-up-events.js'
-import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
 import { noteTakerWith, person } from '../../support/note-taker.js'
-import { RepairWorld } from '../../support/repair-world.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
 import { filesWith } from '../../support/stored-text.js'
 import { until } from '../../support/until.js'
 
@@ -34,22 +34,22 @@ function balanced(members: readonly ClusterMember[]): Promise<true> {
 }
 
 test('after an erasure with wait no file of a member or of the server has a byte of the actor', async t => {
-  const world = await RepairWorld.open(t, [person])
-  const { streams } = await managerOf(await connectionTo(t, world.server.url))
+  const fixture = await RepairFixture.open(t, [person])
+  const { streams } = await managerOf(await connectionTo(t, fixture.server.url))
   const keys = ['ann', 'bob', 'cy', 'dee', 'secret-key']
   const note = (member: ClusterMember) =>
     Promise.all(keys.map(key => member.actor(person, key).send({ type: 'NOTE', text: `${key} writes` })))
-  await note(await world.start('a', SHARDS, LIMITS))
-  await world.stop('a')
-  for (const shard of [0, 1].map(number => join(world.path('a'), `shard-${number}`)))
+  await note(await fixture.start('a', SHARDS, LIMITS))
+  await fixture.stop('a')
+  for (const shard of [0, 1].map(number => join(fixture.path('a'), `shard-${number}`)))
     cpSync(shard, `${shard}.set-aside-1`, { recursive: true })
-  const [a, b] = [await world.start('a', SHARDS, LIMITS), await world.start('b', SHARDS, LIMITS)]
+  const [a, b] = [await fixture.start('a', SHARDS, LIMITS), await fixture.start('b', SHARDS, LIMITS)]
   await balanced([a, b])
   for (let round = 1; round < 5; round++) await note(a)
   await assert.rejects(b.actor(person, 'secret-key').send({ type: 'FAIL', text: 'secret-failure' }))
   const { checkpointsStream, eventsStream } = namesOf()
   const imaged = await until(async () => (await streams.info(checkpointsStream)).state.last_seq || undefined)
-  const places = [world.path('a'), world.path('b'), world.server.storeDir]
+  const places = [fixture.path('a'), fixture.path('b'), fixture.server.storeDir]
   await until(async () => places.every(place => filesWith(place, 'secret-').length > 0) || undefined)
 
   assert.deepEqual(await b.actor(person, 'secret-key').erase({ wait: true }), { existed: true })
@@ -64,25 +64,25 @@ test('after an erasure with wait no file of a member or of the server has a byte
     assert.deepEqual(verifyJournal(journal!, a.bindings, limits).differences, [])
 
   // Checkpoints are compressed and cannot be searched, so start a new member from them and search its files.
-  await world.stopAll()
-  await world.server.kill()
-  await world.server.restart()
-  const c = await world.start('c', SHARDS, LIMITS)
+  await fixture.stopAll()
+  await fixture.server.kill()
+  await fixture.server.restart()
+  const c = await fixture.start('c', SHARDS, LIMITS)
   await balanced([c])
   for (const key of keys.slice(0, -1))
     assert.equal((await c.actor(person, key).ask({ type: 'NOTE', text: '' })).snapshot.context.notes, 6)
-  await world.stopAll()
+  await fixture.stopAll()
   assert.deepEqual(
-    [world.path('c'), ...places].flatMap(place => filesWith(place, 'secret-')),
+    [fixture.path('c'), ...places].flatMap(place => filesWith(place, 'secret-')),
     [],
   )
-  assert.deepEqual(world.errors, [])
+  assert.deepEqual(fixture.errors, [])
 })
 
 test('standbys remove expired actors and old entries as the owner does', async t => {
   const brief = noteTakerWith({ retainMs: 0, keep: { entries: 2 } })
-  const world = await RepairWorld.open(t, [brief])
-  const start = (id: string) => world.start(id, SHARDS, { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20 })
+  const fixture = await RepairFixture.open(t, [brief])
+  const start = (id: string) => fixture.start(id, SHARDS, { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20 })
   const [a, b] = [await start('a'), await start('b')]
   await balanced([a, b])
   await a.actor(brief, 'ann').send({ type: 'LEAVE' })
@@ -96,47 +96,47 @@ test('standbys remove expired actors and old entries as the owner does', async t
   }
   await assert.rejects(b.actor(brief, 'bob').getSnapshot({ atSeq: 2 }), /begins at entry 6/)
   assert.ok((await b.compact()).bytesAfter > 0)
-  await world.stopAll()
+  await fixture.stopAll()
 })
 
 test('the bytes of an expired actor leave the files of its owner and its standby', async t => {
   const brief = noteTakerWith({ retainMs: 0 })
-  const world = await RepairWorld.open(t, [brief])
+  const fixture = await RepairFixture.open(t, [brief])
   const limits = { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20, retentionEraseMs: 100 }
-  const [a, b] = [await world.start('a', SHARDS, limits), await world.start('b', SHARDS, limits)]
+  const [a, b] = [await fixture.start('a', SHARDS, limits), await fixture.start('b', SHARDS, limits)]
   await balanced([a, b])
-  const places = [world.path('a'), world.path('b')]
+  const places = [fixture.path('a'), fixture.path('b')]
   await a.actor(brief, 'ann').send({ type: 'NOTE', text: 'secret-note' })
   await until(() => places.every(place => filesWith(place, 'secret-').length > 0) || undefined)
   await a.actor(brief, 'ann').send({ type: 'LEAVE' })
   await until(() => places.every(place => filesWith(place, 'secret-').length === 0) || undefined)
-  await world.stopAll()
+  await fixture.stopAll()
 })
 
 test('a consumer group in another shard keeps nothing of an erased actor, nor does a backup', async t => {
-  const world = await RepairWorld.open(t, [person])
-  const start = (id: string) => world.start(id, SHARDS, { leaseMs: LIMITS.leaseMs })
+  const fixture = await RepairFixture.open(t, [person])
+  const start = (id: string) => fixture.start(id, SHARDS, { leaseMs: LIMITS.leaseMs })
   const [a, b] = [await start('a'), await start('b')]
   await balanced([a, b])
   const shard = shardOf(`person/${SECRET_KEY}`, SHARDS.shards)
   const name = [...'abcdefgh'].find(name => shardOf(`perdure:group/${name}`, SHARDS.shards) !== shard)!
   await using client = await connect({
     actors: [person],
-    servers: world.server.url,
+    servers: fixture.server.url,
     logger: { warn() {}, error() {} },
   })
   await giveUpEvents(client, name)
 
   await client.actor(person, SECRET_KEY).erase()
-  await client.backup(world.path('backup'))
-  assert.deepEqual(filesWith(world.path('backup'), 'secret-'), [])
-  assert.notDeepEqual(filesWith(world.path('backup'), 'public'), [])
+  await client.backup(fixture.path('backup'))
+  assert.deepEqual(filesWith(fixture.path('backup'), 'secret-'), [])
+  assert.notDeepEqual(filesWith(fixture.path('backup'), 'public'), [])
   await assertOnlyBobIsLeft(client, name)
   for (const { journal } of [...a.shards, ...b.shards])
     assert.deepEqual(verifyJournal(journal!, a.bindings, limits).differences, [])
 
   await client.actor(person, SECRET_KEY).erase({ wait: true })
-  const places = [world.path('a'), world.path('b'), world.server.storeDir]
+  const places = [fixture.path('a'), fixture.path('b'), fixture.server.storeDir]
   assert.deepEqual(
     places.flatMap(place => filesWith(place, 'secret-')),
     [],
@@ -144,20 +144,20 @@ test('a consumer group in another shard keeps nothing of an erased actor, nor do
 
   // Without members, the journals are made from checkpoints and the log.
   await client.actor(person, 'bob').erase()
-  await world.stopAll()
-  await client.backup(world.path('later'))
-  assert.deepEqual(filesWith(world.path('later'), 'public'), [])
+  await fixture.stopAll()
+  await client.backup(fixture.path('later'))
+  assert.deepEqual(filesWith(fixture.path('later'), 'public'), [])
 })
 
 test('erased events that were the last of the event log hold up nothing, and stay deleted after a restart', async t => {
-  const world = await RepairWorld.open(t, [person])
-  const first = await world.start('a', SHARDS, { leaseMs: LIMITS.leaseMs })
+  const fixture = await RepairFixture.open(t, [person])
+  const first = await fixture.start('a', SHARDS, { leaseMs: LIMITS.leaseMs })
   for (const key of ['ann', 'bob', 'cy']) await first.actor(person, key).send({ type: 'NOTE', text: key })
   for (const key of ['cy', 'bob']) await first.actor(person, key).erase()
-  await world.stopAll()
-  await world.server.kill()
-  await world.server.restart()
-  const second = await world.start('a', SHARDS, { leaseMs: LIMITS.leaseMs })
+  await fixture.stopAll()
+  await fixture.server.kill()
+  await fixture.server.restart()
+  const second = await fixture.start('a', SHARDS, { leaseMs: LIMITS.leaseMs })
   await second.actor(person, 'dee').send({ type: 'NOTE', text: 'dee' })
   const group = await second.consumerGroup('all', person, { from: 'start' })
   const keys: string[] = []
@@ -165,5 +165,5 @@ test('erased events that were the last of the event log hold up nothing, and sta
   await until(() => keys.includes('dee') || undefined)
   await consumer.stop()
   assert.deepEqual(keys, ['ann', 'dee'])
-  await world.stopAll()
+  await fixture.stopAll()
 })

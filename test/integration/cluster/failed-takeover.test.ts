@@ -9,7 +9,7 @@ import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { type AnyDefinition, createRuntime, defineActor } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import type { HostLogger } from '../../../runtime/util/default-logger.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 

@@ -7,9 +7,9 @@ import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { freeze, thaw } from '../../support/faults/processes.js'
 import type { Run } from '../../support/faults/till.js'
+import { TillFixture } from '../../support/faults/till-fixture.js'
 import type { TillMember } from '../../support/faults/till-member.js'
-import { TillWorld } from '../../support/faults/till-world.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { stopwatch } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
@@ -22,30 +22,32 @@ function inHandOf(runs: readonly Run[], member: string): Run[] {
   return own.filter(({ key, what }) => what !== 'ended' && !ended.has(key))
 }
 
-async function frozenWorld(t: TestContext) {
+async function frozenFixture(t: TestContext) {
   const { url } = await serverFor(t)
   const servers = [url]
-  const world = await TillWorld.open(t, { servers: [servers, servers, servers], clientServers: servers })
-  return { world, frozen: world.members[0] as TillMember }
+  const fixture = await TillFixture.open(t, { servers: [servers, servers, servers], clientServers: servers })
+  return { fixture, frozen: fixture.members[0] as TillMember }
 }
 
 /** Makes the member believe that it keeps its shards, until the log refuses its commits. */
 async function trustWrongly(member: TillMember) {
   member.process.kill('SIGUSR2')
-  await until(() => (member.said.some(({ isBlind }) => isBlind) ? true : undefined))
+  await until(() => (member.logged.some(({ isBlind }) => isBlind) ? true : undefined))
 }
 
 /** Freezes a member that owns shards and runs activities. Thaws it well after the others have taken over. */
-async function frozenFor(t: TestContext, world: TillWorld, frozen: TillMember) {
-  await until(() => (inHandOf(world.runs, frozen.id).some(({ work }) => work === 'print') ? true : undefined))
+async function frozenFor(t: TestContext, fixture: TillFixture, frozen: TillMember) {
+  await until(() =>
+    inHandOf(fixture.runs, frozen.id).some(({ work }) => work === 'print') ? true : undefined,
+  )
   await freeze(frozen.process)
   const elapsedMs = stopwatch()
   t.after(() => frozen.process.kill('SIGCONT'))
-  const inHand = inHandOf(world.runs, frozen.id)
+  const inHand = inHandOf(fixture.runs, frozen.id)
   const owned = frozen.owned
   const [takenOverMs, servedMs] = await Promise.all([
-    world.takenOver(world.members.filter(member => member !== frozen)),
-    world.served(),
+    fixture.takenOver(fixture.members.filter(member => member !== frozen)),
+    fixture.served(),
   ])
   t.diagnostic(
     `frozen with ${owned.length} shards and ${inHand.length} works in hand: ` +
@@ -57,17 +59,17 @@ async function frozenFor(t: TestContext, world: TillWorld, frozen: TillMember) {
 }
 
 test('an owner frozen for longer than its lease has its late results dropped, and rejoins', async t => {
-  const { world, frozen } = await frozenWorld(t)
-  const { inHand } = await frozenFor(t, world, frozen)
-  const ownedAgainMs = await world.settled()
-  const servedAgainMs = await world.served()
+  const { fixture, frozen } = await frozenFixture(t)
+  const { inHand } = await frozenFor(t, fixture, frozen)
+  const ownedAgainMs = await fixture.settled()
+  const servedAgainMs = await fixture.served()
   t.diagnostic(
     `thawed after ${FREEZE_MS} ms: a member with a share again after ${ownedAgainMs} ms, then every till served within ${servedAgainMs} ms`,
   )
   t.diagnostic(
     `it lost: ${[...new Set(frozen.losses.map(({ name, message }) => `${name}: ${message}`))].join(' | ')}`,
   )
-  const history = await world.checked()
+  const history = await fixture.checked()
   const prints = inHand.filter(({ work }) => work === 'print')
   for (const { key, task } of prints) {
     const of = history.entries.filter(
@@ -81,18 +83,18 @@ test('an owner frozen for longer than its lease has its late results dropped, an
 })
 
 test('the log refuses the commits of an owner that wrongly trusts its lease after a freeze', async t => {
-  const { world, frozen } = await frozenWorld(t)
+  const { fixture, frozen } = await frozenFixture(t)
   await trustWrongly(frozen)
-  const { owned, inHand } = await frozenFor(t, world, frozen)
+  const { owned, inHand } = await frozenFor(t, fixture, frozen)
   await until(() => (frozen.losses.some(({ name }) => name === 'FencedError') ? true : undefined))
-  await world.settled()
-  await world.served()
+  await fixture.settled()
+  await fixture.served()
   const fenced = frozen.losses.filter(({ name }) => name === 'FencedError')
   t.diagnostic(
     `${owned.length} shards, ${inHand.length} works in hand; ${fenced.length} fenced: ${fenced[0]?.message}`,
   )
   assert.ok(fenced.length > 0)
-  await world.checked()
+  await fixture.checked()
 })
 
 function taskOf(token: { actor: string; incarnation: number; epoch: number; task: number }): string {

@@ -5,16 +5,16 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '../../../actors/limits/limits.js'
 import { NATS_PING_MS } from '../../../cluster/connection/connection-settings.js'
 import { between } from '../../support/faults/link.js'
-import { TillWorld } from '../../support/faults/till-world.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { TillFixture } from '../../support/faults/till-fixture.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { stopwatch } from '../../support/timeouts.js'
 
 test('a member partitioned from NATS loses nothing acknowledged, and serves again afterwards', async t => {
   const { url } = await serverFor(t)
   const link = await between(url)
-  const world = await TillWorld.open(t, { servers: [[link.url], [url], [url]], clientServers: [url] })
+  const fixture = await TillFixture.open(t, { servers: [[link.url], [url], [url]], clientServers: [url] })
   t.after(() => link.close())
-  const [parted, ...others] = world.members
+  const [parted, ...others] = fixture.members
 
   const before = parted!.owned
   const earlier = parted!.losses.length
@@ -23,7 +23,7 @@ test('a member partitioned from NATS loses nothing acknowledged, and serves agai
   await delay(limits.leaseMs / 3)
   await link.heal()
   const shortMs = short()
-  const servedShortMs = await world.served()
+  const servedShortMs = await fixture.served()
   // If the machine stalled meanwhile, the partition was not short.
   if (shortMs < limits.leaseMs / 2) {
     assert.deepEqual(parted!.owned, before)
@@ -38,15 +38,15 @@ test('a member partitioned from NATS loses nothing acknowledged, and serves agai
   for (const partedMs of [2.4 * NATS_PING_MS]) {
     const elapsedMs = stopwatch()
     await link.partition()
-    const [takenOverMs, servedMs] = await Promise.all([world.takenOver(others), world.served()])
+    const [takenOverMs, servedMs] = await Promise.all([fixture.takenOver(others), fixture.served()])
     await delay(Math.max(0, partedMs - elapsedMs()))
     await link.heal()
-    const settledMs = await world.settled()
-    const servedAgainMs = await world.served()
+    const settledMs = await fixture.settled()
+    const servedAgainMs = await fixture.served()
     t.diagnostic(
       `parted for ${partedMs} ms: taken over after ${takenOverMs} ms, every till served after ${servedMs} ms; ` +
         `healed: it has a share after ${settledMs} ms, every till served within ${servedAgainMs} ms`,
     )
   }
-  await world.checked()
+  await fixture.checked()
 })

@@ -6,30 +6,30 @@ import { limits } from '../../../actors/limits/limits.js'
 import { between } from '../../support/faults/link.js'
 import { startPartitionableCluster } from '../../support/faults/partitionable-cluster.js'
 import { kill } from '../../support/faults/processes.js'
-import { TillWorld } from '../../support/faults/till-world.js'
+import { TillFixture } from '../../support/faults/till-fixture.js'
 
 test('servers isolated, killed and restarted: nothing acknowledged is lost; service recovers', async t => {
-  const world3 = await startPartitionableCluster({ servers: 3 })
-  t.after(() => world3.stop())
-  const { cluster } = world3
+  const partitionable = await startPartitionableCluster({ servers: 3 })
+  t.after(() => partitionable.stop())
+  const { cluster } = partitionable
   const { urls, servers } = cluster
-  const world = await TillWorld.open(t, {
+  const fixture = await TillFixture.open(t, {
     servers: [urls, urls, urls],
     clientServers: urls.slice(1),
     replicas: 3,
   })
   const told = async (what: string) => {
-    const servedMs = await world.served()
+    const servedMs = await fixture.served()
     t.diagnostic(`${what}: every till served after ${servedMs} ms`)
   }
 
-  await world3.isolate(0)
+  await partitionable.isolate(0)
   await told('one of three servers is cut off from the others')
   await delay(limits.leaseMs)
-  await world3.rejoin(0)
+  await partitionable.rejoin(0)
   await cluster.ready()
   await told('it is joined again')
-  t.diagnostic(`every member has a share ${await world.settled()} ms after`)
+  t.diagnostic(`every member has a share ${await fixture.settled()} ms after`)
 
   await kill(servers[1]!)
   await told('one of three servers is killed')
@@ -46,28 +46,28 @@ test('servers isolated, killed and restarted: nothing acknowledged is lost; serv
     `all servers killed, started, and well ${Math.round(performance.now() - at)} ms after their start`,
   )
   await told('then')
-  t.diagnostic(`every member has a share ${await world.settled()} ms after`)
-  await world.checked()
+  t.diagnostic(`every member has a share ${await fixture.settled()} ms after`)
+  await fixture.checked()
 })
 
 test('members switch to the other servers when the server that they all use is isolated', async t => {
-  const world3 = await startPartitionableCluster({ servers: 3 })
-  t.after(() => world3.stop())
-  const [first, ...others] = world3.cluster.urls
+  const partitionable = await startPartitionableCluster({ servers: 3 })
+  t.after(() => partitionable.stop())
+  const [first, ...others] = partitionable.cluster.urls
   const links = await Promise.all(others.map(between))
   t.after(() => Promise.all(links.map(link => link.close())))
   const servers = [first!, ...links.map(link => link.url)]
   await Promise.all(links.map(link => link.refuse()))
-  const world = await TillWorld.open(t, {
+  const fixture = await TillFixture.open(t, {
     servers: [servers, servers, servers],
     clientServers: others,
     replicas: 3,
   })
   await Promise.all(links.map(link => link.heal()))
 
-  await world3.isolate(0)
-  t.diagnostic(`every till served after ${await world.served()} ms`)
-  await world3.rejoin(0)
-  await world3.cluster.ready()
-  await world.checked()
+  await partitionable.isolate(0)
+  t.diagnostic(`every till served after ${await fixture.served()} ms`)
+  await partitionable.rejoin(0)
+  await partitionable.cluster.ready()
+  await fixture.checked()
 })

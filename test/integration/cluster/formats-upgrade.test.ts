@@ -20,7 +20,7 @@ import { withCluster } from '../../../runtime/cli/sources/cluster.js'
 import * as current from '../../../runtime/index.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { KEYS, travelWith } from '../../support/journey.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { sourceRoot } from '../../support/source-root.js'
 import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -80,9 +80,9 @@ class Mixed {
   /** Advances every journey by one step, through the handles of that member. */
   async walk(member: string): Promise<void> {
     const { process, output } = this.#members.get(member)!
-    const said = once(output, 'line')
+    const printed = once(output, 'line')
     process.stdin!.write(`${++this.#steps}\n`)
-    assert.deepEqual(JSON.parse(String((await said)[0])), Array(KEYS.length).fill(this.#steps), member)
+    assert.deepEqual(JSON.parse(String((await printed)[0])), Array(KEYS.length).fill(this.#steps), member)
   }
 
   async members(): Promise<readonly MemberRow[]> {

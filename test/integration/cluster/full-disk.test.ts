@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import { counter } from '../../support/faulty-actors.js'
 import { noise } from '../../support/journal-commits.js'
-import { RepairWorld } from '../../support/repair-world.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
-import { counter } from '../../support/troubled-actors.js'
 import { ended, until } from '../../support/until.js'
 
 const PAD = noise(50_000)
@@ -19,8 +19,8 @@ const adding = (member: ClusterMember, n: number) =>
 const isOwner = (member: ClusterMember) => until(() => member.owned.length === 1 || undefined)
 
 test('a full journal stalls its shard, reports that, and loses no command', async t => {
-  const world = await RepairWorld.open(t, [counter])
-  const first = await world.start('m1', {}, LIMITS, { bytesMax: 1_000_000 })
+  const fixture = await RepairFixture.open(t, [counter])
+  const first = await fixture.start('m1', {}, LIMITS, { bytesMax: 1_000_000 })
   await isOwner(first)
   let told = 0
   const failure = await (async () => {
@@ -33,20 +33,20 @@ test('a full journal stalls its shard, reports that, and loses no command', asyn
   assert.ok(failure instanceof PerdureError && failure.retryable, String(failure))
   assert.deepEqual([failure.code, failure.details?.commandId], ['JournalFull', `add-${told}`])
   assert.ok(told >= 3, `${told} were taken`)
-  await until(() => world.errors.some(({ message }) => message === NO_ROOM) || undefined)
+  await until(() => fixture.errors.some(({ message }) => message === NO_ROOM) || undefined)
   assert.deepEqual([first.owned, [...first.broken]], [[0], []], 'it stands still, and is well otherwise')
   assert.equal((await first.actor(counter, 'c').getSnapshot())?.context.n, told, 'what is known can be read')
 
   // Another member has space.
-  const second = await world.start('m2', {}, LIMITS)
-  await world.stop('m1')
+  const second = await fixture.start('m2', {}, LIMITS)
+  await fixture.stop('m1')
   await isOwner(second)
   assert.equal((await adding(second, told)).snapshot.context.n, told + 1, 'once, whoever stepped it')
   assert.equal((await adding(second, told + 1)).snapshot.context.n, told + 2)
 
   // The first member has space again.
-  const again = await world.start('m1', {}, LIMITS)
-  await world.stop('m2')
+  const again = await fixture.start('m1', {}, LIMITS)
+  await fixture.stop('m2')
   await isOwner(again)
   assert.equal((await adding(again, told + 2)).snapshot.context.n, told + 3)
   const ids: string[] = []
@@ -55,18 +55,18 @@ test('a full journal stalls its shard, reports that, and loses no command', asyn
 })
 
 test('a member whose disk is full stops while it is behind the log', async t => {
-  const world = await RepairWorld.open(t, [counter])
-  const owner = await world.start('m1', {}, LIMITS)
+  const fixture = await RepairFixture.open(t, [counter])
+  const owner = await fixture.start('m1', {}, LIMITS)
   await isOwner(owner)
   const ADDS = 40
   for (let n = 0; n < ADDS; n++) await adding(owner, n)
-  await world.stop('m1')
+  await fixture.stop('m1')
 
   // It can never catch up, so it waits in the middle of taking the shard over.
-  await world.start('m2', {}, LIMITS, { bytesMax: 1_000_000 })
-  await until(() => world.errors.some(({ message }) => message === NO_ROOM) || undefined)
-  await ended(world.stop('m2'))
+  await fixture.start('m2', {}, LIMITS, { bytesMax: 1_000_000 })
+  await until(() => fixture.errors.some(({ message }) => message === NO_ROOM) || undefined)
+  await ended(fixture.stop('m2'))
 
-  const again = await world.start('m1', {}, LIMITS)
+  const again = await fixture.start('m1', {}, LIMITS)
   assert.equal((await adding(again, ADDS)).snapshot.context.n, ADDS + 1)
 })

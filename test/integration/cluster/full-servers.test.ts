@@ -17,9 +17,9 @@ import type { JetStreamManager } from '@nats-io/jetstream'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { createRuntime, PerdureError, type Runtime } from '../../../runtime/index.js'
 import type { NatsServer, ServerOptions } from '../../../runtime/testing/nats-server/start-server.js'
-import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-world.js'
+import { counter } from '../../support/faulty-actors.js'
+import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
-import { counter } from '../../support/troubled-actors.js'
 import { until } from '../../support/until.js'
 
 const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
@@ -30,7 +30,7 @@ const account = (limits: string): ServerOptions => ({
   config: `accounts { A { jetstream: { ${limits} }, users: [{ user: a, password: a }] } }`,
 })
 
-interface World {
+interface Fixture {
   readonly server: NatsServer
   readonly runtime: Runtime
   readonly jsm: JetStreamManager
@@ -38,21 +38,21 @@ interface World {
   /** The status of /readyz, and the places whose perdure_storage_failing gauge is 1. */
   health(): Promise<{ status: number; failing: string[] }>
   doctor(): Promise<{ code: unknown; out: string }>
-  readonly said: string[]
+  readonly logged: string[]
 }
 
-async function world(
+async function fixture(
   t: TestContext,
   options: ServerOptions = {},
   limits: Partial<Limits> = {},
-): Promise<World> {
+): Promise<Fixture> {
   const server = await serverFor(t, options)
   const isOwn = options.config !== undefined
   const url = isOwn ? server.url.replace('//', '//a:a@') : server.url
   const nc = await connectionTo(t, server.url, isOwn ? { user: 'a', pass: 'a' } : {})
   const path = await mkdtemp(join(tmpdir(), 'perdure-full-servers-'))
-  const said: string[] = []
-  const say = (_: object, message: string) => void said.push(message)
+  const logged: string[] = []
+  const say = (_: object, message: string) => void logged.push(message)
   const runtime = await createRuntime({
     actors: [counter],
     path,
@@ -71,10 +71,10 @@ async function world(
     await rm(path, { recursive: true, force: true, maxRetries: 20 })
   })
   const readyz = `http://127.0.0.1:${(http.address() as AddressInfo).port}/readyz`
-  const made: World = {
+  const made: Fixture = {
     server,
     runtime,
-    said,
+    logged,
     jsm: await managerOf(nc),
     publish: (subject, bytes) => jetstreamOf(nc).publish(subject, 'x'.repeat(bytes)),
     health: async () => {
@@ -95,13 +95,13 @@ async function world(
   return made
 }
 
-const add = ({ runtime }: World, id: string, timeoutMs = 20_000) =>
+const add = ({ runtime }: Fixture, id: string, timeoutMs = 20_000) =>
   runtime.actor(counter, 'c').ask({ type: 'ADD' }, { id, timeoutMs })
 
-const isReady = ({ health }: World) => until(async () => (await health()).status === 200 || undefined)
+const isReady = ({ health }: Fixture) => until(async () => (await health()).status === 200 || undefined)
 
 test('an account that is full', async t => {
-  const w = await world(t, account(`max_file: ${20 * MIB}`))
+  const w = await fixture(t, account(`max_file: ${20 * MIB}`))
   await w.jsm.streams.add({ name: 'FILLER', subjects: ['filler'] })
   for (const bytes of [1_000_000, 100_000, 10_000, 100])
     while (await w.publish('filler', bytes).catch(() => undefined));
@@ -119,13 +119,13 @@ test('an account that is full', async t => {
   await isReady(w)
   assert.equal((await add(w, 'first')).snapshot.context.n, 1)
   assert.deepEqual(
-    w.said.filter(one => one.startsWith('commits')),
+    w.logged.filter(one => one.startsWith('commits')),
     ['commits cannot be stored at present; they will be tried again', 'commits can be stored again'],
   )
 })
 
 test('a full log: waiting commands fail with an unknown outcome, and are applied later', async t => {
-  const w = await world(t, account(`max_file: ${64 * MIB}, max_bytes_required: true`))
+  const w = await fixture(t, account(`max_file: ${64 * MIB}, max_bytes_required: true`))
   await add(w, 'first')
   const { state } = await w.jsm.streams.info('PERDURE_JOURNAL')
   await w.jsm.streams.update('PERDURE_JOURNAL', { max_bytes: state.bytes + 10 })
@@ -148,7 +148,7 @@ test('a full log: waiting commands fail with an unknown outcome, and are applied
 
 for (const stream of ['PERDURE_COMMANDS', 'PERDURE_JOURNAL'])
   test(`${stream} deleted`, async t => {
-    const w = await world(t)
+    const w = await fixture(t)
     await add(w, 'first')
     await w.jsm.streams.delete(stream)
     await until(async () => (await w.health()).failing.includes('streams') || undefined)
@@ -180,7 +180,7 @@ test('a server whose disk is full', async t => {
     rmdirSync(disk)
   })
   const options = { storeDir: join(disk, 'store'), jetstream: 'max_file_store: 4GB' }
-  const w = await world(t, options, { leaseMs: 1_500, clusterAnswerMs: 500 })
+  const w = await fixture(t, options, { leaseMs: 1_500, clusterAnswerMs: 500 })
   await add(w, 'first')
   const ballast = join(disk, 'ballast')
   assert.throws(() => writeFileSync(ballast, Buffer.alloc(100 * MIB)), { code: 'ENOSPC' })

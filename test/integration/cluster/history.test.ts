@@ -15,8 +15,8 @@ import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
 import { defineActor } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { connectionFor } from '../../support/cluster-log.js'
-import { strict } from '../../support/http-world.js'
-import { add, RepairWorld } from '../../support/repair-world.js'
+import { strict } from '../../support/http-fixture.js'
+import { add, RepairFixture } from '../../support/repair-fixture.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
@@ -42,10 +42,10 @@ const [FIRST, SECOND, THIRD] = (() => {
 /** A cluster whose log was purged. Only the stopped member `THIRD` has the first four entries of `old` and `erased`. */
 async function purged(t: TestContext) {
   // Before the server stops.
-  t.after(() => world.stopAll())
-  const world = await RepairWorld.open(t, [strict, ticker])
-  const floors = new LogFloors(await connectionFor(t, world.server.url), { names: namesOf() })
-  const member = await world.start(THIRD, {}, { ...LIMITS, imageLookMs: 50, imageEntriesMin: 5 })
+  t.after(() => fixture.stopAll())
+  const fixture = await RepairFixture.open(t, [strict, ticker])
+  const floors = new LogFloors(await connectionFor(t, fixture.server.url), { names: namesOf() })
+  const member = await fixture.start(THIRD, {}, { ...LIMITS, imageLookMs: 50, imageEntriesMin: 5 })
   for (const key of ['old', 'erased']) await add(member, key, 3)
   const journal = member.shard(0)!.journal!
   // A checkpoint includes the entries that are not materialized.
@@ -56,14 +56,14 @@ async function purged(t: TestContext) {
     await add(member, 'filler', 3)
     return ((await floors.get(0))?.position ?? 0) > position || undefined
   })
-  await world.stop(THIRD)
+  await fixture.stop(THIRD)
   const perdure = (...args: string[]) =>
     new Promise<{ code: unknown; out: string; err: string }>(resolve =>
-      execFile(process.execPath, [MAIN, ...args, '--nats', world.server.url], (error, out, err) =>
+      execFile(process.execPath, [MAIN, ...args, '--nats', fixture.server.url], (error, out, err) =>
         resolve({ code: error?.code ?? 0, out, err }),
       ),
     )
-  return { world, perdure, start: (id: string) => world.start(id, {}, LIMITS) }
+  return { fixture, perdure, start: (id: string) => fixture.start(id, {}, LIMITS) }
 }
 
 async function seqsOf(history: AsyncIterable<{ seq: number }>): Promise<number[]> {
@@ -81,7 +81,7 @@ function ready(member: ClusterMember): Promise<unknown> {
 }
 
 test('a history that no member has is an error, until a former member comes back with it', async t => {
-  const { world, perdure, start } = await purged(t)
+  const { fixture, perdure, start } = await purged(t)
   const [owner, standby] = [await start(FIRST), await start(SECOND)]
   await Promise.all([ready(owner), ready(standby)])
   await add(owner, 'old', 1)
@@ -125,25 +125,25 @@ test('a history that no member has is an error, until a former member comes back
   const { differences, incomplete } = verified()
   assert.deepEqual([differences, incomplete], [[], undefined])
   await until(() => former.shards.length === 0 || undefined)
-  assert.deepEqual(world.errors, [])
+  assert.deepEqual(fixture.errors, [])
 })
 
 test('readiness, drain and a stop wait for the history', async t => {
-  const { world, perdure, start } = await purged(t)
+  const { fixture, perdure, start } = await purged(t)
   await start(THIRD)
   const second = await start(SECOND)
   await ready(second)
   assert.ok(isWhole(second))
-  await world.stop(THIRD)
-  await rm(world.path(THIRD), { recursive: true })
+  await fixture.stop(THIRD)
+  await rm(fixture.path(THIRD), { recursive: true })
 
   const first = await start(FIRST)
   assert.equal((await second.drain()).drained, true)
   assert.ok(isWhole(first))
-  await world.stop(SECOND)
+  await fixture.stop(SECOND)
 
   const third = await start(THIRD)
-  await world.stop(FIRST)
+  await fixture.stop(FIRST)
   assert.ok(isWhole(third))
   assert.deepEqual(await seqsOf(third.actor(strict, 'old').history()), [1, 2, 3, 4])
   const { code, out } = await perdure('export', 'strict/old')
@@ -151,14 +151,14 @@ test('readiness, drain and a stop wait for the history', async t => {
 })
 
 test('the doctor is bad and drain fails while a history cannot be copied', async t => {
-  const { world, perdure, start } = await purged(t)
-  const holder = await world.start(THIRD, {}, { ...LIMITS, leaveMsMax: 500 })
+  const { fixture, perdure, start } = await purged(t)
+  const holder = await fixture.start(THIRD, {}, { ...LIMITS, leaveMsMax: 500 })
   await ready(holder)
   // The member cannot make the copy that it sends.
-  await writeFile(join(world.path(THIRD), 'transfers'), '')
-  const other = await world.start(SECOND, {}, { ...LIMITS, shardRetryMs: 10 })
+  await writeFile(join(fixture.path(THIRD), 'transfers'), '')
+  const other = await fixture.start(SECOND, {}, { ...LIMITS, shardRetryMs: 10 })
   await ready(other)
-  assert.ok(world.warnings.some(({ message }) => /history of a shard could not be fetched/.test(message)))
+  assert.ok(fixture.warnings.some(({ message }) => /history of a shard could not be fetched/.test(message)))
   assert.match(
     (await perdure('doctor')).out,
     /bad +history +only one member has the whole history of shards 0/,
@@ -167,8 +167,8 @@ test('the doctor is bad and drain fails while a history cannot be copied', async
   assert.deepEqual([drain.code, /no other member has the histories of shards 0/.test(drain.out)], [1, true])
   assert.ok(isWhole(holder))
 
-  await rm(join(world.path(THIRD), 'transfers'))
-  await world.stop(SECOND)
+  await rm(join(fixture.path(THIRD), 'transfers'))
+  await fixture.stop(SECOND)
   const again = await start(SECOND)
   await until(() => isWhole(again) && (holder.shards.length === 0 || undefined))
 })

@@ -9,9 +9,9 @@ import { assign } from '../../../cluster/members/assignment.js'
 import { shardsOf } from '../../../cluster/streams/stream-plans.js'
 import { createRuntime } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
-import { strict } from '../../support/http-world.js'
-import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
-import { add, RepairWorld, totalOf } from '../../support/repair-world.js'
+import { strict } from '../../support/http-fixture.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
+import { add, RepairFixture, totalOf } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
 
 const accepting = { acceptLogLoss: true }
@@ -25,15 +25,15 @@ const keyIn = (shard: number, shards: number) =>
   )!
 
 async function open(t: TestContext) {
-  const world = await RepairWorld.open(t)
-  const jsm = await managerOf(await connectionTo(t, world.server.url))
+  const fixture = await RepairFixture.open(t)
+  const jsm = await managerOf(await connectionTo(t, fixture.server.url))
   const streams = () => jsm.streams.names().next()
   const lose = async (which = /./) => {
     for (const name of await streams()) if (which.test(name)) await jsm.streams.delete(name)
   }
-  const file = (id: string) => join(world.path(id), 'cluster.json')
+  const file = (id: string) => join(fixture.path(id), 'cluster.json')
   return {
-    world,
+    fixture,
     jsm,
     streams,
     lose,
@@ -45,7 +45,7 @@ async function open(t: TestContext) {
     },
     /** Resolves once a member has refused to take a shard for that reason. */
     refusal: (reason: RegExp) =>
-      until(async () => world.warnings.find(({ facts }) => reason.test(JSON.stringify(facts)))),
+      until(async () => fixture.warnings.find(({ facts }) => reason.test(JSON.stringify(facts)))),
   }
 }
 
@@ -53,13 +53,13 @@ const owning = (member: ClusterMember, shards: number) =>
   until(async () => member.owned.length === shards || undefined)
 
 test('after NATS lost its data a member is refused and creates nothing, with or without an identity', async t => {
-  const { world, streams, lose, forgetIdentity } = await open(t)
-  await world.live('m1')
-  await world.live('old')
+  const { fixture, streams, lose, forgetIdentity } = await open(t)
+  await fixture.live('m1')
+  await fixture.live('old')
   await forgetIdentity('old')
   await lose()
   for (const id of ['m1', 'old'])
-    await assert.rejects(world.start(id), {
+    await assert.rejects(fixture.start(id), {
       code: 'StreamMismatch',
       message: /PERDURE_JOURNAL is missing, and .* has run before.*--accept-log-loss/,
     })
@@ -67,188 +67,188 @@ test('after NATS lost its data a member is refused and creates nothing, with or 
 })
 
 test('a new member creates no log where other streams show that the cluster has run', async t => {
-  const { world, lose } = await open(t)
-  await world.live('m1')
+  const { fixture, lose } = await open(t)
+  await fixture.live('m1')
   await lose(/_JOURNAL|_shards/)
-  await assert.rejects(world.start('new'), {
+  await assert.rejects(fixture.start('new'), {
     code: 'StreamMismatch',
     message: /the servers hold .*PERDURE_EVENTS/,
   })
 })
 
 test('journals are not given up for a cluster that a new member created after the loss', async t => {
-  const { world, lose, forgetIdentity, identityOf } = await open(t)
-  await world.live('m1')
-  await world.live('old')
+  const { fixture, lose, forgetIdentity, identityOf } = await open(t)
+  await fixture.live('m1')
+  await fixture.live('old')
   const identity = await identityOf('m1')
   await forgetIdentity('old')
   await lose()
-  await add(await world.start('new'), 's-1', 20)
+  await add(await fixture.start('new'), 's-1', 20)
   for (const [id, settings] of [
     ['m1', {}],
     ['m1', accepting],
     ['old', accepting],
   ] as const) {
-    await assert.rejects(world.start(id, settings, { clusterLagMsMax: 1 }), {
+    await assert.rejects(fixture.start(id, settings, { clusterLagMsMax: 1 }), {
       code: 'StreamMismatch',
       message: /belongs to .*, but the servers hold cluster 'perdure' with id \w+/,
     })
-    assert.deepEqual(await world.aside(id), [])
+    assert.deepEqual(await fixture.aside(id), [])
   }
   // What the message says to do. A directory without an identity comes first.
-  await world.stop('new')
+  await fixture.stop('new')
   await lose()
-  const old = await world.start('old', accepting, noWait)
+  const old = await fixture.start('old', accepting, noWait)
   assert.equal(await add(old, 's-1', 1), 11)
-  await world.stop('old')
+  await fixture.stop('old')
   assert.notEqual(await identityOf('old'), await identityOf('new'))
   assert.equal(await identityOf('m1'), identity)
 })
 
 test('the directory of another cluster is refused, and disturbs neither', async t => {
-  const { world } = await open(t)
-  await add(await world.start('other', { name: 'other' }), 's-1', 7)
-  await world.stop('other')
-  await world.live('m1')
-  await assert.rejects(world.start('other', accepting), {
+  const { fixture } = await open(t)
+  await add(await fixture.start('other', { name: 'other' }), 's-1', 7)
+  await fixture.stop('other')
+  await fixture.live('m1')
+  await assert.rejects(fixture.start('other', accepting), {
     code: 'StreamMismatch',
     message: /belongs to cluster 'other' with id \w+, but the servers hold cluster 'perdure'/,
   })
-  assert.equal(await add(await world.start('m1'), 's-1', 1), 6)
-  assert.equal(await add(await world.start('other', { name: 'other' }), 's-1', 1), 8)
+  assert.equal(await add(await fixture.start('m1'), 's-1', 1), 6)
+  assert.equal(await add(await fixture.start('other', { name: 'other' }), 's-1', 1), 8)
 })
 
 test('directories and streams without an identity get one, which outlives the bucket and the log', async t => {
-  const { world, lose, forgetIdentity, identityOf } = await open(t)
-  await world.live('m1')
-  await world.live('m2')
+  const { fixture, lose, forgetIdentity, identityOf } = await open(t)
+  await fixture.live('m1')
+  await fixture.live('m2')
   await forgetIdentity('m1', 'm2')
-  await world.live('m1')
+  await fixture.live('m1')
   const identity = await identityOf('m1')
   assert.match(identity, /^\w{16}$/)
   await lose()
-  await world.start('m2', accepting, { logRemadeWaitMs: 600_000 })
-  assert.equal(await add(await world.start('m1', accepting, noWait), 's-1', 1), 16)
-  await world.stopAll()
+  await fixture.start('m2', accepting, { logRemadeWaitMs: 600_000 })
+  assert.equal(await add(await fixture.start('m1', accepting, noWait), 's-1', 1), 16)
+  await fixture.stopAll()
   await lose(/_shards/)
-  await world.live('m1')
-  await world.start('new')
+  await fixture.live('m1')
+  await fixture.start('new')
   assert.deepEqual([await identityOf('m1'), await identityOf('new')], [identity, identity])
 })
 
 test('a shard waits for a late member with its journal, however late', async t => {
-  const { world, lose, refusal } = await open(t)
-  await world.live('m1')
+  const { fixture, lose, refusal } = await open(t)
+  await fixture.live('m1')
   await lose()
-  const empty = await world.start('new', accepting, noWait)
+  const empty = await fixture.start('new', accepting, noWait)
   await refusal(/shard 0 cannot start empty.*--accept-shard-loss/)
   assert.deepEqual(empty.owned, [])
-  await world.start('m1', accepting, noWait)
+  await fixture.start('m1', accepting, noWait)
   assert.equal(await add(empty, 's-1', 1), 6)
-  assert.deepEqual(await world.aside('m1'), [])
+  assert.deepEqual(await fixture.aside('m1'), [])
 })
 
 test('a member without a copy that ran through the loss does not start the shard in the new log', async t => {
-  const { world, lose, refusal } = await open(t)
+  const { fixture, lose, refusal } = await open(t)
   const ids = ['m1', 'm2', 'm3']
   const { owner, standby } = assign(
     ids.map(id => ({ id })),
     1,
   )[0]!
-  await add(await world.start(owner!), 's-1', 5)
-  await world.start(standby!)
-  const third = await world.start(ids.find(id => id !== owner && id !== standby)!)
+  await add(await fixture.start(owner!), 's-1', 5)
+  await fixture.start(standby!)
+  const third = await fixture.start(ids.find(id => id !== owner && id !== standby)!)
   await lose(/_JOURNAL/)
-  await world.stop(standby!)
-  await world.stop(owner!)
+  await fixture.stop(standby!)
+  await fixture.stop(owner!)
   // Its name makes it the standby.
-  await world.start(owner!, { ...accepting, member: 'm7' }, { logRemadeWaitMs: 600_000 })
+  await fixture.start(owner!, { ...accepting, member: 'm7' }, { logRemadeWaitMs: 600_000 })
   await refusal(/was deleted or recreated since this member started/)
   assert.deepEqual(third.owned, [])
 })
 
 test('an empty journal proves that a shard had no actors only when all members are back', async t => {
-  const { world, lose, refusal } = await open(t)
-  const founder = await world.start('m1', two)
+  const { fixture, lose, refusal } = await open(t)
+  const founder = await fixture.start('m1', two)
   await owning(founder, 2)
-  const second = await world.start('m2', two)
+  const second = await fixture.start('m2', two)
   await until(async () => founder.membership.members().length === 2 || undefined)
-  await world.stop('m1')
+  await fixture.stop('m1')
   await add(second, keyIn(0, 2), 5)
-  await world.stop('m2')
+  await fixture.stop('m2')
   await lose()
   // The number of shards comes from the directory.
   const settings = { ...accepting, shards: undefined }
-  const first = await world.start('m1', settings, noWait)
+  const first = await fixture.start('m1', settings, noWait)
   for (const shard of [0, 1]) await refusal(new RegExp(`shard ${shard} cannot start empty.*not back.*: m2`))
-  await world.start('m2', settings, noWait)
+  await fixture.start('m2', settings, noWait)
   assert.deepEqual([await add(first, keyIn(0, 2), 1), await add(first, keyIn(1, 2), 1)], [6, 1])
 })
 
 test('a shard continues on the member with its journal, although others are assigned to it', async t => {
-  const { world, lose } = await open(t)
+  const { fixture, lose } = await open(t)
   const shards = 4
   const keys = Array.from({ length: shards }, (_, shard) => keyIn(shard, shards))
-  const before = await world.start('m1', { shards })
+  const before = await fixture.start('m1', { shards })
   for (const key of keys) await add(before, key, 1)
-  await world.stop('m1')
+  await fixture.stop('m1')
   await lose()
-  for (const id of ['new-1', 'new-2']) await world.start(id, { ...accepting, shards }, noWait)
+  for (const id of ['new-1', 'new-2']) await fixture.start(id, { ...accepting, shards }, noWait)
   // Under this name it is neither owner nor standby of some shard.
-  const member = await world.start('m1', { ...accepting, shards, member: 'renamed' }, noWait)
+  const member = await fixture.start('m1', { ...accepting, shards, member: 'renamed' }, noWait)
   const { own, standby } = member.membership.wanted()
   assert.ok(own.size + standby.size < shards)
   for (const key of keys) assert.equal(await add(member, key, 1), 2)
 })
 
 test('a shard whose journal is gone too starts empty with acceptShardLoss, and a journal found later is kept', async t => {
-  const { world, lose, refusal } = await open(t)
-  await world.live('late')
-  await world.live('m1')
-  await rm(world.shard('m1'), { recursive: true })
+  const { fixture, lose, refusal } = await open(t)
+  await fixture.live('late')
+  await fixture.live('m1')
+  await rm(fixture.shard('m1'), { recursive: true })
   await lose()
-  await world.start('m1', accepting, noWait)
+  await fixture.start('m1', accepting, noWait)
   await refusal(/journal of the shard is missing/)
-  await world.stop('m1')
-  assert.equal(await add(await world.start('m1', { acceptShardLoss: true }, noWait), 's-1', 9), 9)
-  assert.match(world.errors[0]?.message ?? '', /a shard starts empty/)
-  const late = await world.start('late', accepting, noWait)
+  await fixture.stop('m1')
+  assert.equal(await add(await fixture.start('m1', { acceptShardLoss: true }, noWait), 's-1', 9), 9)
+  assert.match(fixture.errors[0]?.message ?? '', /a shard starts empty/)
+  const late = await fixture.start('late', accepting, noWait)
   assert.match(String(await until(async () => late.broken.get(0))), /a shard that was started empty/)
-  assert.deepEqual(await world.aside('late'), [])
+  assert.deepEqual(await fixture.aside('late'), [])
 })
 
 test('a journal is kept when the servers went back to before its first commit and the shard began again', async t => {
-  const { world } = await open(t)
-  await owning(await world.start('m1'), 1)
-  await world.stop('m1')
-  await world.keepServer()
-  await world.live('m1')
-  await world.restoreServer()
-  await add(await world.start('new'), 's-1', 9)
-  const member = await world.start('m1', accepting)
+  const { fixture } = await open(t)
+  await owning(await fixture.start('m1'), 1)
+  await fixture.stop('m1')
+  await fixture.keepServer()
+  await fixture.live('m1')
+  await fixture.restoreServer()
+  await add(await fixture.start('new'), 's-1', 9)
+  const member = await fixture.start('m1', accepting)
   assert.match(String(await until(async () => member.broken.get(0))), /a shard that was started empty/)
-  assert.deepEqual(await world.aside('m1'), [])
+  assert.deepEqual(await fixture.aside('m1'), [])
 })
 
 test('a shard whose log was purged entirely cannot start empty on a new member', async t => {
-  const { world, jsm, refusal } = await open(t)
-  await world.live('m1')
+  const { fixture, jsm, refusal } = await open(t)
+  await fixture.live('m1')
   await jsm.streams.purge('PERDURE_JOURNAL')
-  const member = await world.start('new')
+  const member = await fixture.start('new')
   await refusal(/PERDURE_JOURNAL was purged/)
   assert.deepEqual(member.owned, [])
 })
 
 test('journals do not continue with another number of shards', async t => {
-  const { world, streams, lose, forgetIdentity } = await open(t)
+  const { fixture, streams, lose, forgetIdentity } = await open(t)
   for (const id of ['m1', 'old']) {
-    await add(await world.start(id, two), keyIn(1, 2), 1)
-    await world.stop(id)
+    await add(await fixture.start(id, two), keyIn(1, 2), 1)
+    await fixture.stop(id)
   }
   await forgetIdentity('old')
   await lose()
   for (const id of ['m1', 'old'])
-    await assert.rejects(world.start(id, { ...accepting, shards: 1 }), {
+    await assert.rejects(fixture.start(id, { ...accepting, shards: 1 }), {
       code: 'StreamMismatch',
       message: /shards, not 1: start with the --shards/,
     })
@@ -256,11 +256,11 @@ test('journals do not continue with another number of shards', async t => {
 })
 
 test('a cluster with the former default of shards keeps it when its streams are lost', async t => {
-  const { world, lose, jsm, forgetIdentity } = await open(t)
+  const { fixture, lose, jsm, forgetIdentity } = await open(t)
   const unsaid = { ...accepting, shards: undefined }
-  const first = await world.start('old', { shards: 64 })
+  const first = await fixture.start('old', { shards: 64 })
   await add(first, keyIn(20, 64), 1)
-  await world.stop('old')
+  await fixture.stop('old')
   await forgetIdentity('old')
   // The other streams show the number to a new member; a directory shows it when all are lost.
   for (const [id, lost] of [
@@ -268,31 +268,31 @@ test('a cluster with the former default of shards keeps it when its streams are 
     ['old', /./],
   ] as const) {
     await lose(lost)
-    await world.start(id, unsaid)
-    await world.stop(id)
+    await fixture.start(id, unsaid)
+    await fixture.stop(id)
     assert.equal(shardsOf(await jsm.streams.info('PERDURE_COMMANDS')), 64)
   }
 })
 
 test('adding or removing `cluster` is refused on a directory with actors, and only there', async t => {
-  const { world } = await open(t)
-  const embedded = (id: string) => createRuntime({ actors: [strict], path: world.path(id) })
+  const { fixture } = await open(t)
+  const embedded = (id: string) => createRuntime({ actors: [strict], path: fixture.path(id) })
   const runtime = await embedded('alone')
   await runtime.actor(strict, 's-1').ask({ type: 'ADD', n: 1 })
   await runtime.stop()
-  await assert.rejects(world.start('alone'), {
+  await assert.rejects(fixture.start('alone'), {
     code: 'InvalidDefinition',
     message: /holds the journal of an embedded runtime.*start without 'cluster'/,
   })
-  await owning(await world.start('unused'), 1)
-  await world.stop('unused')
+  await owning(await fixture.start('unused'), 1)
+  await fixture.stop('unused')
   await (await embedded('unused')).stop()
-  assert.equal(await totalOf(await world.start('unused'), 's-1'), 0)
-  await world.stop('unused')
-  await world.live('m1')
+  assert.equal(await totalOf(await fixture.start('unused'), 's-1'), 0)
+  await fixture.stop('unused')
+  await fixture.live('m1')
   await assert.rejects(embedded('m1'), {
     code: 'InvalidDefinition',
     message: /directory of a cluster's member.*start with 'cluster'/,
   })
-  assert.equal(existsSync(join(world.path('m1'), 'journal.db')), false)
+  assert.equal(existsSync(join(fixture.path('m1'), 'journal.db')), false)
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, each, workflow } from '../../../runtime/index.js'
-import { RepairWorld } from '../../support/repair-world.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
 
 const items = Array.from({ length: 120 }, (_, index) => index)
@@ -34,12 +34,12 @@ const job = workflow({
 })
 
 test('another member continues an each from the log, and forks a workflow that is larger than a message', async t => {
-  const world = await RepairWorld.open(t, [job])
-  await (await world.start('m1', { shards: 2 })).actor(job, 'j').start()
+  const fixture = await RepairFixture.open(t, [job])
+  await (await fixture.start('m1', { shards: 2 })).actor(job, 'j').start()
   await until(async () => reached.has(103) || undefined)
-  const second = await world.start('m2', { shards: 2 })
+  const second = await fixture.start('m2', { shards: 2 })
   release()
-  await world.stop('m1')
+  await fixture.stop('m1')
   const handle = second.actor(job, 'j')
   await handle.waitFor(state => state.hasTag('GO'))
   // The two keys belong to different shards.
@@ -48,5 +48,5 @@ test('another member continues an each from the log, and forks a workflow that i
     await second.actor(job, key).send({ type: 'GO' })
     assert.deepEqual(await second.actor(job, key).output(), { length: 1_200_000, times: items })
   }
-  assert.deepEqual(world.errors, [])
+  assert.deepEqual(fixture.errors, [])
 })

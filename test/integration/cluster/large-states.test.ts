@@ -10,12 +10,12 @@ import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
 import { openJournal } from '../../../journal/index.js'
 import { connectionFor, memberFor } from '../../support/cluster-log.js'
+import { archive } from '../../support/faulty-actors.js'
+import { FaultyMembers } from '../../support/faulty-members.js'
 import { CommitMaker } from '../../support/journal-commits.js'
 import { openForTest } from '../../support/journal-files.js'
-import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
-import { RepairWorld } from '../../support/repair-world.js'
-import { archive } from '../../support/troubled-actors.js'
-import { TroubledMembers } from '../../support/troubled-members.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
 
 interface Archive {
@@ -44,7 +44,7 @@ async function logBytes(t: TestContext, servers: string, name: string): Promise<
 }
 
 test('a command adds only its changes to the log, and killing members loses nothing', async t => {
-  const members = await TroubledMembers.on(t, { name: 'large', shards: 1 })
+  const members = await FaultyMembers.on(t, { name: 'large', shards: 1 })
   const bytes = await logBytes(t, members.server.url, 'large')
   await members.start('m0')
   const client = await members.client()
@@ -80,7 +80,7 @@ test('a command adds only its changes to the log, and killing members loses noth
 
 /** Two members: the permanent owner of the shard, and a standby whose journal the test modifies. */
 class Standing {
-  readonly world: RepairWorld
+  readonly fixture: RepairFixture
   readonly owner: string
   readonly standby: string
   readonly handle: Archive
@@ -88,13 +88,13 @@ class Standing {
   #written = 0
 
   private constructor(
-    world: RepairWorld,
+    fixture: RepairFixture,
     owner: string,
     standby: string,
     handle: Archive,
     limits: Partial<Limits>,
   ) {
-    this.world = world
+    this.fixture = fixture
     this.owner = owner
     this.standby = standby
     this.handle = handle
@@ -102,8 +102,8 @@ class Standing {
   }
 
   static async begin(t: TestContext, limits: Partial<Limits> = {}): Promise<Standing> {
-    const world = await RepairWorld.open(t, [archive])
-    const start = (id: string) => world.start(id, {}, limits)
+    const fixture = await RepairFixture.open(t, [archive])
+    const start = (id: string) => fixture.start(id, {}, limits)
     const members = { m1: await start('m1'), m2: await start('m2') }
     // Find out which member the shard was assigned to.
     const owner = await until(async () => {
@@ -112,12 +112,12 @@ class Standing {
       return id
     })
     const handle = members[owner].actor(archive, 'a-1')
-    return new Standing(world, owner, owner === 'm1' ? 'm2' : 'm1', handle, limits)
+    return new Standing(fixture, owner, owner === 'm1' ? 'm2' : 'm1', handle, limits)
   }
 
   /** Writes until the start of the log has been purged. */
   async writeUntilFloor(t: TestContext): Promise<void> {
-    const connection = await connectionFor(t, this.world.server.url)
+    const connection = await connectionFor(t, this.fixture.server.url)
     const floors = new LogFloors(connection, { names: namesOf() })
     await until(async () => {
       this.#written = await write(this.handle, 99, 1)
@@ -131,16 +131,16 @@ class Standing {
   ): Promise<void> {
     this.#written = await write(this.handle, 0, 3)
     await until(async () => {
-      await this.world.stop(this.standby)
-      const journal = openForTest(this.world.shard(this.standby))
+      await this.fixture.stop(this.standby)
+      const journal = openForTest(this.fixture.shard(this.standby))
       journal.materialize()
       const seq = journal.stateOf('archive/a-1')?.seq
       journal.close()
       if (seq === this.#written + 1) return true
-      await this.world.start(this.standby, {}, this.#limits)
+      await this.fixture.start(this.standby, {}, this.#limits)
       return undefined
     })
-    const db = new Database(join(this.world.shard(this.standby), 'journal.db'))
+    const db = new Database(join(this.fixture.shard(this.standby), 'journal.db'))
     const row = db.prepare('SELECT record, checksum FROM actor').get() as { record: Buffer; checksum: number }
     const { record, checksum } = how(row.record, row.checksum)
     db.prepare('UPDATE actor SET record = ?, checksum = ?').run(record, checksum)
@@ -150,11 +150,11 @@ class Standing {
 
   /** Restarts the standby and checks that it repairs its journal and takes over. Returns the reported reason. */
   async healed(how = /was set aside; the shard is read again from the log/): Promise<string> {
-    const standby = await this.world.start(this.standby, {}, this.#limits)
-    const found = await until(async () => this.world.errors[0])
+    const standby = await this.fixture.start(this.standby, {}, this.#limits)
+    const found = await until(async () => this.fixture.errors[0])
     assert.match(found.message, how)
-    assert.equal((await this.world.aside(this.standby)).length, 1)
-    await this.world.stop(this.owner)
+    assert.equal((await this.fixture.aside(this.standby)).length, 1)
+    await this.fixture.stop(this.owner)
     const handle = standby.actor(archive, 'a-1')
     assert.equal(await write(handle, 4, 1), this.#written + 2)
     const { pages } = (await handle.getSnapshot())!.context
@@ -192,20 +192,20 @@ test('a copy whose state is damaged is set aside and rebuilt from the log', asyn
 })
 
 test('a patch to a state that the log never held stops the shard; only one copy is set aside', async t => {
-  const world = await RepairWorld.open(t, [archive])
-  const { log } = await memberFor(t, world.server.url, 'm0', { shape: { shards: 1 } })
+  const fixture = await RepairFixture.open(t, [archive])
+  const { log } = await memberFor(t, fixture.server.url, 'm0', { shape: { shards: 1 } })
   const owned = await log.claim(0, 1, undefined)
   const maker = new CommitMaker()
   const state = (mark: number) => new Uint8Array(50_000).map((_, at) => (at * at + mark * +(at === 9)) % 251)
   const commit = (mark: number) => maker.make([{ address: 'archive/a-1', record: { state: state(mark) } }])
   await owned?.append(commit(1))
   await owned?.append(commit(2), () => ({ seq: 1, state: state(3) }))
-  const member = await world.start('m1')
+  const member = await fixture.start('m1')
   const error = await until(async () => member.broken.get(0))
   assert.ok(error instanceof LogMismatchError && error.kind === 'another state', String(error))
   assert.deepEqual(
     [error.details.shard, error.details.address, error.details.position],
     [0, 'archive/a-1', 2],
   )
-  assert.deepEqual(await world.aside('m1'), ['shard-0.set-aside-1'])
+  assert.deepEqual(await fixture.aside('m1'), ['shard-0.set-aside-1'])
 })

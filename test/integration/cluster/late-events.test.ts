@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { add, counter } from '../../contracts/client.contract.js'
-import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-world.js'
+import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { runningMember } from '../../support/running-member.js'
 import { until } from '../../support/until.js'
 

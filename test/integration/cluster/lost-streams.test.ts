@@ -5,8 +5,8 @@ import { type TestContext, test } from 'node:test'
 import { assign } from '../../../cluster/members/assignment.js'
 import type { Runtime } from '../../../runtime/index.js'
 import { account, all, OPENING } from '../../support/bank.js'
-import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
-import { RepairWorld } from '../../support/repair-world.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
 import { NEVER_MS, REQUEST_TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
@@ -57,15 +57,15 @@ async function removeStreams(t: TestContext, url: string): Promise<() => Promise
 }
 
 test('streams restored from snapshots of NATS start as they were, more than once', async t => {
-  const world = await RepairWorld.open(t, [account])
-  let member = await world.start('m1')
+  const fixture = await RepairFixture.open(t, [account])
+  let member = await fixture.start('m1')
   await book(member, 'read')
   await consume(member, 1)
   for (const [round, id] of ['m1', 'm2'].entries()) {
     await book(member, `unread ${round}`)
-    await world.stopAll()
-    await (await removeStreams(t, world.server.url))()
-    member = await world.start(id)
+    await fixture.stopAll()
+    await (await removeStreams(t, fixture.server.url))()
+    member = await fixture.start(id)
     await book(member, `new ${round}`)
     const { events, status } = await consume(member, 3 + 2 * round)
     assert.deepEqual(
@@ -75,39 +75,39 @@ test('streams restored from snapshots of NATS start as they were, more than once
     assert.equal(status.missed, undefined)
   }
   assert.equal(await member.actor(account, 'ann').select('balance'), OPENING + 5)
-  assert.deepEqual(world.errors, [])
+  assert.deepEqual(fixture.errors, [])
 })
 
 test('after an accepted loss, members with a shorter journal or none join, and a group learns what it missed', async t => {
-  const world = await RepairWorld.open(t, [account])
-  const first = await world.start('m1')
+  const fixture = await RepairFixture.open(t, [account])
+  const first = await fixture.start('m1')
   await book(first, 'read')
   const {
     events: [read],
   } = await consume(first, 1)
-  const standby = await world.start('short')
+  const standby = await fixture.start('short')
   await until(() => standby.shard(0)?.journal?.logPosition)
-  await world.stop('short')
+  await fixture.stop('short')
   await book(first, 'missed')
   const { at } = (await all(first.actor(account, 'ann').history())).at(-1)!
-  await world.stopAll()
-  await removeStreams(t, world.server.url)
+  await fixture.stopAll()
+  await removeStreams(t, fixture.server.url)
 
   // No periodic checkpoint comes to help, and nothing is committed until the others have joined.
   const limits = { logRemadeWaitMs: 1, imageLookMs: NEVER_MS }
-  const continued = await world.start('m1', { acceptLogLoss: true }, limits)
+  const continued = await fixture.start('m1', { acceptLogLoss: true }, limits)
   await until(() => continued.owned.length > 0 || undefined)
   for (const [leaving, id] of [
     ['m1', 'short'],
     ['short', 'empty'],
   ] as const) {
-    const member = await world.start(id, {}, limits)
+    const member = await fixture.start(id, {}, limits)
     await until(() =>
       member.shard(0)?.journal?.logPosition?.incarnation === 1
         ? undefined
         : member.shard(0)?.journal?.logPosition,
     )
-    await world.stop(leaving)
+    await fixture.stop(leaving)
     assert.equal(await member.actor(account, 'ann').select('balance'), OPENING + 2)
     assert.deepEqual([...member.broken], [])
     if (id === 'short') continue
@@ -120,29 +120,34 @@ test('after an accepted loss, members with a shorter journal or none join, and a
     const [period, ...others] = status.missed ?? []
     assert.deepEqual([period?.from, others], [read!.at, []])
     assert.ok(at <= period!.to && period!.to <= events[0]!.at)
-    assert.equal(world.warnings.filter(({ message }) => message.includes('the event log was lost')).length, 1)
+    assert.equal(
+      fixture.warnings.filter(({ message }) => message.includes('the event log was lost')).length,
+      1,
+    )
   }
 })
 
 for (const restarts of [false, true])
   test(`the first checkpoint after a loss is made after a failure, ${restarts ? 'by a member that no longer owns the shard' : 'before the next periodic check'}`, async t => {
-    const world = await RepairWorld.open(t, [account])
+    const fixture = await RepairFixture.open(t, [account])
     const members = ['m1', 'm2'].map(id => ({ id, weight: 1 }))
     const { owner: joining, standby: continuing } = assign(members, 1)[0]!
-    await book(await world.start(continuing!), 'before')
-    await world.stopAll()
-    await removeStreams(t, world.server.url)
+    await book(await fixture.start(continuing!), 'before')
+    await fixture.stopAll()
+    await removeStreams(t, fixture.server.url)
 
-    const obstacle = `${world.shard(continuing!)}.image.db`
+    const obstacle = `${fixture.shard(continuing!)}.image.db`
     await mkdir(obstacle)
     const limits = { logRemadeWaitMs: 1, imageLookMs: NEVER_MS }
-    await world.start(continuing!, { acceptLogLoss: true }, limits)
-    await until(() => world.warnings.find(({ message }) => message.includes('could not create a checkpoint')))
-    if (restarts) await world.stopAll()
+    await fixture.start(continuing!, { acceptLogLoss: true }, limits)
+    await until(() =>
+      fixture.warnings.find(({ message }) => message.includes('could not create a checkpoint')),
+    )
+    if (restarts) await fixture.stopAll()
     await rmdir(obstacle)
 
-    const member = await world.start(joining!, {}, limits)
-    if (restarts) await world.start(continuing!, {}, limits)
+    const member = await fixture.start(joining!, {}, limits)
+    if (restarts) await fixture.start(continuing!, {}, limits)
     await until(() => member.owned.length > 0 || undefined)
     assert.equal(await member.actor(account, 'ann').select('balance'), OPENING + 1)
   })

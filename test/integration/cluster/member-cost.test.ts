@@ -7,7 +7,7 @@ import { prepareStreams } from '../../../cluster/index.js'
 import { activity, createRuntime, workflow } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { NEVER_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 

@@ -14,7 +14,7 @@ import type { ShardRecord } from '../../../cluster/members/shard-table.js'
 import { connect, defineActor } from '../../../runtime/index.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
 import { counterMachine } from '../../support/engine-counter.js'
-import { connectionTo, serverFor } from '../../support/nats/nats-world.js'
+import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
 import { REQUEST_TIMEOUT_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 

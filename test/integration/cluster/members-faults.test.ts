@@ -8,9 +8,9 @@ import { openBucket } from '../../../cluster/members/buckets.js'
 import { LeaseCell } from '../../../cluster/members/lease-cell.js'
 import { LeaseRenewal } from '../../../cluster/members/lease-renewal.js'
 import { sessionOf } from '../../../cluster/members/member-record.js'
-import { OwnersWorld, type ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
+import { OwnersFixture, type ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
 import { between, type Link } from '../../support/faults/link.js'
-import { connectionTo } from '../../support/nats/nats-world.js'
+import { connectionTo } from '../../support/nats/nats-fixture.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until as untilFound } from '../../support/until.js'
 
@@ -38,11 +38,11 @@ const epochs = (owners: readonly ShardOwner[]): [string, number, number][] =>
   )
 
 test('a server outage longer than a lease: leases lapse, then resume with the same shards', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const owners = [await world.join('a'), await world.join('b')]
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const owners = [await fixture.join('a'), await fixture.join('b')]
   await settled(owners)
   const before = epochs(owners)
-  await world.server.kill()
+  await fixture.server.kill()
   await leaseElapsed()
   assert.deepEqual(
     owners.map(one => one.membership.isValid()),
@@ -50,21 +50,21 @@ test('a server outage longer than a lease: leases lapse, then resume with the sa
   )
   assert.match(JSON.stringify(owners[0]?.membership.validity()), /has not renewed its lease of 3000 ms/)
   await delay(limits.leaseMs / 2)
-  await world.server.restart()
+  await fixture.server.restart()
   const back = performance.now()
   await settled(owners)
   t.diagnostic(`all leases hold again ${Math.round(performance.now() - back)} ms after the server is back`)
   await delay(limits.leaseMs + 500)
   assert.deepEqual(epochs(owners), before)
-  tenuresOf(world.samples)
+  tenuresOf(fixture.samples)
 })
 
 test('the bucket of shards is deleted: members rewrite it and keep their shards', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const owners = [await world.join('a'), await world.join('b')]
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const owners = [await fixture.join('a'), await fixture.join('b')]
   await settled(owners)
   const before = epochs(owners)
-  const nc = await connectionTo(t, world.server.url)
+  const nc = await connectionTo(t, fixture.server.url)
   await new Kvm(nc).open('perdure_shards').then(kv => kv.destroy())
   await delay(limits.leaseMs)
   assert.deepEqual(epochs(owners), before)
@@ -75,17 +75,17 @@ test('the bucket of shards is deleted: members rewrite it and keep their shards'
     assert.deepEqual([record.owner, record.epoch], [member, epoch])
   }
   // A new member learns the owners from the rewritten bucket.
-  const c = await world.join('c')
+  const c = await fixture.join('c')
   await settled([...owners, c])
-  tenuresOf(world.samples)
+  tenuresOf(fixture.samples)
 })
 
 test('the bucket of members is deleted: all get a new lease, and no shard changes its owner', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const owners = [await world.join('a'), await world.join('b')]
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const owners = [await fixture.join('a'), await fixture.join('b')]
   await settled(owners)
   const before = epochs(owners)
-  const nc = await connectionTo(t, world.server.url)
+  const nc = await connectionTo(t, fixture.server.url)
   await new Kvm(nc).open('perdure_members').then(kv => kv.destroy())
   const gone = performance.now()
   await until('the leases are new', () =>
@@ -97,7 +97,7 @@ test('the bucket of members is deleted: all get a new lease, and no shard change
   const owner = (list: [string, number, number][]): string[] =>
     list.map(([id, shard]) => `${id}/${shard}`).sort()
   assert.deepEqual(owner(epochs(owners)), owner(before))
-  tenuresOf(world.samples)
+  tenuresOf(fixture.samples)
 })
 
 async function linkTo(t: TestContext, url: string): Promise<Link> {
@@ -107,8 +107,8 @@ async function linkTo(t: TestContext, url: string): Promise<Link> {
 }
 
 test('a renewal counts from before its write was sent, and is refused once others removed the key', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const link = await linkTo(t, world.server.url)
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const link = await linkTo(t, fixture.server.url)
   const nc = await connectionTo(t, link.url)
   const kv = await openBucket(nc, 'perdure_members', 1)
   const cell = new LeaseCell()
@@ -144,12 +144,12 @@ test('a renewal counts from before its write was sent, and is refused once other
 })
 
 test('a member whose watch is cut off declares no member dead, and still renews its own lease', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const a = await world.join('a')
-  const link = await linkTo(t, world.server.url)
-  const b = await world.join('b', {
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const a = await fixture.join('a')
+  const link = await linkTo(t, fixture.server.url)
+  const b = await fixture.join('b', {
     cluster: { servers: link.url },
-    heartbeats: { servers: world.server.url },
+    heartbeats: { servers: fixture.server.url },
   })
   await settled([a, b])
   const before = epochs([a, b])
@@ -167,14 +167,14 @@ test('a member whose watch is cut off declares no member dead, and still renews 
   await settled([a, b])
   await delay(limits.leaseMs / 2)
   assert.deepEqual(epochs([a, b]), before)
-  tenuresOf(world.samples)
+  tenuresOf(fixture.samples)
 })
 
 test('a member loses its shards within a lease if only its heartbeats are cut off', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const a = await world.join('a')
-  const link = await linkTo(t, world.server.url)
-  const b = await world.join('b', { heartbeats: { servers: link.url } })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const a = await fixture.join('a')
+  const link = await linkTo(t, fixture.server.url)
+  const b = await fixture.join('b', { heartbeats: { servers: link.url } })
   await settled([a, b])
   await link.partition()
   await leaseElapsed()
@@ -184,12 +184,12 @@ test('a member loses its shards within a lease if only its heartbeats are cut of
   assert.deepEqual(b.membership.claimable(), [])
   await link.heal()
   await settled([a, b])
-  tenuresOf(world.samples)
+  tenuresOf(fixture.samples)
 })
 
 test('epochs grow, and each is granted to one member, under concurrent claims', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const owners = [await world.join('a'), await world.join('b'), await world.join('c')]
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const owners = [await fixture.join('a'), await fixture.join('b'), await fixture.join('c')]
   await settled(owners)
   const claims: { shard: number; epoch: number }[] = []
   const since = performance.now()
@@ -213,13 +213,13 @@ test('epochs grow, and each is granted to one member, under concurrent claims', 
   t.diagnostic(`${claims.length} claims won by racing members in ${Math.round(performance.now() - since)} ms`)
   assert.ok(claims.length > 50)
   await settled(owners)
-  tenuresOf(world.samples)
+  tenuresOf(fixture.samples)
 })
 
 test('a new member of an old cluster waits a lease before it trusts an empty shard table', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS, foundedMs: Date.now() - 3600_000 })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, foundedMs: Date.now() - 3600_000 })
   const begun = performance.now()
-  const a = await world.join('a')
+  const a = await fixture.join('a')
   assert.deepEqual(a.membership.claimable(), [])
   await settled([a])
   const took = performance.now() - begun
@@ -227,20 +227,20 @@ test('a new member of an old cluster waits a lease before it trusts an empty sha
 })
 
 test('a shard held by a session of a deleted members bucket eventually becomes free', async t => {
-  const world = await OwnersWorld.open(t, { shards: 1 })
-  const nc = await connectionTo(t, world.server.url)
+  const fixture = await OwnersFixture.open(t, { shards: 1 })
+  const nc = await connectionTo(t, fixture.server.url)
   const table = await new Kvm(nc).create('perdure_shards')
   const life = sessionOf('2020-01-01T00:00:00Z', 7)
   await table.put('0', JSON.stringify({ owner: 'gone', life, epoch: 41, since: 0 }))
-  const a = await world.join('a')
+  const a = await fixture.join('a')
   assert.deepEqual(a.membership.owner(0), { member: 'gone', epoch: 41 })
   await until('a owns it', () => a.owned.length === 1)
   assert.deepEqual(a.membership.owner(0), { member: 'a', epoch: 42 })
 })
 
 test('blocking the main thread for longer than a lease costs a member no shard', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const owners = [await world.join('a'), await world.join('b')]
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const owners = [await fixture.join('a'), await fixture.join('b')]
   await settled(owners)
   const before = epochs(owners)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, limits.leaseMs * 1.5)

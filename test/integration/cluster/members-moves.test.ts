@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { assign } from '../../../cluster/members/assignment.js'
-import { gapsMs, OwnersWorld, type ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
+import { gapsMs, OwnersFixture, type ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
 import { NEVER_MS, stopwatch } from '../../support/timeouts.js'
 import { ended } from '../../support/until.js'
 
@@ -27,8 +27,8 @@ const isSettled = (owners: readonly ShardOwner[]): boolean => {
 const NO_EXPIRY = { leaseMs: NEVER_MS, leaveMsMax: NEVER_MS }
 
 test('one member, three, two: only reassigned shards move, and none waits for a lease to expire', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS, limits: NO_EXPIRY })
-  const all = world.owners
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: NO_EXPIRY })
+  const all = fixture.owners
   const released = (): number => all.reduce((sum, one) => sum + one.released, 0)
   const moved = (from: readonly string[], to: readonly string[]): number => {
     const [before, after] = [ownersOf(from), ownersOf(to)]
@@ -36,15 +36,15 @@ test('one member, three, two: only reassigned shards move, and none waits for a 
   }
 
   const elapsedMs = stopwatch()
-  const a = await world.join('a')
+  const a = await fixture.join('a')
   await until('a owns all', () => isSettled([a]))
   t.diagnostic(`first member owns ${SHARDS} shards ${elapsedMs()} ms after its start`)
 
-  const b = await world.join('b')
+  const b = await fixture.join('b')
   await until('a and b share', () => isSettled([a, b]))
   assert.equal(released(), moved(['a'], ['a', 'b']))
 
-  const c = await world.join('c')
+  const c = await fixture.join('c')
   await until('a, b and c share', () => isSettled([a, b, c]))
   assert.equal(released(), moved(['a'], ['a', 'b']) + moved(['a', 'b'], ['a', 'b', 'c']))
   // Members learn of each other's claims asynchronously.
@@ -71,38 +71,38 @@ test('one member, three, two: only reassigned shards move, and none waits for a 
     return isDeepStrictEqual(ids.sort(), ['a', 'c'])
   })
 
-  const gaps = gapsMs(tenuresOf(world.samples))
+  const gaps = gapsMs(tenuresOf(fixture.samples))
   assert.equal(gaps.length, released())
   const sorted = gaps.sort((x, y) => x - y)
   const [middle, most] = [sorted[gaps.length >> 1] ?? 0, sorted.at(-1) ?? 0]
   t.diagnostic(
     `${gaps.length} hand-overs: without an owner for ${middle.toFixed(1)} ms in the middle, ${most.toFixed(1)} ms at most`,
   )
-  assert.deepEqual(world.troubles, [])
+  assert.deepEqual(fixture.troubles, [])
 })
 
 test('moves are rate-limited on both sides', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS, drainMs: 30 })
-  const a = await world.join('a', { limits: { shardMovesMax: 2 } })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, drainMs: 30 })
+  const a = await fixture.join('a', { limits: { shardMovesMax: 2 } })
   await until('a owns all', () => isSettled([a]))
   let atOnce = 0
   const stop = a.membership.onChange(() => {
     atOnce = Math.max(atOnce, a.membership.handOvers().length)
   })
-  const b = await world.join('b')
+  const b = await fixture.join('b')
   await until('a and b share', () => isSettled([a, b]))
   stop()
   assert.equal(atOnce, 2)
 })
 
 test('the only member leaves without waiting, and the next member owns all shards at once', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS, limits: NO_EXPIRY })
-  const a = await world.join('a')
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: NO_EXPIRY })
+  const a = await fixture.join('a')
   await until('a owns all', () => isSettled([a]))
   await ended(a.leave())
   assert.equal(a.membership.isValid(), false)
-  const b = await world.join('b')
+  const b = await fixture.join('b')
   await until('b owns all', () => isSettled([b]))
-  const tenures = tenuresOf(world.samples)
+  const tenures = tenuresOf(fixture.samples)
   assert.ok(tenures.filter(one => one.member === 'b').every(one => one.epoch === 2))
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '../../../actors/limits/limits.js'
 import { ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
-import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until as untilFound } from '../../support/until.js'
 

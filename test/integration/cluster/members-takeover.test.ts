@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '../../../actors/limits/limits.js'
 import { ChildProgram } from '../../support/child-program.js'
 import {
-  OwnersWorld,
+  OwnersFixture,
   type OwnSample,
   type ShardOwner,
   tenuresOf,
@@ -37,11 +37,11 @@ const areSettled = ({ membership, owned }: ShardOwner, child: Child): boolean =>
 
 async function childFor(
   t: TestContext,
-  world: OwnersWorld,
+  fixture: OwnersFixture,
   id: string,
   env: Readonly<Record<string, string>> = {},
 ): Promise<Child> {
-  const setting = { id, cluster: { servers: world.server.url }, shards: SHARDS, foundedMs: Date.now() }
+  const setting = { id, cluster: { servers: fixture.server.url }, shards: SHARDS, foundedMs: Date.now() }
   const { process, output } = new ChildProgram(PROGRAM, [JSON.stringify(setting)], { env })
   t.after(() => process.kill('SIGKILL'))
   let reason: string | undefined
@@ -53,22 +53,22 @@ async function childFor(
     owns: () => child.samples.at(-1)?.owned.length ?? 0,
   }
   output.on('line', line => {
-    const said = JSON.parse(line) as { atNs?: string } & Record<string, unknown>
-    if (said.atNs !== undefined)
-      child.samples.push({ ...(said as unknown as OwnSample), atNs: BigInt(said.atNs) })
-    reason = typeof said.reason === 'string' ? said.reason : undefined
-    if (said.thawed !== undefined) child.thaws.push(said as unknown as Child['thaws'][number])
+    const printed = JSON.parse(line) as { atNs?: string } & Record<string, unknown>
+    if (printed.atNs !== undefined)
+      child.samples.push({ ...(printed as unknown as OwnSample), atNs: BigInt(printed.atNs) })
+    reason = typeof printed.reason === 'string' ? printed.reason : undefined
+    if (printed.thawed !== undefined) child.thaws.push(printed as unknown as Child['thaws'][number])
   })
   return child
 }
 
 test('the shards of a killed member are taken over, and never have two owners', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const a = await world.join('a')
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const a = await fixture.join('a')
   const tookMs: number[] = []
   let samples: OwnSample[] = []
   for (const id of ['b', 'c', 'd']) {
-    const child = await childFor(t, world, id)
+    const child = await childFor(t, fixture, id)
     await until(`${id} owns`, () => areSettled(a, child))
     child.process.kill('SIGKILL')
     const killed = stopwatch()
@@ -79,13 +79,13 @@ test('the shards of a killed member are taken over, and never have two owners', 
   t.diagnostic(
     `kill -9 to all shards owned by the survivor: ${tookMs.join(', ')} ms (term ${limits.leaseMs} ms)`,
   )
-  tenuresOf([...samples, ...world.samples])
+  tenuresOf([...samples, ...fixture.samples])
 })
 
 test('a frozen member knows on thawing, before anything runs, that it is invalid; it rejoins', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const a = await world.join('a')
-  const child = await childFor(t, world, 'b')
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const a = await fixture.join('a')
+  const child = await childFor(t, fixture, 'b')
   await until('b owns', () => areSettled(a, child))
   child.process.kill('SIGSTOP')
   await until('a owns all', () => a.owned.length === SHARDS)
@@ -96,13 +96,13 @@ test('a frozen member knows on thawing, before anything runs, that it is invalid
   await until('it thawed', () => (longest()?.thawed ?? 0) > limits.leaseMs / 2)
   assert.equal(longest()?.isValid, false)
   child.process.kill('SIGKILL')
-  tenuresOf([...child.samples, ...world.samples])
+  tenuresOf([...child.samples, ...fixture.samples])
 })
 
 test('a freeze shorter than a lease costs no shard', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
-  const a = await world.join('a')
-  const child = await childFor(t, world, 'b')
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const a = await fixture.join('a')
+  const child = await childFor(t, fixture, 'b')
   await until('b owns', () => areSettled(a, child))
   const before = child.samples.at(-1)?.owned
   child.process.kill('SIGSTOP')
@@ -113,7 +113,7 @@ test('a freeze shorter than a lease costs no shard', async t => {
   await until('b goes on', () => child.samples.length > count + 20)
   assert.deepEqual(child.samples.at(-1)?.owned, before)
   child.process.kill('SIGKILL')
-  tenuresOf([...child.samples, ...world.samples])
+  tenuresOf([...child.samples, ...fixture.samples])
 })
 
 for (const [word, offMs] of [
@@ -121,14 +121,14 @@ for (const [word, offMs] of [
   ['behind', limits.clockSkewMsMax * -3],
 ] as const)
   test(`a member whose clock is ${word} the servers' is assigned no shards, and reports why`, async t => {
-    const world = await OwnersWorld.open(t, { shards: SHARDS })
-    const a = await world.join('a')
+    const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+    const a = await fixture.join('a')
     const directory = mkdtempSync(join(tmpdir(), 'perdure-skew-'))
     t.after(() => rmSync(directory, { recursive: true }))
     const shift = join(directory, 'shift.cjs')
     writeFileSync(shift, `const now = Date.now; Date.now = () => now() + ${offMs}`)
     // Unlike `--import`, `--require` also reaches the heartbeat thread.
-    const child = await childFor(t, world, 'b', {
+    const child = await childFor(t, fixture, 'b', {
       NODE_OPTIONS: `--require ${JSON.stringify(shift)}`,
     })
     const isOff = (): boolean => a.membership.members().some(one => one.id === 'b' && one.skewed)

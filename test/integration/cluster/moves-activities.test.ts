@@ -10,7 +10,7 @@ import { assign } from '../../../cluster/members/assignment.js'
 import type { ShardRecord } from '../../../cluster/members/shard-table.js'
 import { connect } from '../../../runtime/index.js'
 import { ChildMembers } from '../../support/child-members.js'
-import { connectionTo, serverFor } from '../../support/nats/nats-world.js'
+import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
 import { type PressRun, pressOf, runsIn } from '../../support/press.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -31,7 +31,7 @@ const ownersAmong = (...ids: string[]) =>
 /** The keys whose shards move from `a` to `b` when `b` joins. */
 const MOVED = KEYS.filter(key => ownersAmong('a', 'b')[shardOf(`press/${key}`, SHARDS)] === 'b')
 
-async function pressWorld(t: TestContext, limits: Partial<Limits> = {}) {
+async function pressFixture(t: TestContext, limits: Partial<Limits> = {}) {
   const members = new ChildMembers(t, PROGRAM)
   const { directory } = members
   const { url } = await serverFor(t)
@@ -83,38 +83,38 @@ const runsOf = (runs: readonly PressRun[], key: string, work: string): string[] 
 
 test('activities of a moved shard finish on the old owner, run once, and record their results', async t => {
   assert.ok(MOVED.length > 2 && MOVED.length < KEYS.length, `${MOVED}`)
-  const world = await pressWorld(t, NO_EXPIRY)
-  world.finish()
+  const fixture = await pressFixture(t, NO_EXPIRY)
+  fixture.finish()
   for (const key of KEYS) {
-    const { once, plain } = await world.over(key)
+    const { once, plain } = await fixture.over(key)
     assert.deepEqual({ once, plain }, { once: 'a', plain: 'a' }, key)
-    assert.deepEqual(runsOf(runsIn(world.directory), key, 'once'), ['a'], key)
-    assert.deepEqual(runsOf(runsIn(world.directory), key, 'plain'), ['a'], key)
+    assert.deepEqual(runsOf(runsIn(fixture.directory), key, 'once'), ['a'], key)
+    assert.deepEqual(runsOf(runsIn(fixture.directory), key, 'plain'), ['a'], key)
   }
-  assert.ok((await world.history(MOVED[0]!)).includes('away'))
+  assert.ok((await fixture.history(MOVED[0]!)).includes('away'))
 })
 
 test('a member that hands over its shards and leaves finishes its activities first', async t => {
-  const world = await pressWorld(t, NO_EXPIRY)
-  const leaving = world.end('a', 'SIGTERM')
-  await world.settled('b')
-  world.finish()
+  const fixture = await pressFixture(t, NO_EXPIRY)
+  const leaving = fixture.end('a', 'SIGTERM')
+  await fixture.settled('b')
+  fixture.finish()
   await leaving
   for (const key of KEYS) {
-    const { once, plain } = await world.over(key)
+    const { once, plain } = await fixture.over(key)
     assert.deepEqual({ once, plain }, { once: 'a', plain: 'a' }, key)
   }
-  assert.ok(runsIn(world.directory).every(({ member }) => member === 'a'))
+  assert.ok(runsIn(fixture.directory).every(({ member }) => member === 'a'))
 })
 
 test('activities cut off by a stop run again as the same attempt, unless they are `once`', async t => {
-  const world = await pressWorld(t, { stopMsMax: 100 })
-  await world.end('a', 'SIGTERM')
-  const plain = () => runsIn(world.directory).filter(({ work }) => work === 'plain')
+  const fixture = await pressFixture(t, { stopMsMax: 100 })
+  await fixture.end('a', 'SIGTERM')
+  const plain = () => runsIn(fixture.directory).filter(({ work }) => work === 'plain')
   await until(() => plain().length === 2 * KEYS.length || undefined)
-  world.finish()
+  fixture.finish()
   for (const key of KEYS)
-    assert.deepEqual(await world.over(key).then(({ once, plain }) => ({ once, plain })), {
+    assert.deepEqual(await fixture.over(key).then(({ once, plain }) => ({ once, plain })), {
       once: 'OutcomeUnknown',
       plain: 'b',
     })
@@ -122,16 +122,16 @@ test('activities cut off by a stop run again as the same attempt, unless they ar
 })
 
 test('the old owner is killed: `once` activities end as OutcomeUnknown, the others run again', async t => {
-  const world = await pressWorld(t)
-  await world.end('a', 'SIGKILL')
+  const fixture = await pressFixture(t)
+  await fixture.end('a', 'SIGKILL')
   await until(
-    () => KEYS.every(key => runsOf(runsIn(world.directory), key, 'plain').includes('b')) || undefined,
+    () => KEYS.every(key => runsOf(runsIn(fixture.directory), key, 'plain').includes('b')) || undefined,
   )
-  world.finish()
+  fixture.finish()
   for (const key of KEYS) {
-    const { once, plain } = await world.over(key)
+    const { once, plain } = await fixture.over(key)
     assert.deepEqual({ once, plain }, { once: 'OutcomeUnknown', plain: 'b' }, key)
-    assert.deepEqual(runsOf(runsIn(world.directory), key, 'once'), ['a'], key)
-    assert.deepEqual(runsOf(runsIn(world.directory), key, 'plain'), ['a', 'b'], key)
+    assert.deepEqual(runsOf(runsIn(fixture.directory), key, 'once'), ['a'], key)
+    assert.deepEqual(runsOf(runsIn(fixture.directory), key, 'plain'), ['a', 'b'], key)
   }
 })

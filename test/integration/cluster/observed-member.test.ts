@@ -19,7 +19,7 @@ import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-
 import { Listener } from '../../runtime/inspector/orders.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { ledger, watchedOrder } from '../../support/engine-watched.js'
-import { connectionTo } from '../../support/nats/nats-world.js'
+import { connectionTo } from '../../support/nats/nats-fixture.js'
 import { Scrape } from '../../support/prometheus-text.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'

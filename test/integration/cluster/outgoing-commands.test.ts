@@ -14,13 +14,13 @@ import {
 } from '../../../cluster/wire/command-message.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { freeze, thaw } from '../../support/faults/processes.js'
-import { strict } from '../../support/http-world.js'
-import { eventsFor, type InboxWorld, inboxWorld, numbers } from '../../support/nats/inbox-world.js'
-import { RepairWorld } from '../../support/repair-world.js'
+import { strict } from '../../support/http-fixture.js'
+import { eventsFor, type InboxFixture, inboxFixture, numbers } from '../../support/nats/inbox-fixture.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
 import { REQUEST_TIMEOUT_MS, TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
-function outgoing(t: TestContext, { connection, layout }: InboxWorld, given: Partial<Limits> = {}) {
+function outgoing(t: TestContext, { connection, layout }: InboxFixture, given: Partial<Limits> = {}) {
   const clock = new SystemClock()
   const limits = limitsWith({ clusterAckMs: REQUEST_TIMEOUT_MS, ...given })
   const requests = new Requests({ nc: connection.nc, replyPrefix: 'perdure.r.me', clock, limits })
@@ -34,13 +34,13 @@ function outgoing(t: TestContext, { connection, layout }: InboxWorld, given: Par
   }
 }
 
-async function storedIn({ jsm, layout }: InboxWorld): Promise<number> {
+async function storedIn({ jsm, layout }: InboxFixture): Promise<number> {
   return (await jsm.streams.info(layout.names.commandsStream)).state.messages
 }
 
 test('commands of one turn form one message per shard, in order; a reader can resume inside it', async t => {
-  const world = await inboxWorld(t)
-  const { add } = outgoing(t, world)
+  const fixture = await inboxFixture(t)
+  const { add } = outgoing(t, fixture)
   const ours = eventsFor(0, 30)
   const sent = ours.flatMap((command, index) => [
     add(0, command),
@@ -48,22 +48,22 @@ test('commands of one turn form one message per shard, in order; a reader can re
   ])
   const sequences = await Promise.all(sent.map(async one => (await one.stored()).seq))
   assert.deepEqual([...new Set(sequences)].length, 2)
-  assert.equal(await storedIn(world), 2)
+  assert.equal(await storedIn(fixture), 2)
 
-  const read = world.read()
+  const read = fixture.read()
   await read.start()
   const deliveries = await read.until(30)
   assert.deepEqual(
     deliveries.map(one => one.command),
     ours,
   )
-  const other = world.read({ shard: 1 })
+  const other = fixture.read({ shard: 1 })
   await other.start()
   assert.deepEqual((await other.until(1))[0]?.command, eventsFor(1, 1)[0])
 
   for (const at of [0, 11, 28]) {
     const { inbox, sequence, hash, index } = deliveries[at]!.place!
-    const again = world.read()
+    const again = fixture.read()
     await again.start({ inbox, sequence, hash, index: index! })
     const rest = await again.until(29 - at)
     assert.deepEqual(
@@ -75,56 +75,56 @@ test('commands of one turn form one message per shard, in order; a reader can re
 })
 
 test('commands beyond the limit of a message are split into several, and all are read in order', async t => {
-  const world = await inboxWorld(t, { clusterInboxCommandsMax: 40 })
-  const { add } = outgoing(t, world, { clusterParcelCommandsMax: 10 })
+  const fixture = await inboxFixture(t, { clusterInboxCommandsMax: 40 })
+  const { add } = outgoing(t, fixture, { clusterParcelCommandsMax: 10 })
   const commands = eventsFor(0, 95)
   await Promise.all(commands.map(one => add(0, one).stored()))
-  assert.equal(await storedIn(world), 10)
-  const read = world.read()
+  assert.equal(await storedIn(fixture), 10)
+  const read = fixture.read()
   await read.start()
   await read.until(95)
   assert.deepEqual(read.ids, numbers(95))
 })
 
 test('an unacknowledged batch is resent unchanged, and stored once', async t => {
-  const world = await inboxWorld(t)
-  const { add } = outgoing(t, world, { clusterAckMs: 300 })
-  await freeze(world.server)
+  const fixture = await inboxFixture(t)
+  const { add } = outgoing(t, fixture, { clusterAckMs: 300 })
+  await freeze(fixture.server)
   const sent = eventsFor(0, 5).map(one => add(0, one))
   try {
     for (const one of sent) await assert.rejects(one.stored(), /did not respond within 300 ms/)
   } finally {
-    await thaw(world.server)
+    await thaw(fixture.server)
   }
   const sequences = await Promise.all(sent.map(async one => (await until(() => one.stored())).seq))
   assert.deepEqual(sequences, [1, 1, 1, 1, 1])
-  assert.equal(await storedIn(world), 1)
+  assert.equal(await storedIn(fixture), 1)
 })
 
 test('a batch that the stream refused is resent on request', async t => {
-  const world = await inboxWorld(t)
-  const { add } = outgoing(t, world)
-  const { jsm } = world
-  const { commandsStream } = world.layout.names
+  const fixture = await inboxFixture(t)
+  const { add } = outgoing(t, fixture)
+  const { jsm } = fixture
+  const { commandsStream } = fixture.layout.names
   await jsm.streams.update(commandsStream, { max_bytes: 1 })
   const sent = eventsFor(0, 2).map(one => add(0, one))
   for (const one of sent) assert.match((await one.stored()).error?.description ?? '', /maximum bytes/)
   await jsm.streams.update(commandsStream, { max_bytes: -1 })
   assert.deepEqual(await Promise.all(sent.map(one => one.stored().then(({ seq }) => seq))), [1, 1])
-  assert.equal(await storedIn(world), 1)
+  assert.equal(await storedIn(fixture), 1)
 })
 
 test('a batch with a command for another shard is refused entirely, as is a malformed batch', async t => {
-  const world = await inboxWorld(t)
-  const subject = world.layout.names.command(commandBatchAddress('order', 0, world.layout.shards))
+  const fixture = await inboxFixture(t)
+  const subject = fixture.layout.names.command(commandBatchAddress('order', 0, fixture.layout.shards))
   const [here, elsewhere] = [eventsFor(0, 1)[0]!, eventsFor(1, 1)[0]!]
   const items = [here, elsewhere].map(one =>
-    batchedCommand(one.target, commandMessage(one, world.layout.names)),
+    batchedCommand(one.target, commandMessage(one, fixture.layout.names)),
   )
-  await world.publish({ subject, headers: [], body: packCommands(items) })
-  await world.publish({ subject, headers: [], body: Buffer.from('{}') })
-  await world.send(here)
-  const read = world.read()
+  await fixture.publish({ subject, headers: [], body: packCommands(items) })
+  await fixture.publish({ subject, headers: [], body: Buffer.from('{}') })
+  await fixture.send(here)
+  const read = fixture.read()
   await read.start()
   const [wrong, none, last] = await read.until(3)
   for (const one of [wrong, none]) assert.match(one?.refusal?.message ?? '', /'\+\d+'/)
@@ -133,15 +133,15 @@ test('a batch with a command for another shard is refused entirely, as is a malf
 })
 
 test('notStoredSince counts from the first unacknowledged send, not from before an idle period', async t => {
-  const world = await inboxWorld(t)
-  const { add, commands, clock } = outgoing(t, world, { clusterAckMs: 300 })
+  const fixture = await inboxFixture(t)
+  const { add, commands, clock } = outgoing(t, fixture, { clusterAckMs: 300 })
   const first = add(0, eventsFor(0, 1)[0]!)
   // A busy server may take longer than 300 ms.
   await until(() => first.stored())
   const stored = clock.elapsed()
   assert.ok(commands.notStoredSince >= stored)
   await until(() => clock.elapsed() > stored + 20 || undefined)
-  await freeze(world.server)
+  await freeze(fixture.server)
   const sent = clock.elapsed()
   const late = add(0, eventsFor(0, 2)[1]!)
   try {
@@ -151,38 +151,38 @@ test('notStoredSince counts from the first unacknowledged send, not from before 
     await assert.rejects(late.stored(), /did not respond within 300 ms/)
     assert.equal(commands.notStoredSince, since)
   } finally {
-    await thaw(world.server)
+    await thaw(fixture.server)
   }
   await until(() => late.stored())
   assert.ok(commands.notStoredSince > sent + 300)
 })
 
 test('batches of a restarted member are not taken for duplicates of its earlier batches', async t => {
-  const world = await RepairWorld.open(t)
+  const fixture = await RepairFixture.open(t)
   // m1 keeps the shard throughout. After a takeover, lost commands would be resent, which would hide the bug.
-  await world.start('m1')
+  await fixture.start('m1')
   // Longer than the timeout of the asks, so that a batch dropped as a duplicate is not resent in time.
   const limits = { clusterAnswerMs: 2 * TIMEOUT_MS, clusterAnswerMsMax: 2 * TIMEOUT_MS }
   for (const total of [1, 2]) {
-    const member = await world.start('m2', {}, limits)
+    const member = await fixture.start('m2', {}, limits)
     const asked = ['s-1', 's-2'].map(key =>
       member.actor(strict, key).ask({ type: 'ADD', n: 1 }, { timeoutMs: TIMEOUT_MS }),
     )
     for (const { snapshot } of await Promise.all(asked)) assert.equal(snapshot.context.n, total)
-    await world.stop('m2')
+    await fixture.stop('m2')
   }
 })
 
 test('closing the client rejects pending commands at once', async t => {
-  const world = await inboxWorld(t)
-  const { connection, layout } = world
+  const fixture = await inboxFixture(t)
+  const { connection, layout } = fixture
   const client = new ClusterClient({ connection, layout, id: 'me', clock: new SystemClock(), limits: usual })
   const [command] = eventsFor(0, 1)
   const asked = assert.rejects(client.command(command!, { timeoutMs: TIMEOUT_MS }), {
     code: 'Unavailable',
     message: /this client was closed/,
   })
-  await until(async () => (await storedIn(world)) === 1 || undefined)
+  await until(async () => (await storedIn(fixture)) === 1 || undefined)
   client.close()
   await asked
 })

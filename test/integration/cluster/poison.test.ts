@@ -9,8 +9,8 @@ import { PerdureError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import { isSoak } from '../../support/effort.js'
-import { counter, unborn, worker } from '../../support/troubled-actors.js'
-import { TroubledMembers } from '../../support/troubled-members.js'
+import { counter, unborn, worker } from '../../support/faulty-actors.js'
+import { FaultyMembers } from '../../support/faulty-members.js'
 import { until } from '../../support/until.js'
 
 const MEMBERS = ['m0', 'm1', 'm2']
@@ -20,7 +20,7 @@ const INNOCENT = 24
 const outcome = (error: unknown) => (error instanceof PerdureError ? error.code : String(error))
 
 test('a command that kills its process becomes the only dead letter; a redrive works once fixed', async t => {
-  const members = await TroubledMembers.on(t, { name: 'poison', shards: SHARDS })
+  const members = await FaultyMembers.on(t, { name: 'poison', shards: SHARDS })
   for (const member of MEMBERS) await members.start(member)
   const client = await members.client()
   const { api, reach } = await members.reach()
@@ -66,7 +66,7 @@ test('a command that kills its process becomes the only dead letter; a redrive w
 
   const deaths = members.deaths.length
   await members.stop()
-  for (const member of MEMBERS) await members.start(member, { TROUBLE_MENDED: 'yes' })
+  for (const member of MEMBERS) await members.start(member, { FAULT_FIXED: 'yes' })
   await until(() => api.retryDeadLetter({ id: letters[0]!.id }))
   assert.equal((await until(() => poisoned.getSnapshot()))?.context.n, 100)
   assert.deepEqual(await until(() => api.deadLetters({})), [])
@@ -74,7 +74,7 @@ test('a command that kills its process becomes the only dead letter; a redrive w
 })
 
 test('an activity that kills one member after another is given up, and no other activity is', async t => {
-  const members = await TroubledMembers.on(t, { name: 'deadly', shards: SHARDS })
+  const members = await FaultyMembers.on(t, { name: 'deadly', shards: SHARDS })
   for (const member of MEMBERS) await members.start(member)
   const client = await members.client()
   const inputs = ['deadly', ...Array.from({ length: INNOCENT }, (_, n) => `w-${n}`)]
@@ -97,7 +97,7 @@ test('an activity that kills one member after another is given up, and no other 
 
 for (const how of isSoak ? (['a start', 'a first message'] as const) : (['a start'] as const))
   test(`a creation that kills its process is given up, and stays so when resent: ${how}`, async t => {
-    const members = await TroubledMembers.on(t, { name: 'unborn', shards: 1 })
+    const members = await FaultyMembers.on(t, { name: 'unborn', shards: 1 })
     for (const member of MEMBERS.slice(1)) await members.start(member)
     const client = await members.client()
     const { api } = await members.reach()
@@ -125,7 +125,7 @@ for (const how of isSoak ? (['a start', 'a first message'] as const) : (['a star
     )
 
     await members.stop()
-    for (const member of MEMBERS.slice(1)) await members.start(member, { TROUBLE_MENDED: 'yes' })
+    for (const member of MEMBERS.slice(1)) await members.start(member, { FAULT_FIXED: 'yes' })
     await until(() => api.retryDeadLetter({ id: letters[0]!.id }))
     const { n } = (await until(() => doomed.getSnapshot()))!.context
     assert.equal(n, how === 'a start' ? 0 : 1)

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { strict } from '../../support/http-world.js'
-import { connectionTo } from '../../support/nats/nats-world.js'
+import { strict } from '../../support/http-fixture.js'
+import { connectionTo } from '../../support/nats/nats-fixture.js'
 import { requested } from '../../support/public-wire.js'
 import { runningMember } from '../../support/running-member.js'
 

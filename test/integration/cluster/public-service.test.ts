@@ -11,7 +11,7 @@ import { attemptToken } from '../../../actors/model/attempt-token.js'
 import { createRuntime } from '../../../runtime/compose.js'
 import type { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { parcel, strict } from '../../support/http-world.js'
+import { parcel, strict } from '../../support/http-fixture.js'
 import { publicWire, requested } from '../../support/public-wire.js'
 
 let server: NatsServer
@@ -167,12 +167,12 @@ test('errors are reported in the body and in the headers that NATS tools expect'
     ['history.strict.s-1', undefined, { 'Perdure-Limit': '0' }, 'InvalidEvent', '400'],
   ]
   for (const [subject, body, fields, code, status] of cases) {
-    const said = await requested(nc, `wrong.${subject}`, body, fields)
-    const error = said.body.error as { code: string; message: string; retryable: boolean }
+    const response = await requested(nc, `wrong.${subject}`, body, fields)
+    const error = response.body.error as { code: string; message: string; retryable: boolean }
     const what = `${subject} ${JSON.stringify(body)} ${JSON.stringify(fields)}: ${error?.message}`
-    assert.equal(said.body.ok, false, what)
-    assert.deepEqual([error.code, said.head?.get('Nats-Service-Error-Code')], [code, status], what)
-    assert.equal(said.head?.get('Nats-Service-Error'), code)
+    assert.equal(response.body.ok, false, what)
+    assert.deepEqual([error.code, response.head?.get('Nats-Service-Error-Code')], [code, status], what)
+    assert.equal(response.head?.get('Nats-Service-Error'), code)
   }
 })
 

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { LeasedTask } from '../../../actors/contract/queues.js'
 import { activity, connect, createWorker } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { gate, listeningLogger } from '../../support/engine-world.js'
+import { gate, listeningLogger } from '../../support/engine-fixture.js'
 import { queuedJob, startJobs, type Work } from '../../support/queued-job.js'
 import { RawNats } from '../../support/raw-nats.js'
 import { runningMember } from '../../support/running-member.js'
@@ -15,7 +15,7 @@ import { until } from '../../support/until.js'
 const server = await startNatsServer()
 after(() => server.stop())
 
-async function world(
+async function fixture(
   t: TestContext,
   name: string,
   job: ReturnType<typeof queuedJob>,
@@ -50,7 +50,7 @@ function counted() {
 test("an activity's concurrency and rate hold over all members", async t => {
   const { open, seen, run } = counted()
   const job = queuedJob({ concurrency: 3, perSecond: 20 }, run)
-  const { client } = await world(t, 'limited', job, 4, ['a', 'b'])
+  const { client } = await fixture(t, 'limited', job, 4, ['a', 'b'])
   const outputs = await startJobs(client, job, 24)
   await until(() => seen.running >= 3 || undefined)
   const began = performance.now()
@@ -63,7 +63,7 @@ test("an activity's concurrency and rate hold over all members", async t => {
 test('workers keep their leases, and the limit holds, when the coordinating member leaves', async t => {
   const { open, seen, run } = counted()
   const job = queuedJob({ queue: 'mail', concurrency: 3 })
-  const { cluster, members, client } = await world(t, 'moving', job, 4, ['a', 'b'])
+  const { cluster, members, client } = await fixture(t, 'moving', job, 4, ['a', 'b'])
   const options = {
     ...cluster,
     queue: 'mail',
@@ -88,7 +88,7 @@ test('workers keep their leases, and the limit holds, when the coordinating memb
 
 test('a worker with a plain NATS connection gets answers that fit a message', async t => {
   const job = queuedJob({ queue: 'mail.eu west' })
-  const { client } = await world(t, 'plain', job, 1, ['a'])
+  const { client } = await fixture(t, 'plain', job, 1, ['a'])
   const raw = await RawNats.open(server.url)
   t.after(() => raw.close())
   const ask = async (subject: string, body: object) =>
@@ -113,7 +113,7 @@ test('keys keep their limits and take turns over all shards, also when the coord
   const begun: number[] = []
   const tenant = (n: number) => (n < 1_000 ? 0 : 1)
   const job = queuedJob({ queue: 'mail', concurrency: 2, limitKey: tenant })
-  const { cluster, members, client } = await world(t, 'keyed', job, 4, ['a', 'b'])
+  const { cluster, members, client } = await fixture(t, 'keyed', job, 4, ['a', 'b'])
   const many = await startJobs(client, job, 40)
   const few = await startJobs(client, job, 2, 1_000)
   let most = 0

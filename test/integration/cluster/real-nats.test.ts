@@ -13,7 +13,7 @@ import type { ClusterSettings } from '../../../runtime/member/compose-cluster.js
 import { freePort } from '../../../runtime/testing/nats-server/start-server.js'
 import { Running } from '../../scenarios/cli/terminal.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 

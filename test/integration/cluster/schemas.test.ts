@@ -17,7 +17,7 @@ import {
   workflow,
 } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/index.js'
-import { listeningLogger } from '../../support/engine-world.js'
+import { listeningLogger } from '../../support/engine-fixture.js'
 import { RawNats } from '../../support/raw-nats.js'
 import { assertSendOrder, basket } from '../../support/send-order.js'
 import { testLimits } from '../../support/timeouts.js'

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SentRetention } from '../../../cluster/checkpoints/sent-retention.js'
 import { connectionFor, memberFor } from '../../support/cluster-log.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { until } from '../../support/until.js'
 
 const place = (sequence: number) => ({ inbox: 'sends', sequence, hash: 'h' }) as const

@@ -8,10 +8,10 @@ import { connect as connectTo } from '@nats-io/transport-node'
 import { createRuntime, type Runtime } from '../../../runtime/index.js'
 import type { ClusterSettings } from '../../../runtime/member/compose-cluster.js'
 import type { ServerOptions } from '../../../runtime/testing/nats-server/start-server.js'
-import { managerOf, serverFor } from '../../support/nats/nats-world.js'
+import { counter } from '../../support/faulty-actors.js'
+import { managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { talker } from '../../support/talker.js'
 import { testLimits } from '../../support/timeouts.js'
-import { counter } from '../../support/troubled-actors.js'
 import { until } from '../../support/until.js'
 
 const MIB = 1024 ** 2

@@ -8,7 +8,7 @@ import { shardOf } from '../../../cluster/connection/names.js'
 import { prepareStreams } from '../../../cluster/streams/setup.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { anyAddress } from '../../support/commands.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 
 const ADDRESSES = 6_000
 const AT_ONCE = 500

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { activity, createRuntime, workflow } from '../../../runtime/index.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
 
 const greeterOf = (code: string) =>

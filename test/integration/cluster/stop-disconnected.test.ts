@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { UnavailableError } from '../../../actors/errors/errors.js'
-import { strict } from '../../support/http-world.js'
-import { serverFor } from '../../support/nats/nats-world.js'
+import { strict } from '../../support/http-fixture.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
 import { runningMember } from '../../support/running-member.js'
 import { ended, until } from '../../support/until.js'
 

@@ -9,7 +9,7 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { activity, connect, createRuntime, createWorker, workflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { listeningLogger } from '../../support/engine-world.js'
+import { listeningLogger } from '../../support/engine-fixture.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 
 const server = await startNatsServer()

@@ -7,12 +7,12 @@ import { suite, type TestContext, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { type NatsConnection, nuid } from '@nats-io/transport-node'
 import { type BatchMessage, commitBatch, openBatch } from '../../support/nats/atomic-batch.js'
-import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-world.js'
+import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 
 const BATCH_MESSAGES_MAX = 1_000
 const OPEN_BATCHES_MAX = 50
 
-interface World {
+interface Fixture {
   readonly url: string
   readonly nc: NatsConnection
   readonly jsm: JetStreamManager
@@ -21,7 +21,7 @@ interface World {
 }
 
 /** A server with a stream J of all subjects `j.>`. */
-async function world(t: TestContext, config: object = {}): Promise<World> {
+async function fixture(t: TestContext, config: object = {}): Promise<Fixture> {
   const { url } = await serverFor(t)
   const nc = await connectionTo(t, url)
   const jsm = await managerOf(nc)
@@ -43,7 +43,7 @@ const refused = (code: number, err_code: number, description: string) => ({
 
 suite('an atomic batch', () => {
   test('is acknowledged with last sequence and count, and is contiguous despite other writers', async t => {
-    const { nc, jsm, commit } = await world(t)
+    const { nc, jsm, commit } = await fixture(t)
     const js = jetstreamOf(nc)
     const batches = Array.from({ length: 50 }, (_, n) =>
       commit(
@@ -65,7 +65,7 @@ suite('an atomic batch', () => {
   })
 
   test('with a wrong expectation writes nothing; the error has the sequence but not the subject', async t => {
-    const { commit, lastSeq } = await world(t)
+    const { commit, lastSeq } = await fixture(t)
     await commit({ subject: 'j.1', expected: 0 }, { subject: 'j.2', expected: 0 })
     const answer = await commit({ subject: 'j.1', expected: 1 }, { subject: 'j.2', expected: 1 })
     assert.deepEqual(answer, refused(400, 10071, 'wrong last sequence: 2'))
@@ -73,7 +73,7 @@ suite('an atomic batch', () => {
   })
 
   test('may have many messages on a subject if only the first has an expectation', async t => {
-    const { commit } = await world(t)
+    const { commit } = await fixture(t)
     const wrong = refused(400, 10164, 'wrong last sequence')
     assert.deepEqual(await commit({ subject: 'j.1', expected: 0 }, { subject: 'j.1', expected: 1 }), wrong)
     assert.deepEqual(await commit({ subject: 'j.1', expected: 0 }, { subject: 'j.1', expected: 0 }), wrong)
@@ -82,7 +82,7 @@ suite('an atomic batch', () => {
   })
 
   test('is refused if another writer gets in between its first message and its commit', async t => {
-    const { nc, commit } = await world(t)
+    const { nc, commit } = await fixture(t)
     const id = nuid.next()
     assert.equal(await openBatch(nc, id, { subject: 'j.1', expected: 0 }), undefined)
     await commit({ subject: 'j.1', expected: 0 })
@@ -91,7 +91,7 @@ suite('an atomic batch', () => {
   })
 
   test('is refused if a message id is already stored, or occurs twice in the batch', async t => {
-    const { nc, commit, lastSeq } = await world(t)
+    const { nc, commit, lastSeq } = await fixture(t)
     const marked = (subject: string, id: string) => ({ subject, headers: { 'Nats-Msg-Id': id } })
     const duplicate = refused(400, 10201, 'atomic publish batch contains duplicate message id')
     assert.equal((await commit(marked('j.1', 'a'))).seq, 1)
@@ -106,7 +106,7 @@ suite('an atomic batch', () => {
   })
 
   test(`has at most ${BATCH_MESSAGES_MAX} gapless messages, in one stream that allows batches`, async t => {
-    const { nc, jsm, commit, lastSeq } = await world(t)
+    const { nc, jsm, commit, lastSeq } = await fixture(t)
     const of = (count: number) => Array.from({ length: count }, (_, n) => ({ subject: `j.${n}` }))
     assert.equal((await commit(...of(BATCH_MESSAGES_MAX))).seq, BATCH_MESSAGES_MAX)
     const tooLarge = refused(400, 10199, 'atomic publish batch is too large: 1000')
@@ -123,7 +123,7 @@ suite('an atomic batch', () => {
   })
 
   test('writes nothing if a part of it exceeds a limit of the stream', async t => {
-    const { jsm, commit, lastSeq } = await world(t, { max_msgs: 3, discard: 'new' })
+    const { jsm, commit, lastSeq } = await fixture(t, { max_msgs: 3, discard: 'new' })
     const full = refused(503, 10077, 'maximum messages exceeded')
     assert.deepEqual(await commit(...Array.from({ length: 4 }, () => ({ subject: 'j.1' }))), full)
     await jsm.streams.update('J', { max_msgs: -1, max_bytes: 2_000 })
@@ -139,7 +139,7 @@ suite('an atomic batch', () => {
 
 suite('batches in flight', () => {
   test('are ordered on one connection: the second may expect the sequence of the first', async t => {
-    const { commit } = await world(t)
+    const { commit } = await fixture(t)
     const shards = (expected: (shard: number) => number) =>
       [0, 1].map(n => ({ subject: `j.${n}`, expected: expected(n) }))
     const answers = [
@@ -161,7 +161,7 @@ suite('batches in flight', () => {
   })
 
   test(`are limited to ${OPEN_BATCHES_MAX} per stream; at the limit, new batches are refused`, async t => {
-    const { nc, commit } = await world(t)
+    const { nc, commit } = await fixture(t)
     // Open them concurrently, because each is abandoned after ten seconds.
     const opened = Array.from({ length: OPEN_BATCHES_MAX }, (_, n) =>
       openBatch(nc, `open-${n}`, { subject: 'j.1' }),
@@ -177,7 +177,7 @@ suite('batches in flight', () => {
   })
 
   test("outlive their publisher's connection: any client with the id can commit them", async t => {
-    const { nc, url } = await world(t)
+    const { nc, url } = await fixture(t)
     const other = await connectionTo(t, url)
     const id = nuid.next()
     await openBatch(other, id, { subject: 'j.1', expected: 0 })
@@ -186,7 +186,7 @@ suite('batches in flight', () => {
   })
 
   test('are abandoned after ten seconds without a commit, with an advisory', async t => {
-    const { nc, lastSeq } = await world(t)
+    const { nc, lastSeq } = await fixture(t)
     const told = nc.subscribe('$JS.EVENT.ADVISORY.STREAM.BATCH_ABANDONED.J', { max: 1 })
     const id = nuid.next()
     // The server's timer starts before its answer arrives.

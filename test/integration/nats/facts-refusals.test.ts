@@ -11,7 +11,7 @@ import {
   managerOf,
   reconnected,
   serverFor,
-} from '../../support/nats/nats-world.js'
+} from '../../support/nats/nats-fixture.js'
 
 suite('a publication that is refused', () => {
   test('by a stream that is full, or whose message size limit is exceeded', async t => {

@@ -8,7 +8,7 @@ import type { JetStreamManager } from '@nats-io/jetstream'
 import { nuid } from '@nats-io/transport-node'
 import type { NatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { type BatchReply, commitBatch } from '../../support/nats/atomic-batch.js'
-import { connectionTo, managerOf, streamFor } from '../../support/nats/nats-world.js'
+import { connectionTo, managerOf, streamFor } from '../../support/nats/nats-fixture.js'
 import { type NatsCluster, startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until } from '../../support/until.js'
 

@@ -4,25 +4,25 @@ import { suite, type TestContext, test } from 'node:test'
 import { DeliverPolicy, type JetStreamClient, type JetStreamManager } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { commitBatch } from '../../support/nats/atomic-batch.js'
-import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-world.js'
+import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 
 const SHARDS = 64
 
-interface World {
+interface Fixture {
   readonly nc: NatsConnection
   readonly js: JetStreamClient
   readonly jsm: JetStreamManager
 }
 
-async function world(t: TestContext): Promise<World> {
+async function fixture(t: TestContext): Promise<Fixture> {
   const nc = await connectionTo(t, (await serverFor(t)).url)
   return { nc, js: jetstreamOf(nc), jsm: await managerOf(nc) }
 }
 
 suite('partitioned commands', () => {
-  async function withCommands(t: TestContext): Promise<World> {
-    const made = await world(t)
+  async function withCommands(t: TestContext): Promise<Fixture> {
+    const made = await fixture(t)
     await made.jsm.streams.add({
       name: 'COMMANDS',
       subjects: ['cmd.*.*'],
@@ -76,7 +76,7 @@ function fnv1a(text: string): number {
 
 suite('a stream sourced from another', () => {
   test('has the events of committed batches only, with mapped subjects, once and in order', async t => {
-    const { nc, js, jsm } = await world(t)
+    const { nc, js, jsm } = await fixture(t)
     await jsm.streams.add({ name: 'JOURNAL', subjects: ['j.>'], allow_atomic: true })
     const renamed = {
       src: 'j.*.*.event.*.*.*',
@@ -113,15 +113,15 @@ suite('a stream sourced from another', () => {
 })
 
 suite('reading a journal', () => {
-  async function withJournal(t: TestContext): Promise<World> {
-    const made = await world(t)
+  async function withJournal(t: TestContext): Promise<Fixture> {
+    const made = await fixture(t)
     await made.jsm.streams.add({ name: 'J', subjects: ['j.>'], allow_atomic: true, allow_direct: true })
     for (const shard of [1, 2, 1, 3, 2, 1]) await made.js.publish(`j.${shard}.commit`)
     return made
   }
 
   async function read(
-    { js }: World,
+    { js }: Fixture,
     from: number,
     subjects: string[],
     count: number,

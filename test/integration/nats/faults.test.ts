@@ -17,7 +17,7 @@ import {
   reconnected,
   serverFor,
   streamFor,
-} from '../../support/nats/nats-world.js'
+} from '../../support/nats/nats-fixture.js'
 import { REQUEST_TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 

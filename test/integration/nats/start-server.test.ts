@@ -28,7 +28,7 @@ import {
   reconnected,
   serverFor,
   streamFor,
-} from '../../support/nats/nats-world.js'
+} from '../../support/nats/nats-fixture.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until } from '../../support/until.js'
 

@@ -237,8 +237,8 @@ describe('a writer thread', () => {
       console.log('durable')`
     const env = { ...process.env, NODE_OPTIONS: `--require ${preloaded}` }
     const args = ['--input-type=module', '-e', program]
-    const said = execFileSync(process.execPath, args, { timeout: 30_000, env })
-    assert.equal(String(said).trim(), 'loaded\ndurable')
+    const printed = execFileSync(process.execPath, args, { timeout: 30_000, env })
+    assert.equal(String(printed).trim(), 'loaded\ndurable')
   })
 })
 

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { tool } from 'ai'
 import { z } from 'zod'
 import { callsTools, says } from '../../../examples/agents/model-server.js'
-import { agentWorld } from '../../support/agent-world.js'
+import { agentFixture } from '../../support/agent-fixture.js'
 
 async function idOfCall(prompt: string, input: object, stream: boolean): Promise<string> {
   let id = ''
@@ -14,12 +14,12 @@ async function idOfCall(prompt: string, input: object, stream: boolean): Promise
       id = toolCallId
     },
   })
-  await using world = await agentWorld([callsTools(['pay', input]), says('done')], () => ({
+  await using fixture = await agentFixture([callsTools(['pay', input]), says('done')], () => ({
     tools: { pay },
     stream,
   }))
-  await world.actor.start({ prompt })
-  await world.actor.output()
+  await fixture.actor.start({ prompt })
+  await fixture.actor.output()
   assert.match(id, /^call_/)
   return id
 }

@@ -5,7 +5,7 @@ import type { UIMessageChunk } from 'ai'
 import fc from 'fast-check'
 import { AnswerChunks } from '../../../machines/agent/answer-chunks.js'
 import { type Block, LIVE_TEXT } from '../../../machines/agent/live-text.js'
-import { StreamReader } from '../../support/agent-world.js'
+import { StreamReader } from '../../support/agent-fixture.js'
 
 const deltas = fc.array(
   fc.record({

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { assign, createMachine } from 'xstate'
 import { runDeterministically } from '../../../machines/index.js'
 import { type AnyDefinition, activity, defineActor, workflow } from '../../../runtime/index.js'
-import { assertRefolds, engineWorld } from '../../support/engine-world.js'
+import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 
 const context = { at: 1_700_000_000_123, seed: 42 }
 const inside = <Result>(task: () => Result) => runDeterministically(context, task)
@@ -40,7 +40,7 @@ test('a workflow has the same values after a crash and in a fork, and its activi
       return values
     },
   })
-  await using rt = await engineWorld([order])
+  await using rt = await engineFixture([order])
   await rt.actor(order, 'o').start(undefined, { until: '#GO' })
   await rt.actor(order, 'o').fork('copy')
   await rt.crash()
@@ -77,7 +77,7 @@ test('machines, stores and workflows replay, and actors at the same position and
   const ids = new Set<string>()
   // Like the shards of a cluster, each of these journals counts its positions from 1.
   for (const key of ['a', 'b']) {
-    await using rt = await engineWorld(definitions, { digestEvery: 1 })
+    await using rt = await engineFixture(definitions, { digestEvery: 1 })
     for (const definition of definitions) {
       const { snapshot } = await rt.actor(definition as AnyDefinition, key).start(undefined)
       for (const id of (snapshot as unknown as { context: { id: string } }).context.id.split(' ')) ids.add(id)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createActor, type OutputFrom, setup, toPromise } from 'xstate'
 import { activity, defineActor, each, workflow } from '../../../machines/index.js'
-import { assertRefolds, engineWorld } from '../../support/engine-world.js'
+import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 
 interface Item {
   readonly name: string
@@ -79,7 +79,7 @@ const items = [
 const paid = (cents: number) => ({ status: 'fulfilled', value: { paid: cents } })
 
 test('runs a child per item, two at once, and keeps outcomes in order across crashes', async () => {
-  await using rt = await engineWorld([batch])
+  await using rt = await engineFixture([batch])
   const living = () =>
     items.flatMap((_, index) => {
       const child = rt.engine.shard.host.read(`batch/one/many/${index}`)
@@ -103,7 +103,7 @@ test('runs a child per item, two at once, and keeps outcomes in order across cra
 })
 
 test('leaving the state stops all children, and an empty list is done at once', async () => {
-  await using rt = await engineWorld([batch])
+  await using rt = await engineFixture([batch])
   const handle = rt.actor(batch, 'one')
   await handle.start(items)
   await rt.advance(0)
@@ -139,7 +139,7 @@ test('a workflow can call each() of a machine definition or of a workflow as a s
       }
     },
   })
-  await using rt = await engineWorld([whole])
+  await using rt = await engineFixture([whole])
   const handle = rt.actor(whole, 'one')
   await handle.start()
   await rt.advance(2000)

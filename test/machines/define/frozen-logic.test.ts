@@ -12,7 +12,7 @@ interface Context {
   readonly bytes: Uint8Array
 }
 
-const changes: Record<string, [change: (context: Context, given: number[]) => unknown, said: RegExp]> = {
+const changes: Record<string, [change: (context: Context, given: number[]) => unknown, expected: RegExp]> = {
   SORT: [({ items }) => items.sort(), /read only property '0'/],
   PUSH: [({ items }) => items.push({ n: 1 }), /object is not extensible/],
   SET: [({ items }) => Object.assign(items[0]!, { n: 3 }), /read only property 'n'/],
@@ -51,9 +51,9 @@ for (const executor of ['compiled', 'reference'] as const)
     await using runtime = await createTestRuntime({ actors: [cart] })
     const actor = runtime.actor(cart, 'c')
     await actor.start(undefined)
-    for (const [change, [, said]] of Object.entries(changes))
+    for (const [change, [, expected]] of Object.entries(changes))
       for (const type of ['ASK', 'CHANGE']) {
-        const message = new RegExp(`cart/c, on '${type}'.*in place.*${said.source}`, 's')
+        const message = new RegExp(`cart/c, on '${type}'.*in place.*${expected.source}`, 's')
         await assert.rejects(
           actor.ask({ type, change, given: [1, 2] }),
           { code: 'StepFailed', message },

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, workflow } from '../../../runtime/index.js'
-import { engineWorld, gate } from '../../support/engine-world.js'
+import { engineFixture, gate } from '../../support/engine-fixture.js'
 import { HOUR, startOld } from '../../support/versioned-orders.js'
 
 const step = activity(async () => true)
@@ -49,7 +49,7 @@ async function previewOf(resuming: Resuming) {
       yield* receive('RATE')
     },
   })
-  await using rt = await engineWorld([v2])
+  await using rt = await engineFixture([v2])
   const order = rt.actor(v2, 'o')
   await startOld(rt, 'order/o')
   await order.ask({ type: 'APPROVE' }, { until: 'sleep' })
@@ -89,7 +89,7 @@ test('any call of a busy workflow may run again', async () => {
       },
     })
   const v2 = version('2', [version('1') as never])
-  await using rt = await engineWorld([v2])
+  await using rt = await engineFixture([v2])
   await startOld(rt, 'order/o')
   await rt.actor(v2, 'o').waitFor('charge')
   const { status, mayRepeat } = await rt.engine.service.revisions.previewUpgrade('order/o')
@@ -120,7 +120,7 @@ async function previewOfMovedCharge({ oldChargesAgain }: { oldChargesAgain: bool
       yield* charge()
     },
   })
-  await using rt = await engineWorld([v2])
+  await using rt = await engineFixture([v2])
   await startOld(rt, 'order/o')
   await rt.actor(v2, 'o').waitFor('#APPROVE')
   const { status, repeats, mayRepeat } = await rt.engine.service.revisions.previewUpgrade('order/o')

@@ -12,16 +12,16 @@ import {
   type Task,
   workflow,
 } from '../../../runtime/index.js'
-import { assertRefolds, engineWorld, gate, historyOf } from '../../support/engine-world.js'
+import { assertRefolds, engineFixture, gate, historyOf } from '../../support/engine-fixture.js'
 import { until } from '../../support/until.js'
 
 const echo = activity(async ({ input }: { input: string }) => input)
 
-async function world(t: TestContext, actors: readonly AnyDefinition[], limits = {}) {
+async function fixture(t: TestContext, actors: readonly AnyDefinition[], limits = {}) {
   const lines: [level: string, message: string, fields: object][] = []
   const at = (level: string) => (fields: object, message: string) => void lines.push([level, message, fields])
   const logger = { info: at('info'), warn: at('warn'), error: at('error') }
-  const rt = await engineWorld(actors, limits, logger)
+  const rt = await engineFixture(actors, limits, logger)
   t.after(() => rt.stop())
   return { rt, lines }
 }
@@ -35,7 +35,7 @@ suite('begin', () => {
         return yield* all(yield* all(['a', 'b'].map(text => begin(echo(text)))))
       },
     })
-    const handle = (await world(t, [flow])).rt.actor(flow, 'f')
+    const handle = (await fixture(t, [flow])).rt.actor(flow, 'f')
     await handle.start()
     assert.deepEqual((await handle.output()) satisfies string[], ['a', 'b'])
   })
@@ -54,7 +54,7 @@ suite('begin', () => {
         yield* task
       },
     })
-    const { rt } = await world(t, [flow])
+    const { rt } = await fixture(t, [flow])
     await assert.rejects(rt.actor(flow, 'async').start('async'), /write yield\* begin\(function\*/)
     for (const how of ['stop', 'await'] as const) await rt.actor(flow, how).start(how)
     await rt.advance(1)
@@ -73,7 +73,7 @@ suite('begin', () => {
         yield* sleep(1_000)
       },
     })
-    const { rt, lines } = await world(t, [flow])
+    const { rt, lines } = await fixture(t, [flow])
     await rt.actor(flow, 'f').start()
     await rt.advance(1)
     assert.match(JSON.stringify(lines), /warn.*a task of begin failed.*flow\/f.*it broke/)
@@ -89,7 +89,7 @@ test('an upgrade waits for a shield', async t => {
     },
   })
   const newer = workflow({ type: 'flow', version: '2', previous: [old], migrate: () => {}, *run() {} })
-  const { rt } = await world(t, [newer])
+  const { rt } = await fixture(t, [newer])
   await rt.engine.service.submit({
     kind: 'start',
     commandId: 's',
@@ -113,7 +113,7 @@ test('log writes each line once, with the values that it had then', async t => {
       yield* receive('GO')
     },
   })
-  const { rt, lines } = await world(t, [flow])
+  const { rt, lines } = await fixture(t, [flow])
   const handle = rt.actor(flow, 'f')
   await handle.start()
   await rt.crash()
@@ -137,7 +137,7 @@ test('actors named log, reply, begin and shield replace the tools, in the types 
       return yield* log(yield* reply(yield* begin(yield* shield('a'))))
     },
   })
-  const handle = (await world(t, [flow])).rt.actor(flow, 'f')
+  const handle = (await fixture(t, [flow])).rt.actor(flow, 'f')
   await handle.start()
   assert.equal((await handle.output()) satisfies string, 'a')
 })
@@ -172,7 +172,7 @@ suite("onStop: 'wait'", () => {
         }
       },
     })
-    const { rt, lines } = await world(t, [flow], limits)
+    const { rt, lines } = await fixture(t, [flow], limits)
     const handle = rt.actor(flow, 'f')
     await handle.start()
     await until(() => calls[0])
@@ -243,7 +243,7 @@ test('a stopped each of an each waits for the clean-up of the innermost workflow
       yield* grid([[1, 2], [3]] as never)
     },
   })
-  const { rt } = await world(t, [flow])
+  const { rt } = await fixture(t, [flow])
   const handle = rt.actor(flow, 'f')
   await handle.start()
   await handle.cancel('a test')
@@ -258,7 +258,7 @@ test('cancel gives an actor its cancelEvent, ends any other at once, and counts 
   const machine = createMachine({ initial: 'on', states: { on: { on: { QUIT: 'off' } }, off: {} } })
   const polite = defineActor({ type: 'polite', machine, cancelEvent: { type: 'QUIT' } })
   const plain = defineActor({ type: 'plain', machine })
-  const { rt } = await world(t, [polite, plain])
+  const { rt } = await fixture(t, [polite, plain])
   const [first, second] = [rt.actor(polite, 'a'), rt.actor(plain, 'a')]
   await assert.rejects(first.cancel('too early'), { code: 'NotFound' })
   for (const handle of [first, second]) {
@@ -289,7 +289,7 @@ test('a start without waiting reports an actor that fails to start, and the opti
       return yield* allSettled([start({ key: 'a' }), start({ key: 'b', cancel: 'wait' })])
     },
   })
-  const { rt } = await world(t, [flow, broken])
+  const { rt } = await fixture(t, [flow, broken])
   await rt.actor(flow, 'f').start()
   const reasons = (await rt.actor(flow, 'f').output()).map(
     one => one.status === 'rejected' && one.reason.message,

@@ -6,8 +6,8 @@ import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
 import { type AnyDefinition, activity, asks, defineActor, ref, workflow } from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineWorld, entriesAt } from '../../support/engine-world.js'
-import { ask } from '../../support/http-world.js'
+import { assertRefolds, deadLetters, engineFixture, entriesAt } from '../../support/engine-fixture.js'
+import { ask } from '../../support/http-fixture.js'
 
 type Event =
   | { type: 'ECHO'; value: unknown }
@@ -48,14 +48,14 @@ const desk = workflow({
   },
 })
 
-async function world(t: TestContext, actors: readonly AnyDefinition[] = [desk]) {
-  const rt = await engineWorld(actors)
+async function fixture(t: TestContext, actors: readonly AnyDefinition[] = [desk]) {
+  const rt = await engineFixture(actors)
   t.after(() => rt.stop())
   return { rt, handle: rt.actor(desk, 'd') }
 }
 
 test('a pending call is applied once, however many commands come before its repetition', async t => {
-  const { rt, handle } = await world(t)
+  const { rt, handle } = await fixture(t)
   const first = handle.call({ type: 'HOLD' }, { id: 'h' })
   for (let value = 0; value < 100; value++) await handle.send({ type: 'ECHO', value })
   const again = handle.call({ type: 'HOLD' }, { id: 'h' })
@@ -68,7 +68,7 @@ test('a pending call is applied once, however many commands come before its repe
 })
 
 test('many callers get their replies from one step, and the state then keeps few of them', async t => {
-  const { rt, handle } = await world(t)
+  const { rt, handle } = await fixture(t)
   const calls = Array.from({ length: 300 }, () => handle.call({ type: 'HOLD' }))
   const sent = ['answer', 'restart'] as const
   await Promise.all(sent.map(what => handle.send({ type: 'DO', what })))
@@ -80,7 +80,7 @@ test('many callers get their replies from one step, and the state then keeps few
 })
 
 test('large replies do not fill the state, and are read from the history for a repeated call', async t => {
-  const { rt, handle } = await world(t)
+  const { rt, handle } = await fixture(t)
   const echo = (id: string) => handle.call({ type: 'ECHO', value: id.repeat(200_000) }, { id })
   for (const id of 'abcdefgh') {
     await echo(id)
@@ -91,7 +91,7 @@ test('large replies do not fill the state, and are read from the history for a r
 })
 
 test('recentCommandsMax also says how many calls are remembered', async t => {
-  const rt = await engineWorld([desk], { recentCommandsMax: 100 })
+  const rt = await engineFixture([desk], { recentCommandsMax: 100 })
   t.after(() => rt.stop())
   const echo = (value: number) => rt.actor(desk, 'd').call({ type: 'ECHO', value }, { id: `e${value}` })
   for (let value = 0; value < 90; value++) await echo(value)
@@ -139,7 +139,7 @@ test('continueAsNew waits for a shield, an awaited attempt and the clean-up of a
       yield* all([pay(), restart()])
     },
   })
-  const rt = await engineWorld([trip])
+  const rt = await engineFixture([trip])
   t.after(() => rt.stop())
   const handle = rt.actor(trip, 't')
   await handle.start(false)
@@ -155,7 +155,7 @@ test('continueAsNew waits for a shield, an awaited attempt and the clean-up of a
 })
 
 test('a call that can get no reply fails and says why', async t => {
-  const { handle } = await world(t)
+  const { handle } = await fixture(t)
   const unanswered = async (event: Event, end: () => Promise<unknown>, message: RegExp) => {
     const failed = assert.rejects(handle.call(event), { code: 'NotHandled', message })
     await handle.send({ type: 'ECHO', value: 0 })
@@ -179,7 +179,7 @@ test('calls in the mailbox and replies survive an upgrade', async t => {
       reply(yield* receive('LATER'), 'at last')
     },
   })
-  const { rt, handle } = await world(t, [newer])
+  const { rt, handle } = await fixture(t, [newer])
   await rt.engine.service.submit({
     kind: 'start',
     commandId: 's',
@@ -196,7 +196,7 @@ test('calls in the mailbox and replies survive an upgrade', async t => {
 
 test('a reply to a copy of the event, and a call to a machine, are errors', async t => {
   const idle = defineActor({ machine: createMachine({ id: 'idle' }), create: () => undefined })
-  const { rt, handle } = await world(t, [desk, idle])
+  const { rt, handle } = await fixture(t, [desk, idle])
   await assert.rejects(handle.call({ type: 'DO', what: 'copy' }), /pass the event itself, not a copy/)
   await assert.rejects(rt.actor(idle, 'i').call({ type: 'A' }), {
     code: 'InvalidEvent',
@@ -212,7 +212,7 @@ test('accepts stores nothing that it refuses, keeps the events of actors as dead
       yield* sleep(1)
     },
   })
-  const { rt, handle } = await world(t, [desk, sender])
+  const { rt, handle } = await fixture(t, [desk, sender])
   await handle.send({ type: 'HOLD' })
   await handle.send({ type: 'DO', what: 'close' })
   const entries = entriesAt(rt, 'desk/d').length
@@ -238,14 +238,14 @@ test('asks passes its argument to the selector', async t => {
       return [without, yield* holds({ ...question, argument: 2 })]
     },
   })
-  const { rt } = await world(t, [desk, asker])
+  const { rt } = await fixture(t, [desk, asker])
   await rt.actor(asker, 'a').start()
   assert.deepEqual(await rt.actor(asker, 'a').output(), [false, true])
   assertRefolds(rt)
 })
 
 test('call, cancel and a selector with an argument over HTTP', async t => {
-  const { rt } = await world(t)
+  const { rt } = await fixture(t)
   const server = createServer(rt.handler).listen(0, '127.0.0.1')
   t.after(() => server.close().closeAllConnections())
   await once(server, 'listening')

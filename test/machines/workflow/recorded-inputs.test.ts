@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { inspect } from 'node:util'
 import { type AnyDefinition, activity, defineClass, workflow } from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineWorld, listeningLogger } from '../../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture, listeningLogger } from '../../support/engine-fixture.js'
 import { createRuntime } from '../../support/runtime-here.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
@@ -36,7 +36,7 @@ function payouts(t: TestContext) {
     })
   const deploy = (definition: AnyDefinition, limits = {}) =>
     createRuntime({ actors: [definition], path, logger, limits })
-  return { paid, said: logger.said, payout, deploy }
+  return { paid, logged: logger.logged, payout, deploy }
 }
 
 test('a changed list stops a waiting run before it pays anyone, and the old code continues it', async t => {
@@ -60,7 +60,7 @@ test('a changed list stops a waiting run before it pays anyone, and the old code
 })
 
 test("with changedInput: 'warn' the run continues, and is named once however often it is loaded", async t => {
-  const { paid, said, payout, deploy } = payouts(t)
+  const { paid, logged, payout, deploy } = payouts(t)
   const [first, changed] = [payout(['bob', 'cy', 'di']), payout(['Bob', 'Cy', 'Di'], 'warn')]
   {
     await using runtime = await deploy(first)
@@ -76,7 +76,7 @@ test("with changedInput: 'warn' the run continues, and is named once however oft
     paid.filter(one => one.startsWith('may')),
     ['may bob', 'may Cy', 'may Di'],
   )
-  assert.equal(said.filter(line => /another input.*It continues/.test(line)).length, 1)
+  assert.equal(logged.filter(line => /another input.*It continues/.test(line)).length, 1)
 })
 
 test('forks whose inputs contain their keys continue, and still notice a changed list', async t => {
@@ -152,7 +152,7 @@ test('unchanged code is not stopped by a crash before every step, nor after a re
       return context.seen.length
     },
   })
-  await using runtime = await engineWorld([varied])
+  await using runtime = await engineFixture([varied])
   const actor = runtime.actor(varied, 'v')
   await actor.start(undefined, { until: '#NEXT' })
   const next = async () => {

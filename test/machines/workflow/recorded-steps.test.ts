@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assertRefolds, deadLetters, engineWorld, releasedWorld } from '../../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture, releasedFixture } from '../../support/engine-fixture.js'
 import { begin, cart, checkout, definitions } from '../../support/released/workflows.js'
 
 const DAY = 86_400_000
 
 test('workflows of format 4 in a race, a finally block and a cancellation verify, and end by the present rules', async () => {
-  await using runtime = await releasedWorld('workflows-format-4.tar.gz', definitions, 120_000)
+  await using runtime = await releasedFixture('workflows-format-4.tar.gz', definitions, 120_000)
   assert.equal(assertRefolds(runtime), 19)
   for (const key of ['racing', 'child'])
     await runtime.actor(checkout, key).send({ type: 'CANCEL' }, { id: 'later' })
@@ -43,7 +43,7 @@ test('workflows of format 4 in a race, a finally block and a cancellation verify
 })
 
 test('the workflows that the archive has cancelled end without a charge when they begin in the present format', async () => {
-  await using runtime = await engineWorld(definitions)
+  await using runtime = await engineFixture(definitions)
   await begin(runtime)
   await runtime.advance(2 * DAY)
   assert.deepEqual(

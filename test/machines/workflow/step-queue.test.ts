@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, each, workflow } from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineWorld } from '../../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 const LIMITS = {
@@ -39,7 +39,7 @@ test('calls beyond the limits start in order when others end, also after a crash
     },
   })
   const expected = [range(100), range(100).map(index => index * 2)]
-  await using rt = await engineWorld([wide], LIMITS)
+  await using rt = await engineFixture([wide], LIMITS)
   const handle = rt.actor(wide, 'one')
   const children = () => rt.engine.shard.journal.read('wide/one')!.record.children.map(({ id }) => id)
   await handle.start()
@@ -76,7 +76,7 @@ test('a queued call that loses a race, or is left by continueAsNew, never starts
       return yield* continueAsNew(1)
     },
   })
-  await using rt = await engineWorld([stopped], LIMITS)
+  await using rt = await engineFixture([stopped], LIMITS)
   const handle = rt.actor(stopped, 'one')
   await handle.start(0)
   await rt.advance(100)
@@ -108,7 +108,7 @@ test('each of more sleeps than an actor has timers ends at its time', async () =
       return yield* all(delays.map(twice))
     },
   })
-  await using rt = await engineWorld([sleepy], LIMITS)
+  await using rt = await engineFixture([sleepy], LIMITS)
   const handle = rt.actor(sleepy, 'one')
   await handle.start()
   await rt.advance(205)
@@ -140,7 +140,7 @@ const long = workflow({
 })
 
 test('recorded steps beyond the limit of a state survive a crash, a reset and a fork, with a long mailbox', async () => {
-  await using rt = await engineWorld([long], { stateBytesMax: 10_000, digestEvery: 1 })
+  await using rt = await engineFixture([long], { stateBytesMax: 10_000, digestEvery: 1 })
   const handle = rt.actor(long, 'one')
   await handle.start(150)
   for (const index of range(50)) await handle.send({ type: 'NOTE', index })
@@ -169,7 +169,7 @@ test('an `each` of many items is measured against the limit of the record, and f
       )
     },
   })
-  await using rt = await engineWorld([some], { recordBytesMax: 100_000 })
+  await using rt = await engineFixture([some], { recordBytesMax: 100_000 })
   const [fits, exceeds] = [rt.actor(some, 'fits'), rt.actor(some, 'exceeds')]
   await fits.start(40)
   await exceeds.start(60)
@@ -182,7 +182,7 @@ test('an `each` of many items is measured against the limit of the record, and f
 })
 
 test('a workflow whose recorded steps fill its record ends in an error that names the limit', async () => {
-  await using rt = await engineWorld([long], { recordBytesMax: 20_000 })
+  await using rt = await engineFixture([long], { recordBytesMax: 20_000 })
   const handle = rt.actor(long, 'one')
   await handle.start(150)
   await rt.advance(0)

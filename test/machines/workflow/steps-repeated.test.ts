@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
-import { deadLetters, engineWorld, entriesAt } from '../../support/engine-world.js'
+import { deadLetters, engineFixture, entriesAt } from '../../support/engine-fixture.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 const charge = activity(
@@ -33,7 +33,7 @@ const auction = defined(function* ({ race, receive, sleep }) {
 })
 
 test('a declined charge that a retry loop yields again does not succeed, and the loop cannot catch the mistake', async () => {
-  await using runtime = await engineWorld([retrying])
+  await using runtime = await engineFixture([retrying])
   const actor = runtime.actor(retrying, 'a')
   await actor.start()
   await assert.rejects(actor.output(), {

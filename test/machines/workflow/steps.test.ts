@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { type AnyDefinition, activity, workflow } from '../../../runtime/index.js'
-import { engineWorld, entriesAt, listeningLogger } from '../../support/engine-world.js'
+import { engineFixture, entriesAt, listeningLogger } from '../../support/engine-fixture.js'
 import { createRuntime } from '../../support/runtime-here.js'
 
 const echo = activity(async ({ input }: { input: string }) => input)
@@ -78,7 +78,7 @@ test('a forgotten yield* after an activity fails output(), and its line is recor
       echo('forgotten')
     },
   })
-  await using runtime = await engineWorld([forgetful])
+  await using runtime = await engineFixture([forgetful])
   const actor = runtime.actor(forgetful, 'a')
   await actor.start()
   for (const when of ['before the mistake', 'after it'])
@@ -94,7 +94,7 @@ test('a receive whose deadline has passed does not wait', async () => {
       return (yield* receive('GO', { timeoutMs: -5 })) ?? 'too late'
     },
   })
-  await using runtime = await engineWorld([late])
+  await using runtime = await engineFixture([late])
   assert.equal((await runtime.actor(late, 'a').start()).snapshot.output, 'too late')
 })
 
@@ -111,7 +111,7 @@ for (const [tool, args, message] of [
         yield* Reflect.apply(tools[tool], undefined, args)
       },
     })
-    await using runtime = await engineWorld([wrong])
+    await using runtime = await engineFixture([wrong])
     await assert.rejects(runtime.actor(wrong, 'a').start(), { code: 'StepFailed', message })
   })
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineWorld } from '../../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
 
 const DAY = 86_400_000
 const act = activity(
@@ -22,7 +22,7 @@ async function started(t: TestContext, run: (steps: Steps) => Step<unknown>) {
     actors: { act },
     run,
   })
-  const runtime = await engineWorld([definition])
+  const runtime = await engineFixture([definition])
   t.after(() => runtime.stop())
   const actor = runtime.actor(definition, 'k')
   await actor.start()
@@ -224,7 +224,7 @@ test('a full mailbox is worked off by continueAsNew, with more effects than one 
       return yield* continueAsNew(count + 1)
     },
   })
-  const runtime = await engineWorld([meter])
+  const runtime = await engineFixture([meter])
   t.after(() => runtime.stop())
   const actor = runtime.actor(meter, 'm')
   await actor.start(0)

@@ -12,18 +12,18 @@ import { openJournal } from '../../../journal/index.js'
 import { activity, defineActor } from '../../../machines/index.js'
 import { offlineView } from '../../../runtime/api/common/offline-view.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { engineFixture } from '../../support/engine-fixture.js'
 import { workerOf } from '../../support/engine-worker.js'
-import { engineWorld } from '../../support/engine-world.js'
-import { parcel, strict } from '../../support/http-world.js'
+import { parcel, strict } from '../../support/http-fixture.js'
 import { createRuntime } from '../../support/runtime-here.js'
 import { until } from '../../support/until.js'
 
 const P = 'parcel/p-1'
 
-type Engine = Awaited<ReturnType<typeof engineWorld>>['engine']
+type Engine = Awaited<ReturnType<typeof engineFixture>>['engine']
 
-async function openWorld(limits: Parameters<typeof engineWorld>[1] = {}) {
-  const rt = await engineWorld([parcel, strict], limits)
+async function openFixture(limits: Parameters<typeof engineFixture>[1] = {}) {
+  const rt = await engineFixture([parcel, strict], limits)
   return { rt, api: rt.engine.api, [Symbol.asyncDispose]: () => rt.stop() }
 }
 
@@ -31,20 +31,20 @@ const born = { address: P, input: { to: 'Ann' } }
 
 suite('the API of a running runtime', () => {
   test('returns the encoded state, from which a client can rebuild the snapshot', async () => {
-    await using world = await openWorld()
-    const { snapshot, created } = await world.api.start(born)
+    await using fixture = await openFixture()
+    const { snapshot, created } = await fixture.api.start(born)
     assert.equal(created, true)
-    const { children, ...now } = (await world.api.get({ address: P }))!
+    const { children, ...now } = (await fixture.api.get({ address: P }))!
     assert.deepEqual([snapshot, children?.length], [now, 1])
-    assert.equal(snapshot.at, world.rt.clock.now())
-    const state = world.rt.engine.shard.host.read(P)!.record.state
+    assert.equal(snapshot.at, fixture.rt.clock.now())
+    const state = fixture.rt.engine.shard.host.read(P)!.record.state
     assert.deepEqual(snapshot.state, state)
-    assert.equal(await world.api.get({ address: 'parcel/none' }), undefined)
+    assert.equal(await fixture.api.get({ address: 'parcel/none' }), undefined)
   })
 
   test('a history page and a past state read only the entries they need', async t => {
-    await using world = await openWorld({ readAheadBytesMax: 2_000, snapshotEvery: 1_000 })
-    const { api, rt } = world
+    await using fixture = await openFixture({ readAheadBytesMax: 2_000, snapshotEvery: 1_000 })
+    const { api, rt } = fixture
     await api.start(born)
     for (let grams = 1; grams < 40; grams++)
       await api.ask({ address: P, event: { type: 'WEIGH', grams, note: 'x'.repeat(1_000) } })
@@ -69,8 +69,8 @@ suite('the API of a running runtime', () => {
   })
 
   test("'until' is a state path, a tag, or 'done', which includes termination", async () => {
-    await using world = await openWorld()
-    const { api } = world
+    await using fixture = await openFixture()
+    const { api } = fixture
     const weigh = { address: P, event: { type: 'WEIGH', grams: 1 } }
     await api.start(born)
     // `until` is checked against the child's own states, and this child has none.
@@ -79,7 +79,7 @@ suite('the API of a running runtime', () => {
     for (const until of ['open', 'open.waiting', '#waiting'])
       assert.equal((await api.ask({ ...weigh, until })).snapshot.status, 'active')
     const ended = api.ask({ ...weigh, until: 'done', id: 'u' })
-    await world.rt.actor(parcel, 'p-1').waitFor(s => s.context.grams.length === 4)
+    await fixture.rt.actor(parcel, 'p-1').waitFor(s => s.context.grams.length === 4)
     await api.terminate({ address: P, reason: 'lost' })
     assert.equal((await ended).snapshot.status, 'stopped')
     for (const until of ['', '#', 'opened'])
@@ -87,20 +87,20 @@ suite('the API of a running runtime', () => {
   })
 
   test('aborting a wait leaves its command applied', async () => {
-    await using world = await openWorld()
-    await world.api.start(born)
+    await using fixture = await openFixture()
+    await fixture.api.start(born)
     const controller = new AbortController()
-    const asked = world.api.ask({
+    const asked = fixture.api.ask({
       address: P,
       event: { type: 'WEIGH', grams: 1 },
       until: 'arrived',
       signal: controller.signal,
     })
     const gone = assert.rejects(asked, { name: 'AbortError' })
-    await world.rt.actor(parcel, 'p-1').waitFor(s => s.context.grams.length === 1)
+    await fixture.rt.actor(parcel, 'p-1').waitFor(s => s.context.grams.length === 1)
     controller.abort()
     await gone
-    assert.equal((await world.api.get({ address: P }))!.seq, 2)
+    assert.equal((await fixture.api.get({ address: P }))!.seq, 2)
   })
 
   test('stores the trace context of a command when tracing is on', async () => {
@@ -124,23 +124,23 @@ suite('the API of a running runtime', () => {
   })
 
   test('delays an event by delayMs', async () => {
-    await using world = await openWorld()
-    await world.api.start(born)
-    await world.api.tell({ address: P, event: { type: 'WEIGH', grams: 9 }, delayMs: 1_000 })
-    const grams = async () => ((await world.api.get({ address: P }))!.context as { grams: unknown }).grams
+    await using fixture = await openFixture()
+    await fixture.api.start(born)
+    await fixture.api.tell({ address: P, event: { type: 'WEIGH', grams: 9 }, delayMs: 1_000 })
+    const grams = async () => ((await fixture.api.get({ address: P }))!.context as { grams: unknown }).grams
     assert.deepEqual(await grams(), [])
-    await world.rt.advance(1_000)
+    await fixture.rt.advance(1_000)
     assert.deepEqual(await grams(), [9])
   })
 
   test('large entries shorten pages, and no entry is skipped', async () => {
-    await using world = await openWorld({ pageBytesMax: 5_000, readAheadEntriesMax: 8 })
+    await using fixture = await openFixture({ pageBytesMax: 5_000, readAheadEntriesMax: 8 })
     const to = 'x'.repeat(2_000)
     for (let n = 0; n < 6; n++)
-      await world.api.tell({ address: 'strict/s', event: { type: 'ADD', n: 1, text: to } })
+      await fixture.api.tell({ address: 'strict/s', event: { type: 'ADD', n: 1, text: to } })
     const pages: number[][] = []
     for (;;) {
-      const page = await world.api.history({ address: 'strict/s', after: pages.at(-1)?.at(-1) ?? 0 })
+      const page = await fixture.api.history({ address: 'strict/s', after: pages.at(-1)?.at(-1) ?? 0 })
       if (page.length === 0) break
       pages.push(page.map(one => one.seq))
     }
@@ -149,8 +149,8 @@ suite('the API of a running runtime', () => {
   })
 
   test('events are buffered from the call on; a reader too far behind gets Overloaded', async () => {
-    await using world = await openWorld({ eventsWaitingMax: 3 })
-    const { api } = world
+    await using fixture = await openFixture({ eventsWaitingMax: 3 })
+    const { api } = fixture
     await api.start(born)
     const quick = api.events({ address: P })
     const slow = api.events({ address: P })
@@ -171,17 +171,17 @@ suite('the API of a running runtime', () => {
   })
 
   test('changes reach many readers of one actor', async () => {
-    await using world = await openWorld()
-    await world.api.start(born)
+    await using fixture = await openFixture()
+    await fixture.api.start(born)
     const read = async (changes: AsyncIterable<ActorView>) => {
       const seqs: number[] = []
       for await (const { seq } of changes) if (seqs.push(seq) === 20) break
       return seqs
     }
-    const readers = Array.from({ length: 10 }, () => read(world.api.changes({ address: P, after: 1 })))
+    const readers = Array.from({ length: 10 }, () => read(fixture.api.changes({ address: P, after: 1 })))
     await Promise.all(
       Array.from({ length: 25 }, (_, grams) =>
-        world.api.tell({ address: P, event: { type: 'WEIGH', grams } }),
+        fixture.api.tell({ address: P, event: { type: 'WEIGH', grams } }),
       ),
     )
     const expected = Array.from({ length: 20 }, (_, n) => n + 2)
@@ -189,8 +189,8 @@ suite('the API of a running runtime', () => {
   })
 
   test('unknown types, and root-only verbs on a child, are refused', async () => {
-    await using world = await openWorld()
-    const { api } = world
+    await using fixture = await openFixture()
+    const { api } = fixture
     await api.start(born)
     const child = `${P}/item%2E1`
     const nowhere = 'nothing/x'
@@ -217,12 +217,12 @@ suite('the API of a running runtime', () => {
   test('backs up the journal while running, and another runtime starts on the copy', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'perdure-api-'))
     try {
-      await using world = await openWorld()
-      await world.api.start(born)
-      await world.api.tell({ address: P, event: { type: 'WEIGH', grams: 3 } })
+      await using fixture = await openFixture()
+      await fixture.api.start(born)
+      await fixture.api.tell({ address: P, event: { type: 'WEIGH', grams: 3 } })
       const to = join(directory, 'copy')
-      const { position, bytes, to: written } = await world.api.backup({ to })
-      assert.deepEqual([position, written], [(await world.api.describe()).position, to])
+      const { position, bytes, to: written } = await fixture.api.backup({ to })
+      assert.deepEqual([position, written], [(await fixture.api.describe()).position, to])
       assert.ok(bytes > 0)
       const copy = await createRuntime({ actors: [parcel, strict], path: to })
       try {

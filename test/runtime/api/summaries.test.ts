@@ -60,9 +60,9 @@ function open() {
 
 suite('problems', () => {
   test('are grouped by cause, and a retry reaches the children of one group only', async () => {
-    await using world = open()
-    for (const key of ['o-1', 'o-22', 'stolen', 'plain']) await world.pay(key)
-    const [gateway, blocked, ...others] = await world.problems()
+    await using fixture = open()
+    for (const key of ['o-1', 'o-22', 'stolen', 'plain']) await fixture.pay(key)
+    const [gateway, blocked, ...others] = await fixture.problems()
     const { id, example, ...group } = gateway!
     assert.deepEqual(group, {
       ...{
@@ -77,93 +77,97 @@ suite('problems', () => {
     assert.deepEqual([example.address, example.attempt], ['order/plain/pay', 2])
     assert.match(example.error!.stack!, /refused plain\n\s+at .*chargeCard/)
     assert.deepEqual([blocked!.name, blocked!.count, others], ['RangeError', 1, []])
-    const page: ProblemMember[] = (await world.request(`/problems/${id}/members?after=order/o-1/pay&limit=1`))
-      .members!
+    const page: ProblemMember[] = (
+      await fixture.request(`/problems/${id}/members?after=order/o-1/pay&limit=1`)
+    ).members!
     assert.deepEqual(
       page.map(one => [one.address, one.error?.message]),
       [['order/o-22/pay', 'gateway 10.0.0.4 refused o-22']],
     )
 
     shop.isDown = false
-    assert.deepEqual(await world.retryAll(gateway!), { matched: 3, applied: 3, skipped: 0, failed: 0 })
-    assert.equal(await world.runtime.count(order, { state: 'paid' }), 3)
-    assert.deepEqual(await world.problems(), [blocked])
+    assert.deepEqual(await fixture.retryAll(gateway!), { matched: 3, applied: 3, skipped: 0, failed: 0 })
+    assert.equal(await fixture.runtime.count(order, { state: 'paid' }), 3)
+    assert.deepEqual(await fixture.problems(), [blocked])
   })
 
   test('include an activity whose next attempt waits in a queue', async () => {
-    await using world = open()
-    await world.runtime.actor(refund, 'r-1').start(undefined)
-    const [task] = (await world.request('/queues/cards/poll', {})).tasks! as { token: string }[]
-    await world.runtime.attempt(task!.token).fail('no funds')
-    await world.runtime.actor(refund, 'r-1').retry()
+    await using fixture = open()
+    await fixture.runtime.actor(refund, 'r-1').start(undefined)
+    const [task] = (await fixture.request('/queues/cards/poll', {})).tasks! as { token: string }[]
+    await fixture.runtime.attempt(task!.token).fail('no funds')
+    await fixture.runtime.actor(refund, 'r-1').retry()
     assert.equal(
-      ((await world.request('/actors/refund/r-1')).actor! as { pending: { state: string }[] }).pending[0]!
+      ((await fixture.request('/actors/refund/r-1')).actor! as { pending: { state: string }[] }).pending[0]!
         .state,
       'queued',
     )
     assert.deepEqual(
-      (await world.problems()).map(one => [one.activity, one.message]),
+      (await fixture.problems()).map(one => [one.activity, one.message]),
       [['charge', 'no funds']],
     )
   })
 
   test('of dead letters are applied again in their order, once, and across a crash', async () => {
-    await using world = open()
-    for (const key of ['a', 'b']) await world.start(key)
-    for (const text of ['one', 'two', 'three']) await world.note('a', text)
-    await world.note('b', 'four')
-    const [letters] = await world.problems()
+    await using fixture = open()
+    for (const key of ['a', 'b']) await fixture.start(key)
+    for (const text of ['one', 'two', 'three']) await fixture.note('a', text)
+    await fixture.note('b', 'four')
+    const [letters] = await fixture.problems()
     assert.deepEqual([letters!.kind, letters!.activity, letters!.count], ['deadLetter', 'NOTE', 4])
     assert.match(letters!.example.error!.stack!, /failing-shop/)
-    assert.equal((await world.retryAll(letters!)).failed, 2)
-    assert.equal((await world.problems())[0]!.count, 4)
+    assert.equal((await fixture.retryAll(letters!)).failed, 2)
+    assert.equal((await fixture.problems())[0]!.count, 4)
 
     shop.isDown = false
-    assert.equal((await world.retryAll(letters!, () => world.runtime.crash())).failed, 0)
-    assert.deepEqual((await world.runtime.actor(order, 'a').getSnapshot())!.context.notes, [
+    assert.equal((await fixture.retryAll(letters!, () => fixture.runtime.crash())).failed, 0)
+    assert.deepEqual((await fixture.runtime.actor(order, 'a').getSnapshot())!.context.notes, [
       'one',
       'two',
       'three',
     ])
-    assert.deepEqual(await world.problems(), [])
+    assert.deepEqual(await fixture.problems(), [])
   })
 
   test('of failed actors are reset to before the failure, unless that repeats what succeeded', async () => {
-    await using world = open()
-    for (const key of ['d-1', 'd-2', 'late']) await world.runtime.actor(delivery, key).start(undefined)
-    await world.runtime.advance(1_000)
-    const [gateway, label] = await world.problems()
+    await using fixture = open()
+    for (const key of ['d-1', 'd-2', 'late']) await fixture.runtime.actor(delivery, key).start(undefined)
+    await fixture.runtime.advance(1_000)
+    const [gateway, label] = await fixture.problems()
     assert.deepEqual(
       [gateway!.kind, gateway!.activity, gateway!.count, label!.name],
       ['failed', 'charge', 2, 'SyntaxError'],
     )
     assert.match(gateway!.example.error!.stack!, /chargeCard/)
     shop.isDown = false
-    assert.equal((await world.retryAll(gateway!)).applied, 2)
-    assert.equal(await world.runtime.actor(delivery, 'd-2').output(), 'receipt')
-    assert.match((await world.retryAll(label!)).failure!, /delivery\/late was not retried: .* had succeeded/)
+    assert.equal((await fixture.retryAll(gateway!)).applied, 2)
+    assert.equal(await fixture.runtime.actor(delivery, 'd-2').output(), 'receipt')
+    assert.match(
+      (await fixture.retryAll(label!)).failure!,
+      /delivery\/late was not retried: .* had succeeded/,
+    )
     assert.deepEqual(shop.shipped.sort(), ['d-1', 'd-2', 'late'])
-    assert.deepEqual(await world.problems(), [label])
+    assert.deepEqual(await fixture.problems(), [label])
   })
 
   test('with many different messages are one group, which can be retried', async () => {
-    await using world = open()
+    await using fixture = open()
     const names = [...'abcdefghijklmnopqrstuvwxyz'].map(letter => `ann${letter}`)
     await Promise.all(
-      names.map(name => world.start(`o-${name}`, name).then(() => world.note(`o-${name}`, 'x'))),
+      names.map(name => fixture.start(`o-${name}`, name).then(() => fixture.note(`o-${name}`, 'x'))),
     )
-    const [group, ...others] = await world.problems()
+    const [group, ...others] = await fixture.problems()
     assert.deepEqual([group!.count, group!.name, group!.message, others], [26, 'TypeError', undefined, []])
     shop.isDown = false
-    assert.equal((await world.retryAll(group!)).applied, 26)
+    assert.equal((await fixture.retryAll(group!)).applied, 26)
   })
 
   test('leave nothing of an erased actor in the files', async () => {
-    await using world = open()
-    await world.pay('zebra-key', 'quagga')
-    await world.note('zebra-key', 'x')
-    await world.runtime.compact()
-    const { directory } = world.runtime
+    await using fixture = open()
+    await fixture.pay('zebra-key', 'quagga')
+    await fixture.note('zebra-key', 'x')
+    await fixture.runtime.compact()
+    const { directory } = fixture.runtime
     const traces = () =>
       readdirSync(directory)
         .filter(file => file.startsWith('journal'))
@@ -171,8 +175,8 @@ suite('problems', () => {
           file => readFileSync(join(directory, file), 'latin1').match(/zebra|quagga|"gateway \*/g) ?? [],
         )
     assert.ok(traces().includes('"gateway *'))
-    await world.runtime.actor(order, 'zebra-key').erase()
-    assert.deepEqual([await world.problems(), traces()], [[], []])
+    await fixture.runtime.actor(order, 'zebra-key').erase()
+    assert.deepEqual([await fixture.problems(), traces()], [[], []])
   })
 
   test('are not split by ids and numbers', () => {
@@ -187,10 +191,10 @@ suite('problems', () => {
 })
 
 test('actors are found by prefix and age, newest first, and counted by state', async () => {
-  await using world = open()
-  const { runtime, request } = world
+  await using fixture = open()
+  const { runtime, request } = fixture
   for (const key of ['eu.b', 'us.a', 'eu.a']) {
-    await world.start(key, key === 'us.a' ? 'bob' : 'ann')
+    await fixture.start(key, key === 'us.a' ? 'bob' : 'ann')
     await runtime.advance('1h')
   }
   await runtime.actor(order, 'eu.b').send({ type: 'PAY' })

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { defineActor, type ListOptions } from '../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
 import { counterMachine } from '../../support/engine-counter.js'
-import { engineWorld } from '../../support/engine-world.js'
+import { engineFixture } from '../../support/engine-fixture.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 async function listed(rt: VirtualTimeRuntime, query: ListOptions): Promise<string[]> {
@@ -14,7 +14,7 @@ async function listed(rt: VirtualTimeRuntime, query: ListOptions): Promise<strin
 
 suite('a list', () => {
   test('loads no actor into memory', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     for (const key of ['b', 'a']) await rt.actor(counter, key).send({ type: 'ADD', n: 1 })
     await rt.crash()
     assert.deepEqual(await listed(rt, { state: 'counting' }), ['counter/a', 'counter/b'])
@@ -22,7 +22,7 @@ suite('a list', () => {
   })
 
   test('filters by idle time', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     await rt.actor(counter, 'old').send({ type: 'ADD', n: 1 })
     await rt.advance(1_000)
     await rt.actor(counter, 'new').send({ type: 'ADD', n: 1 })
@@ -34,7 +34,7 @@ suite('a list', () => {
 })
 
 test('reading many actors keeps at most activeActorsMax in memory', async () => {
-  await using rt = await engineWorld([counter], { activeActorsMax: 10 })
+  await using rt = await engineFixture([counter], { activeActorsMax: 10 })
   const keys = Array.from({ length: 40 }, (_, n) => `k-${n}`)
   await Promise.all(keys.map(key => rt.actor(counter, key).send({ type: 'ADD', n: 1 })))
   for (const key of keys) assert.equal((await rt.actor(counter, key).getSnapshot())?.context.n, 1)

@@ -5,56 +5,56 @@ import type { Command } from '../../../actors/model/command.js'
 import { RealWaits } from '../../../runtime/embedded/event-time.js'
 import { VirtualClock } from '../../../runtime/testing/virtual-clock.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { engineFixture } from '../../support/engine-fixture.js'
 import { workerOf } from '../../support/engine-worker.js'
-import { engineWorld } from '../../support/engine-world.js'
 
 /** An actor whose attempt was handed to an external worker, and a separate clock for its deadlines. */
 async function waiting(t: TestContext) {
   const worker = workerOf(async ({ elsewhere }) => elsewhere(), { heartbeatMs: 1_000, attemptMs: 5_000 })
-  const rt = await engineWorld([worker])
+  const rt = await engineFixture([worker])
   t.after(() => rt.stop())
   const actor = rt.actor(worker, 'w')
   await actor.start({})
   await rt.advance(0)
   const life = () => rt.engine.shard.host.read('worker/w')!
   const clock = new VirtualClock(0, new SystemClock())
-  const said: string[] = []
+  const logged: string[] = []
   const waits = new RealWaits(clock, (command: Command) => {
     const failure = command.kind === 'result' && command.outcome.status === 'error' && command.outcome.error
-    said.push(`${clock.now()}: ${failure ? failure.message : command.kind}`)
+    logged.push(`${clock.now()}: ${failure ? failure.message : command.kind}`)
   })
   const pass = (ms: number) => {
     const until = clock.now() + ms
     while (clock.ring(until));
     clock.moveTo(until)
   }
-  return { actor, life, waits, said, pass }
+  return { actor, life, waits, logged, pass }
 }
 
 test('attemptMs counts from the start, and heartbeatMs from the last heartbeat', async t => {
-  const { life, waits, said, pass } = await waiting(t)
+  const { life, waits, logged, pass } = await waiting(t)
   waits.note(life())
   for (let n = 0; n < 7; n++) {
     pass(900)
     waits.note(life())
   }
-  assert.deepEqual(said, ['5000: work: no result in time from the external worker'])
+  assert.deepEqual(logged, ['5000: work: no result in time from the external worker'])
   pass(900)
-  assert.equal(said.length, 1)
+  assert.equal(logged.length, 1)
   pass(200)
-  assert.equal(said[1], '7300: work: no heartbeat in time from the external worker')
+  assert.equal(logged[1], '7300: work: no heartbeat in time from the external worker')
 })
 
 test('deadlines are cancelled when the attempt ends or the waits are stopped', async t => {
-  const { actor, life, waits, said, pass } = await waiting(t)
+  const { actor, life, waits, logged, pass } = await waiting(t)
   waits.note(life())
   await actor.send({ type: 'LEAVE' })
   waits.note(life())
   pass(10_000)
-  assert.deepEqual(said, [])
+  assert.deepEqual(logged, [])
   await actor.send({ type: 'AGAIN' })
   waits.note(life())
   waits.stop()
   pass(10_000)
-  assert.deepEqual(said, [])
+  assert.deepEqual(logged, [])
 })

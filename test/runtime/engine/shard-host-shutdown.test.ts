@@ -14,8 +14,8 @@ import { Followers } from '../../../runtime/engine/shared/followers.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { shardFeatures } from '../../../runtime/features/built-in.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { assertRefolds, engineFixture, entriesAt, historyOf } from '../../support/engine-fixture.js'
 import { workerOf } from '../../support/engine-worker.js'
-import { assertRefolds, engineWorld, entriesAt, historyOf } from '../../support/engine-world.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
 import { createRuntime } from '../../support/runtime-here.js'
 import { until } from '../../support/until.js'
@@ -40,7 +40,7 @@ suite('a host that hands over its shard', () => {
         },
         { once },
       )
-      await using rt = await engineWorld([worker])
+      await using rt = await engineFixture([worker])
       const handle = rt.actor(worker, 'w')
       await handle.start({})
       await rt.advance(0)
@@ -107,7 +107,7 @@ suite('a host that hands over its shard', () => {
 
   test('does not detach attempts that have ended, and stops', async () => {
     const worker = workerOf(() => Promise.resolve('done'))
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     await rt.actor(worker, 'w').start({})
     await rt.advance(0)
     const { host } = rt.engine.shard

@@ -7,10 +7,10 @@ import type { ShardQueues } from '../../../runtime/features/queues/shard-queues.
 import { type ActivityOptions, activity, workflow } from '../../../runtime/index.js'
 import { type VirtualTimeOptions, VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
 import { runs } from '../../support/effort.js'
-import { assertRefolds, listeningLogger } from '../../support/engine-world.js'
+import { assertRefolds, listeningLogger } from '../../support/engine-fixture.js'
 import { mostInASecond, queuedJob, startJobs } from '../../support/queued-job.js'
 
-function world(t: Pick<TestContext, 'after'>, options: VirtualTimeOptions) {
+function fixture(t: Pick<TestContext, 'after'>, options: VirtualTimeOptions) {
   const rt = new VirtualTimeRuntime({ patienceMs: 0, logger: listeningLogger(), ...options })
   t.after(() => rt.stop())
   const poll = async (max: number, queue = 'mail') => {
@@ -48,7 +48,7 @@ test('each key has the concurrency to itself, also through a crash, and belongs 
       return yield* post(7)
     },
   })
-  const { rt, poll } = world(t, { actors: [job, other], queues: 'elsewhere' })
+  const { rt, poll } = fixture(t, { actors: [job, other], queues: 'elsewhere' })
   await startJobs(rt, job, 5)
   await startJobs(rt, job, 3, 1_000)
   const first = await poll(10)
@@ -65,7 +65,7 @@ for (const queueOffersMax of [100_000, 40])
   for (const hasCrashed of [false, true])
     test(`one job does not wait behind another key's backlog (${queueOffersMax} in memory, crash: ${hasCrashed})`, async t => {
       const job = queuedJob({ queue: 'mail', limitKey: thousands })
-      const { rt, work } = world(t, { actors: [job], queues: 'elsewhere', limits: { queueOffersMax } })
+      const { rt, work } = fixture(t, { actors: [job], queues: 'elsewhere', limits: { queueOffersMax } })
       await startJobs(rt, job, 600)
       await rt.advance(1)
       await startJobs(rt, job, 1, 9_000)
@@ -78,7 +78,7 @@ test('keys take turns for the slots of the runtime too', async t => {
   const job = queuedJob({ concurrency: 100, limitKey: thousands }, ({ input }) =>
     input === 0 ? new Promise(resolve => rt.clock.after(10, () => resolve(0))) : Promise.resolve(input),
   )
-  const { rt } = world(t, { actors: [job], limits: { activitiesRunningMax: 1 } })
+  const { rt } = fixture(t, { actors: [job], limits: { activitiesRunningMax: 1 } })
   const outputs = [await startJobs(rt, job, 4), await startJobs(rt, job, 2, 1_000)]
   await rt.advance(10)
   for (const all of outputs) await all()
@@ -89,7 +89,7 @@ test('lower priorities go first, over keys and activities; equal ones take turns
   const priority = (n: number) => n % 10
   const keyed = queuedJob({ queue: 'mail', limitKey: thousands, priority })
   const plain = queuedJob({ queue: 'mail', priority: 4 }, undefined, 'plain')
-  const { rt, poll } = world(t, { actors: [keyed, plain], queues: 'elsewhere' })
+  const { rt, poll } = fixture(t, { actors: [keyed, plain], queues: 'elsewhere' })
   for (const n of [5, 15, 25, 1, 1_005, 1_015, 1_002]) await startJobs(rt, keyed, 1, n)
   await startJobs(rt, plain, 1, 77)
   assert.deepEqual(inputsOf(await poll(8)), [1, 1_002, 77, 5, 1_005, 15, 1_015, 25])
@@ -100,7 +100,7 @@ test('with any backlog and memory, every job runs once and each key in the order
   await fc.assert(
     fc.asyncProperty(jobs, fc.constantFrom(1, 4, 12), fc.boolean(), async (list, queueOffersMax, crashes) => {
       const job = queuedJob({ queue: 'mail', limitKey: n => list[n]![0], priority: n => list[n]![1] })
-      const { rt, work, keys } = world(
+      const { rt, work, keys } = fixture(
         { after() {} },
         { actors: [job], queues: 'elsewhere', limits: { queueOffersMax } },
       )
@@ -125,7 +125,7 @@ test('each key has the rate to itself, and is forgotten once its rate has no eff
   const job = queuedJob({ perSecond: 2, limitKey: thousands }, async ({ input }) =>
     times[thousands(input as number)]!.push(rt.clock.now() - began),
   )
-  const { rt, keys } = world(t, { actors: [job] })
+  const { rt, keys } = fixture(t, { actors: [job] })
   const began = rt.clock.now()
   await startJobs(rt, job, 5)
   await startJobs(rt, job, 1, 1_000)
@@ -152,7 +152,7 @@ test('thousands of keys and queues leave nothing in memory', async t => {
       return (yield* all(Array.from({ length: 25 }, (_, n) => run(from + n)))).length
     },
   })
-  const { rt, keys } = world(t, { actors: [many], limits: { activitiesRunningMax: 100 } })
+  const { rt, keys } = fixture(t, { actors: [many], limits: { activitiesRunningMax: 100 } })
   const handles = Array.from({ length: 80 }, (_, n) => rt.actor(many, String(n)))
   await Promise.all(handles.map((handle, n) => handle.start(25 * n)))
   await Promise.all(handles.map(handle => handle.output()))
@@ -163,14 +163,14 @@ test('thousands of keys and queues leave nothing in memory', async t => {
 test('a computed queue has its own workers and settings', async t => {
   const job = queuedJob({ queue: n => `host-${n}` })
   const logger = listeningLogger()
-  const { rt, poll } = world(t, { actors: [job], queues: { 'host-1': { elsewhere: true } }, logger })
+  const { rt, poll } = fixture(t, { actors: [job], queues: { 'host-1': { elsewhere: true } }, logger })
   const outputs = await startJobs(rt, job, 2)
   await rt.advance(0)
   await rt.crash()
   assert.deepEqual(await poll(5, 'host-2'), [])
   const [task] = await poll(5, 'host-1')
   await rt.engine.api.complete({ token: task!.token, output: 'worker' })
-  assert.deepEqual([await outputs(), logger.said], [['runtime', 'worker'], []])
+  assert.deepEqual([await outputs(), logger.logged], [['runtime', 'worker'], []])
 })
 
 const mistakes: [object, RegExp][] = [
@@ -190,7 +190,7 @@ for (const [options, message] of mistakes)
   test(`a function that fails ends its activity with a clear error: ${message.source.slice(0, 40)}`, async t => {
     const job = queuedJob({ concurrency: 1, ...options })
     const errors: Error[] = []
-    const { rt } = world(t, { actors: [job], onActorError: ({ error }) => errors.push(error) })
+    const { rt } = fixture(t, { actors: [job], onActorError: ({ error }) => errors.push(error) })
     assert.deepEqual(await (await startJobs(rt, job, 1))(), ['InvalidDefinition'])
     await rt.advance(0)
     assert.deepEqual([errors.length, rt.calls('mail')], [1, []])

@@ -6,10 +6,10 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import { activity, createRuntime } from '../../../runtime/index.js'
 import { type VirtualTimeOptions, VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
-import { assertRefolds, listeningLogger } from '../../support/engine-world.js'
+import { assertRefolds, listeningLogger } from '../../support/engine-fixture.js'
 import { mostInASecond, queuedJob, startJobs, type Work } from '../../support/queued-job.js'
 
-function world(t: TestContext, options: VirtualTimeOptions) {
+function fixture(t: TestContext, options: VirtualTimeOptions) {
   const logger = listeningLogger()
   const rt = new VirtualTimeRuntime({ patienceMs: 0, logger, ...options })
   t.after(async () => {
@@ -43,7 +43,10 @@ function commitsOf(t: TestContext, rt: VirtualTimeRuntime, disk = { isFull: fals
 
 test('open polls get attempts with the commit that offers them, by priority and within the limit', async t => {
   const job = queuedJob({ queue: 'mail', priority: (input: number) => -input })
-  const { rt, api, poll } = world(t, { actors: [job], queues: { mail: { concurrency: 2, elsewhere: true } } })
+  const { rt, api, poll } = fixture(t, {
+    actors: [job],
+    queues: { mail: { concurrency: 2, elsewhere: true } },
+  })
   await poll()
   const commits = commitsOf(t, rt)
   const waiting = api.poll({ queue: 'mail', max: 10 })
@@ -59,7 +62,7 @@ test('open polls get attempts with the commit that offers them, by priority and 
 
 test('a limited activity of the runtime begins with the commit that offers it', async t => {
   const job = queuedJob({ concurrency: 1 })
-  const { rt } = world(t, { actors: [job] })
+  const { rt } = fixture(t, { actors: [job] })
   await (await startJobs(rt, job, 1))()
   const commits = commitsOf(t, rt)
   await (await startJobs(rt, job, 2, 1))()
@@ -68,7 +71,7 @@ test('a limited activity of the runtime begins with the commit that offers it', 
 
 test('offers and claims of a commit that fails are forgotten', async t => {
   const job = queuedJob({ queue: 'mail', concurrency: 1 })
-  const { rt, api, poll } = world(t, { actors: [job], queues: 'elsewhere' })
+  const { rt, api, poll } = fixture(t, { actors: [job], queues: 'elsewhere' })
   await poll()
   const disk = { isFull: true }
   commitsOf(t, rt, disk)
@@ -87,7 +90,7 @@ test('offers and claims of a commit that fails are forgotten', async t => {
 
 test('a lease lasts while heartbeats come, also through a crash; then the next attempt is offered', async t => {
   const job = queuedJob({ queue: 'mail' })
-  const { rt, api, poll } = world(t, { actors: [job], queues: 'elsewhere' })
+  const { rt, api, poll } = fixture(t, { actors: [job], queues: 'elsewhere' })
   const outputs = await startJobs(rt, job, 1)
   await rt.crash()
   assert.deepEqual(await poll({ activities: ['other'] }), [])
@@ -111,7 +114,7 @@ test('a lease lasts while heartbeats come, also through a crash; then the next a
 
 test('releasing a lease costs no attempt and is idempotent; a lost lease ends a `once` task', async t => {
   const job = queuedJob({ queue: 'mail', once: true })
-  const { rt, api, poll } = world(t, { actors: [job], queues: 'elsewhere' })
+  const { rt, api, poll } = fixture(t, { actors: [job], queues: 'elsewhere' })
   const outputs = await startJobs(rt, job, 1)
   const { token, lease } = (await poll())[0]!
   const release = () => api.report({ reports: [{ type: 'release', token, lease }] })
@@ -125,18 +128,18 @@ test('releasing a lease costs no attempt and is idempotent; a lost lease ends a 
 
 test('without a worker an activity waits, is logged once, and ends at its overall deadline', async t => {
   const job = queuedJob({ queue: 'mail', overallMs: 600_000 })
-  const { rt, api, logger } = world(t, { actors: [job], queues: { mail: { elsewhere: true } } })
+  const { rt, api, logger } = fixture(t, { actors: [job], queues: { mail: { elsewhere: true } } })
   const outputs = await startJobs(rt, job, 2)
   await rt.advance(599_999)
   assert.equal((await api.get({ address: 'job/0' }))?.pending?.[0]?.state, 'queued')
-  assert.deepEqual(logger.said, ['activities wait in a queue that has no worker for them'])
+  assert.deepEqual(logger.logged, ['activities wait in a queue that has no worker for them'])
   await rt.advance(1)
   assert.deepEqual(await outputs(), ['Timeout', 'Timeout'])
 })
 
 test('a runtime runs the tasks of a queue itself while no worker is connected', async t => {
   const job = queuedJob({ queue: 'mail' })
-  const { rt, poll } = world(t, { actors: [job] })
+  const { rt, poll } = fixture(t, { actors: [job] })
   assert.deepEqual(await (await startJobs(rt, job, 1))(), ['runtime'])
   await poll()
   const outputs = await startJobs(rt, job, 1, 1)
@@ -148,7 +151,10 @@ test('a runtime runs the tasks of a queue itself while no worker is connected', 
 
 test('a queue counts leases across a crash, and skips ended and quarantined actors', async t => {
   const job = queuedJob({ queue: 'mail' })
-  const { rt, api, poll } = world(t, { actors: [job], queues: { mail: { concurrency: 2, elsewhere: true } } })
+  const { rt, api, poll } = fixture(t, {
+    actors: [job],
+    queues: { mail: { concurrency: 2, elsewhere: true } },
+  })
   await startJobs(rt, job, 5)
   const inputs = async () => (await poll()).map(task => task.input)
   assert.deepEqual(await inputs(), [0, 1])
@@ -164,7 +170,7 @@ test('a queue counts leases across a crash, and skips ended and quarantined acto
 test('activities with one limitKey share a limit; a crash costs only running ones an attempt', async t => {
   const run: Work = ({ attempt }) => new Promise(resolve => rt.clock.after(100, () => resolve(attempt)))
   const jobs = ['a', 'b'].map(type => queuedJob({ concurrency: 3, limitKey: 'gpu', queue: type }, run, type))
-  const { rt } = world(t, { actors: jobs })
+  const { rt } = fixture(t, { actors: jobs })
   const outputs = await Promise.all(jobs.map(job => startJobs(rt, job, 4)))
   await rt.advance(50)
   assert.equal(rt.calls('mail').length, 3)
@@ -182,7 +188,7 @@ test('a rate limit covers retries, and a backlog beyond queueOffersMax is comple
     if (attempt === 1) throw new Error('again')
     return attempt
   })
-  const { rt } = world(t, { actors: [job], limits: { queueOffersMax: 2 } })
+  const { rt } = fixture(t, { actors: [job], limits: { queueOffersMax: 2 } })
   const outputs = await startJobs(rt, job, 8)
   await rt.advance(3_100)
   assert.deepEqual([times.length, mostInASecond(times)], [16, 5])
@@ -195,7 +201,7 @@ test('invalid options, polls and reports are refused by name', async t => {
     assert.throws(() => activity(async () => 1, options), new RegExp(`option ${Object.keys(options)}`))
   for (const queues of ['here', { mail: 3 }, { mail: { rate: 1 } }, { mail: { concurrency: 1.5 } }])
     await assert.rejects(createRuntime({ actors, queues: queues as never }), /option queues/)
-  const { api } = world(t, { actors })
+  const { api } = fixture(t, { actors })
   for (const field of [
     { max: -1 },
     { leaseMs: '1' },

@@ -21,8 +21,8 @@ import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
 import { Tracing } from '../../../runtime/observe/tracing.js'
 import { quietLogger } from '../../../runtime/util/default-logger.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { gate, listeningLogger } from '../../support/engine-fixture.js'
 import { failFirst, ledger, watchedOrder } from '../../support/engine-watched.js'
-import { gate, listeningLogger } from '../../support/engine-world.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
 import { createRuntime } from '../../support/runtime-here.js'
 
@@ -287,7 +287,7 @@ test('a tracer that throws in any method does not affect actors, and is logged o
       })
       await assert.rejects(handle.send({ type: 'BOOM' }), { code: 'StepFailed' })
       await handle.waitFor(snapshot => snapshot.matches('packed'))
-      assert.equal(logger.said.filter(said => said.startsWith('the tracer threw')).length, 1)
+      assert.equal(logger.logged.filter(line => line.startsWith('the tracer threw')).length, 1)
     })
 })
 

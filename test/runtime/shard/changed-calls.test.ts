@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { workflow } from '../../../runtime/index.js'
-import { Outside, retryAll, runtimeFor } from '../../support/retry-world.js'
+import { Outside, retryAll, runtimeFor } from '../../support/retry-fixture.js'
 
 /** Has paid bob, and failed at cy. Then the list in its code is changed. */
 async function payoutWithList(t: TestContext, changed: string[], { continuesAsNew = false } = {}) {

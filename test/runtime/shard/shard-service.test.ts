@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { defineActor } from '../../../runtime/index.js'
 import { counterMachine } from '../../support/engine-counter.js'
-import { engineWorld } from '../../support/engine-world.js'
+import { engineFixture } from '../../support/engine-fixture.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const ENTRIES = 200
 const READERS = 20
 
 test('many readers of a long history yield to the event loop between slices', async () => {
-  await using rt = await engineWorld([counter], { snapshotEvery: 10_000 })
+  await using rt = await engineFixture([counter], { snapshotEvery: 10_000 })
   const long = rt.actor(counter, 'long')
   await Promise.all(Array.from({ length: ENTRIES }, () => long.send({ type: 'ADD', n: 1 })))
   const { service } = rt.engine

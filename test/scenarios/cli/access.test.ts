@@ -4,7 +4,7 @@ import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { listeningOf } from '../../../runtime/cli/input/tokens.js'
-import { ask } from '../../support/http-world.js'
+import { ask } from '../../support/http-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { perdure, Running, shop } from './terminal.js'
 

@@ -392,12 +392,12 @@ describe('against a stopped runtime, refusals', () => {
 
 describe('against a runtime whose code was fixed', () => {
   it('dead retry applies the dead letter and removes it', async () => {
-    process.env.SHOP_IS_MENDED = 'yes'
+    process.env.SHOP_IS_FIXED = 'yes'
     runtime = new Running(data, ['run', shop])
     await runtime.printed(/\n/)
     const [letter = ''] = await letters()
     await goldenInTurn(
-      'live/dead-retry-mended',
+      'live/dead-retry-fixed',
       ['dead', 'retry', letter, '--json'],
       ['dead', 'retry', letter],
       ['dead', 'list'],

@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { createRuntime } from '../../../runtime/index.js'
 import { workerOf } from '../../support/engine-worker.js'
-import { ask, codeOf } from '../../support/http-world.js'
+import { ask, codeOf } from '../../support/http-fixture.js'
 import { until } from '../../support/until.js'
 import { perdure } from './terminal.js'
 
@@ -54,9 +54,9 @@ test('a result that is reported twice is applied once, and both reports get the 
 
   const second = await begun('cli')
   const say = (output: unknown) => perdure(path, 'done', second, JSON.stringify(output), '--json')
-  const said = await say(OUTPUT)
-  const receipt = JSON.parse(said.stdout) as Record<string, unknown>
-  assert.deepEqual([said.code, receipt.duplicate], [0, false])
+  const printed = await say(OUTPUT)
+  const receipt = JSON.parse(printed.stdout) as Record<string, unknown>
+  assert.deepEqual([printed.code, receipt.duplicate], [0, false])
   const since = await resultOf('cli')
   const repeated = await say(OUTPUT)
   assert.deepEqual([repeated.code, JSON.parse(repeated.stdout)], [0, { ...receipt, duplicate: true }])

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRuntime } from '../../../runtime/index.js'
-import { parcel } from '../../support/http-world.js'
+import { parcel } from '../../support/http-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { person } from '../../support/note-taker.js'
 import { filesWith } from '../../support/stored-text.js'

@@ -109,7 +109,7 @@ describe('a command that follows a runtime that', () => {
     return followers
   }
 
-  for (const [what, signal, said] of [
+  for (const [what, signal, expected] of [
     [
       'is killed',
       'SIGKILL',
@@ -123,7 +123,7 @@ describe('a command that follows a runtime that', () => {
       await runtime.stop(signal)
       for (const { args, code, stderr } of await Promise.all(followers.map(one => one.ended()))) {
         assert.equal(code, 3, `${args.join(' ')}: ${stderr}`)
-        assert.match(saidIn(stderr, args.includes('--json')), said, args.join(' '))
+        assert.match(messageIn(stderr, args.includes('--json')), expected, args.join(' '))
         assert.equal(stderr.trimEnd().split('\n').length, 1, stderr)
       }
     })
@@ -161,7 +161,7 @@ describe('perdure run --inspect --redact', () => {
 })
 
 /** The error message of a command, from its plain line or its JSON output. */
-function saidIn(stderr: string, isJson: boolean): string {
+function messageIn(stderr: string, isJson: boolean): string {
   if (!isJson) return /^perdure: (.*)/.exec(stderr)?.[1] ?? ''
   const { ok, error } = JSON.parse(stderr)
   assert.deepEqual([ok, error.code], [false, 'Unavailable'])

@@ -10,7 +10,7 @@ import { openJournal } from '../../../journal/index.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
 import { type AnyDefinition, activity, createRuntime, defineActor } from '../../../runtime/index.js'
-import { gate, listeningLogger } from '../../support/engine-world.js'
+import { gate, listeningLogger } from '../../support/engine-fixture.js'
 import { until } from '../../support/until.js'
 import { perdure } from './terminal.js'
 

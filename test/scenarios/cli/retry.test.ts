@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect, createRuntime, workflow } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { Outside } from '../../support/retry-world.js'
+import { Outside } from '../../support/retry-fixture.js'
 import { perdure } from './terminal.js'
 
 test('a preview says how many actors resume and why the others are left, and the retry does that', async t => {

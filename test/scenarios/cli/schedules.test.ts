@@ -20,14 +20,14 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
   t.after(() => runtime.stop())
   const run = async (...args: string[]) => {
     const { code, stdout, stderr } = await perdure(path, 'schedule', ...args)
-    return { code, said: stdout + stderr }
+    return { code, printed: stdout + stderr }
   }
   const set = ['yearly', '0 3 1 1 *', 'report', '{"for":"ann"}', '--time-zone', 'Europe/Berlin']
   assert.deepEqual(await run('set', ...set), {
     code: 0,
-    said: "yearly starts report at '0 3 1 1 *', Europe/Berlin\n",
+    printed: "yearly starts report at '0 3 1 1 *', Europe/Berlin\n",
   })
-  assert.match((await run('trigger', 'yearly')).said, /^yearly started report\/yearly-20/)
+  assert.match((await run('trigger', 'yearly')).printed, /^yearly started report\/yearly-20/)
   const started: unknown[] = []
   for await (const { key } of runtime.list(report))
     started.push((await runtime.actor(report, key).getSnapshot())?.context.for)
@@ -41,24 +41,24 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
     ['2020-01-01', '2020-01-02', 2, /more than 10000 ticks: choose a shorter period/],
   ] as const) {
     const result = await run('backfill', 'often', from, to)
-    assert.match(result.said, says)
+    assert.match(result.printed, says)
     assert.equal(result.code, code)
   }
-  assert.match((await run('set', 'x', '0 3 * * *', 'raport')).said, /a type of report.*raport/)
+  assert.match((await run('set', 'x', '0 3 * * *', 'raport')).printed, /a type of report.*raport/)
   const spring = await run('set', 'spring', '0 0 12 ? * 2', 'report')
-  assert.match(spring.said, /warning: .*means TUE.*Quartz/)
+  assert.match(spring.printed, /warning: .*means TUE.*Quartz/)
   assert.equal(spring.code, 0)
   await run('remove', 'spring')
   await runtime.stop()
 
-  const { said } = await run('list')
-  assert.match(said, /yearly +report +0 3 1 1 \* +Europe\/Berlin +paused: no paper +1 +0 +0/)
+  const { printed } = await run('list')
+  assert.match(printed, /yearly +report +0 3 1 1 \* +Europe\/Berlin +paused: no paper +1 +0 +0/)
   for (const [wrong, named] of [
     [['set', 'x', '0 3 *', 'report'], /0 3 \*/],
     [['pause', 'nobody', 'x'], /nobody|no runtime/],
   ] as const) {
     const refused = await run(...wrong)
     assert.notEqual(refused.code, 0)
-    assert.match(refused.said, named)
+    assert.match(refused.printed, named)
   }
 })

@@ -6,7 +6,7 @@ import { assign, setup } from 'xstate'
 import { activity, defineActor } from '../../../runtime/index.js'
 
 /** Simulates a deploy that fixes the failure on BREAK. */
-const isMended = process.env.SHOP_IS_MENDED === 'yes'
+const isFixed = process.env.SHOP_IS_FIXED === 'yes'
 
 const charge = activity(async ({ input }: { input: { amount: number } }) => ({
   receipt: `r-${input.amount}`,
@@ -40,7 +40,7 @@ const orderMachine = setup({
         CANCEL: 'cancelled',
         BREAK: {
           actions: assign(() => {
-            if (isMended) return {}
+            if (isFixed) return {}
             throw new Error('this order cannot take it')
           }),
         },

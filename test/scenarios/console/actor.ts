@@ -1,26 +1,26 @@
 /** An operator's tasks in the view of one actor. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import type { Fixture } from '../../support/console/fixture.js'
 import type { Tab } from '../../support/console/tab.js'
-import type { World } from '../../support/console/world.js'
 import { until } from '../../support/until.js'
 
 const row = ({ page }: Tab, name: RegExp) => page.getByRole('option', { name }).last()
 
-export async function actorTasks(t: TestContext, world: World): Promise<void> {
-  await t.test('see why this order cannot be charged, and retry it now', t => retryNow(t, world))
-  await t.test('take this order back to before its review', t => resetOrder(t, world))
-  if (world.isCluster) return
-  await t.test("approve the agent's refund", t => approveRefund(t, world))
-  await t.test('send an event from a form', t => sendEvent(t, world))
-  await t.test('terminate with a reason, and erase', t => terminate(t, world))
-  await t.test('run the failed step of a workflow again', t => resetFailure(t, world))
-  await t.test('a long history opens at its end, and a link at its entry', t => longHistory(t, world))
+export async function actorTasks(t: TestContext, fixture: Fixture): Promise<void> {
+  await t.test('see why this order cannot be charged, and retry it now', t => retryNow(t, fixture))
+  await t.test('take this order back to before its review', t => resetOrder(t, fixture))
+  if (fixture.isCluster) return
+  await t.test("approve the agent's refund", t => approveRefund(t, fixture))
+  await t.test('send an event from a form', t => sendEvent(t, fixture))
+  await t.test('terminate with a reason, and erase', t => terminate(t, fixture))
+  await t.test('run the failed step of a workflow again', t => resetFailure(t, fixture))
+  await t.test('a long history opens at its end, and a link at its entry', t => longHistory(t, fixture))
 }
 
-async function retryNow(t: TestContext, world: World): Promise<void> {
-  await world.failingOrders('ida', ['a-1'])
-  const tab = await world.open(t, '#/actors/order/a-1')
+async function retryNow(t: TestContext, fixture: Fixture): Promise<void> {
+  await fixture.failingOrders('ida', ['a-1'])
+  const tab = await fixture.open(t, '#/actors/order/a-1')
   await tab.shows('the payment gateway responded with 503')
   await tab.click('Retry now')
   await tab.shows(/attempt 3 of 20 starts in \d+/)
@@ -31,14 +31,14 @@ async function retryNow(t: TestContext, world: World): Promise<void> {
     .or(tab.page.getByLabel(/Chart of order/))
     .first()
     .waitFor()
-  if (world.isCluster) await tab.shows(/^, on \S/)
+  if (fixture.isCluster) await tab.shows(/^, on \S/)
   else await tab.check('actor-retrying')
-  const newest = await fetch(`${world.url}/-/api/actors/order/a-1/history?last=2`)
+  const newest = await fetch(`${fixture.url}/-/api/actors/order/a-1/history?last=2`)
   assert.deepEqual(
     Object(await newest.json()).entries.map(({ seq }: { seq: number }) => seq),
     [3, 4],
   )
-  world.failures.delete('ida')
+  fixture.failures.delete('ida')
   await tab.click('Retry now')
   await row(tab, /Activity charge\s*×3\s*, Done/).waitFor()
   await row(tab, /Operation retry.*in the console/).waitFor()
@@ -46,11 +46,11 @@ async function retryNow(t: TestContext, world: World): Promise<void> {
   assert.equal(await tab.page.getByRole('option', { name: /Activity/ }).count(), 1)
 }
 
-async function resetOrder(t: TestContext, world: World): Promise<void> {
-  const order = world.runtime.actor(world.order, 'a-2')
+async function resetOrder(t: TestContext, fixture: Fixture): Promise<void> {
+  const order = fixture.runtime.actor(fixture.order, 'a-2')
   await order.start({ customer: 'ida', total: 900 })
   await order.ask({ type: 'APPROVE', by: 'kim' }, { until: 'paid' })
-  const tab = await world.open(t, '#/actors/order/a-2')
+  const tab = await fixture.open(t, '#/actors/order/a-2')
   await tab.click(row(tab, /Event APPROVE/))
   await tab.shows('context.reviewer')
   await tab.page.keyboard.press('ArrowUp')
@@ -64,10 +64,10 @@ async function resetOrder(t: TestContext, world: World): Promise<void> {
   assert.deepEqual([value, context.reviewer], ['review', undefined])
 }
 
-async function approveRefund(t: TestContext, world: World): Promise<void> {
-  const agent = world.runtime.actor(world.refunds, 'a-3')
+async function approveRefund(t: TestContext, fixture: Fixture): Promise<void> {
+  const agent = fixture.runtime.actor(fixture.refunds, 'a-3')
   await agent.send({ type: 'MESSAGE', message: 'The tea of order o-1 never came. <b>Help</b>' })
-  const tab = await world.open(t, '#/actors/refunds/a-3')
+  const tab = await fixture.open(t, '#/actors/refunds/a-3')
   await tab.shows('never came. <b>Help</b>')
   await tab.shows('Needs approval')
   await tab.check('actor-agent')
@@ -79,10 +79,10 @@ async function approveRefund(t: TestContext, world: World): Promise<void> {
   await tab.page.getByText(`Total${usage.totalTokens}`).waitFor()
 }
 
-async function sendEvent(t: TestContext, world: World): Promise<void> {
-  const order = world.runtime.actor(world.order, 'a 4/ü')
+async function sendEvent(t: TestContext, fixture: Fixture): Promise<void> {
+  const order = fixture.runtime.actor(fixture.order, 'a 4/ü')
   await order.start({ customer: 'ida', total: 900 })
-  const tab = await world.open(t, '#/actors/order/a%204%2F%C3%BC')
+  const tab = await fixture.open(t, '#/actors/order/a%204%2F%C3%BC')
   await tab.click('APPROVE')
   assert.equal(await tab.page.getByRole('button', { name: 'SHIP' }).count(), 0)
   await tab.fill(/^by/i, 'kim')
@@ -91,10 +91,10 @@ async function sendEvent(t: TestContext, world: World): Promise<void> {
   assert.equal((await order.getSnapshot())!.context.reviewer, 'kim')
 }
 
-async function terminate(t: TestContext, world: World): Promise<void> {
-  const shipment = world.runtime.actor(world.shipment, 'a-5')
+async function terminate(t: TestContext, fixture: Fixture): Promise<void> {
+  const shipment = fixture.runtime.actor(fixture.shipment, 'a-5')
   await shipment.start({ address: 'Main Street 5' })
-  const tab = await world.open(t, '#/actors/shipment/a-5')
+  const tab = await fixture.open(t, '#/actors/shipment/a-5')
   await row(tab, /Wait for event DELIVERED/).waitFor()
   await tab.click('Terminate')
   await tab.shows('This stops its 1 timer.')
@@ -109,13 +109,13 @@ async function terminate(t: TestContext, world: World): Promise<void> {
   await tab.shows('There is no such actor')
 }
 
-async function resetFailure(t: TestContext, world: World): Promise<void> {
-  world.failures.set('Elm Street 2', new Error('the carrier is on strike'))
-  const shipment = world.runtime.actor(world.shipment, 'a-6')
+async function resetFailure(t: TestContext, fixture: Fixture): Promise<void> {
+  fixture.failures.set('Elm Street 2', new Error('the carrier is on strike'))
+  const shipment = fixture.runtime.actor(fixture.shipment, 'a-6')
   await shipment.start({ address: 'Elm Street 2' })
-  const tab = await world.open(t, '#/actors/shipment/a-6')
+  const tab = await fixture.open(t, '#/actors/shipment/a-6')
   await tab.shows('the carrier is on strike')
-  world.failures.delete('Elm Street 2')
+  fixture.failures.delete('Elm Street 2')
   await tab.click('Reset to before the failure')
   await tab.fill('Reason', 'the strike is over')
   await tab.click(tab.page.getByLabel('Run book again'))
@@ -124,18 +124,18 @@ async function resetFailure(t: TestContext, world: World): Promise<void> {
   await row(tab, /Wait for event DELIVERED/).waitFor()
 }
 
-async function longHistory(t: TestContext, world: World): Promise<void> {
-  const order = world.runtime.actor(world.order, 'a-7')
+async function longHistory(t: TestContext, fixture: Fixture): Promise<void> {
+  const order = fixture.runtime.actor(fixture.order, 'a-7')
   await order.start({ customer: 'ida', total: 900 })
   await Promise.all(Array.from({ length: 799 }, () => order.send({ type: 'SHIP' })))
-  const tab = await world.open(t, '#/actors/order/a-7')
+  const tab = await fixture.open(t, '#/actors/order/a-7')
   await tab.shows('Entries 701 to 800')
   await order.send({ type: 'REJECT' })
   await row(tab, /End done/).waitFor()
   await tab.click('Show earlier entries')
   await tab.shows('Entries 201 to 801')
   assert.ok((await tab.page.getByRole('option').count()) < 30)
-  await tab.page.goto(`${world.url}#/actors/order/a-7?seq=1`)
+  await tab.page.goto(`${fixture.url}#/actors/order/a-7?seq=1`)
   const selected = tab.page.getByRole('option', { selected: true })
   await until(async () => /Event start/.test((await selected.textContent()) ?? '') || undefined)
   await tab.click('Go to the end')

@@ -5,19 +5,19 @@ import { httpHandler } from '../../../runtime/api/http/handler.js'
 import { listeningOf } from '../../../runtime/cli/input/tokens.js'
 import type { LocalClient } from '../../../runtime/client/local-client.js'
 import { consoleHandler } from '../../../runtime/console/console-handler.js'
+import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
-import { serve, type World } from '../../support/console/world.js'
 
 const SECRETS = { ann: 'a'.repeat(16), vera: 'v'.repeat(16) }
 
-export async function auditTasks(t: TestContext, world: World): Promise<void> {
-  const { api, handlerDeps } = world.runtime as unknown as LocalClient
+export async function auditTasks(t: TestContext, fixture: Fixture): Promise<void> {
+  const { api, handlerDeps } = fixture.runtime as unknown as LocalClient
   const { authorize } = listeningOf({}, `ann:operate:${SECRETS.ann} vera:view:${SECRETS.vera}`)
   const origin = await serve(
     t,
     consoleHandler(httpHandler(api, { ...handlerDeps, access: { authorize }, via: 'console' })),
   )
-  const context = await world.browser.newContext()
+  const context = await fixture.browser.newContext()
   t.after(() => context.close())
   const signedIn = async (t: TestContext, secret: string, link: string) => {
     const tab = await Tab.open(t, context, `${origin}/${link}`)
@@ -25,9 +25,9 @@ export async function auditTasks(t: TestContext, world: World): Promise<void> {
     await tab.click('Sign in')
     return tab
   }
-  await world.runtime.actor(world.order, 'audited').start({ customer: 'gil', total: 900 })
+  await fixture.runtime.actor(fixture.order, 'audited').start({ customer: 'gil', total: 900 })
 
-  if (!world.isCluster)
+  if (!fixture.isCluster)
     await t.test('a viewer signs in, and cannot operate', async t => {
       const tab = await signedIn(t, 'wrong', '#/actors/order/audited')
       await tab.shows('This token is not valid')
@@ -56,7 +56,7 @@ export async function auditTasks(t: TestContext, world: World): Promise<void> {
 
   await t.test('who terminated this order, and why', async t => {
     for (const key of ['audited-2', 'audited-3'])
-      await world.runtime.actor(world.order, key).start({ customer: 'gil', total: 900 })
+      await fixture.runtime.actor(fixture.order, key).start({ customer: 'gil', total: 900 })
     await api.quarantine({
       address: 'order/audited-2',
       reason: '<b>looks</b> \u202Eodd',
@@ -72,7 +72,7 @@ export async function auditTasks(t: TestContext, world: World): Promise<void> {
     await tab.click('Audit')
     await tab.shows('order, erased')
     await tab.shows('<b>looks</b>')
-    if (!world.isCluster) await tab.check('audit')
+    if (!fixture.isCluster) await tab.check('audit')
     await tab.fill('Actor or type', 'order/audited')
     await tab.click('Filter')
     await tab.page.getByText('order, erased').first().waitFor({ state: 'detached' })

@@ -4,8 +4,8 @@
  */
 
 import { after, type TestContext, test } from 'node:test'
+import { type Fixture, startFixture } from '../../support/console/fixture.js'
 import { launchBrowser } from '../../support/console/tab.js'
-import { startWorld, type World } from '../../support/console/world.js'
 import { actorTasks } from './actor.js'
 import { auditTasks } from './audit.js'
 import { findTasks } from './find.js'
@@ -15,8 +15,8 @@ import { systemTasks } from './system.js'
 import { typeTasks } from './types.js'
 import { upgradeTasks } from './upgrade.js'
 
-/** Each runs on a cluster too, where it leaves out what `world.isCluster` makes no difference to. */
-const PARTS: Record<string, (t: TestContext, world: World) => Promise<void>> = {
+/** Each runs on a cluster too, where it leaves out what `fixture.isCluster` makes no difference to. */
+const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>> = {
   serving: servingTasks,
   problems: problemTasks,
   find: findTasks,
@@ -37,7 +37,7 @@ after(() => browser.close())
 for (const isCluster of [false, true])
   if (!isCluster || (only?.includes('cluster') ?? true))
     test(isCluster ? 'the console of a cluster' : 'the console of an embedded runtime', async t => {
-      const world = await startWorld(t, browser, isCluster)
+      const fixture = await startFixture(t, browser, isCluster)
       for (const [name, tasks] of Object.entries(PARTS))
-        if (only?.includes(name) ?? true) await tasks(t, world)
+        if (only?.includes(name) ?? true) await tasks(t, fixture)
     })

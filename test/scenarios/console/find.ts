@@ -1,8 +1,8 @@
 /** An operator's tasks in the view Find. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import type { Fixture } from '../../support/console/fixture.js'
 import type { Tab } from '../../support/console/tab.js'
-import type { World } from '../../support/console/world.js'
 import { until } from '../../support/until.js'
 
 /** Waits until these are the actors in the table. */
@@ -17,14 +17,14 @@ async function lists(tab: Tab, keys: readonly string[]): Promise<void> {
   )
 }
 
-export async function findTasks(t: TestContext, world: World): Promise<void> {
-  const { runtime, order, failures } = world
+export async function findTasks(t: TestContext, fixture: Fixture): Promise<void> {
+  const { runtime, order, failures } = fixture
 
   await t.test("find this customer's orders that cannot be charged, see why, retry them", async t => {
     await runtime.actor(order, 'erin-0').start({ customer: 'Erin Oak', total: 900 })
-    await world.failingOrders('Erin Oak', ['erin-1', 'erin-2'], new Error('the card has expired'))
-    const tab = await world.open(t, '#/find')
-    if (!world.isCluster) {
+    await fixture.failingOrders('Erin Oak', ['erin-1', 'erin-2'], new Error('the card has expired'))
+    const tab = await fixture.open(t, '#/find')
+    if (!fixture.isCluster) {
       await tab.shows('order/erin-0')
       await tab.check('find')
     }
@@ -38,7 +38,7 @@ export async function findTasks(t: TestContext, world: World): Promise<void> {
     failures.delete('Erin Oak')
     await tab.click('Run a batch')
     await tab.shows('2 retrying actors match now')
-    if (!world.isCluster) await tab.check('batch')
+    if (!fixture.isCluster) await tab.check('batch')
     await tab.click('Retry 2')
     await tab.shows('Finished: 2 applied')
     await tab.shows('No actor matches')
@@ -48,12 +48,12 @@ export async function findTasks(t: TestContext, world: World): Promise<void> {
     )
   })
 
-  if (world.isCluster) return
+  if (fixture.isCluster) return
 
   await t.test('approve all large orders of a customer that are in review', async t => {
     for (const total of [600, 2_000, 3_000])
       await runtime.actor(order, `finn-${total}`).start({ customer: 'finn', total })
-    const tab = await world.open(t, '#/find?type=order&state=review')
+    const tab = await fixture.open(t, '#/find?type=order&state=review')
     await tab.fill('Key or attributes', 'finn- total >= 1000')
     await tab.page.keyboard.press('Enter')
     await tab.page.getByRole('heading', { name: '2 actors' }).waitFor()
@@ -73,7 +73,7 @@ export async function findTasks(t: TestContext, world: World): Promise<void> {
   await t.test('page through many actors, and run no batch on half a condition', async t => {
     const keys = Array.from({ length: 52 }, (_, at) => `page-${10 + at}`)
     await Promise.all(keys.map(key => runtime.actor(order, key).start({ customer: 'hana', total: 1 })))
-    const tab = await world.open(t, '#/find?q=order/page-')
+    const tab = await fixture.open(t, '#/find?q=order/page-')
     await tab.shows('52 actors')
     const links = tab.page.locator('tbody a')
     await links.nth(49).waitFor()
@@ -90,7 +90,7 @@ export async function findTasks(t: TestContext, world: World): Promise<void> {
   })
 
   await t.test('start an order with the keyboard alone', async t => {
-    const tab = await world.open(t, '#/problems')
+    const tab = await fixture.open(t, '#/problems')
     const { page } = tab
     const press = async (...keys: string[]) => {
       for (const key of keys) await page.keyboard.press(key)

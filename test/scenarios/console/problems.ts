@@ -1,28 +1,28 @@
 /** An operator's tasks in the view Problems. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import type { Fixture } from '../../support/console/fixture.js'
 import type { Tab } from '../../support/console/tab.js'
-import type { World } from '../../support/console/world.js'
 import { until } from '../../support/until.js'
 
 const named = (name: string, message: string) => Object.assign(new Error(message), { name })
 const groupOf = (tab: Tab, text: string) => tab.page.getByRole('listitem').filter({ hasText: text })
 
-export async function problemTasks(t: TestContext, world: World): Promise<void> {
-  const { runtime, order, shipment, failures } = world
+export async function problemTasks(t: TestContext, fixture: Fixture): Promise<void> {
+  const { runtime, order, shipment, failures } = fixture
 
   await t.test('see why many orders cannot be charged, and retry them all', async t => {
     const keys = Array.from({ length: 12 }, (_, at) => `bank-${at}`)
-    const tab = await world.open(t)
+    const tab = await fixture.open(t)
     await tab.shows('GatewayError')
     // The page is open already, and learns of them by itself.
-    await world.failingOrders('bank', keys, named('BankOffline', 'the bank has not answered for 30 s'))
+    await fixture.failingOrders('bank', keys, named('BankOffline', 'the bank has not answered for 30 s'))
     const group = groupOf(tab, 'BankOffline')
     await group.getByText('12', { exact: true }).waitFor()
     await tab.click(group.getByRole('button', { expanded: false }))
     await group.getByLabel('Stack trace').getByText('problems.js').first().waitFor()
     await group.getByRole('link', { name: 'order/bank-0' }).first().waitFor()
-    if (!world.isCluster) await tab.check('problems')
+    if (!fixture.isCluster) await tab.check('problems')
 
     failures.delete('bank')
     await tab.click(group.getByRole('button', { name: 'Retry all' }))
@@ -31,7 +31,7 @@ export async function problemTasks(t: TestContext, world: World): Promise<void> 
     await tab.click('Retry')
     await tab.shows('Finished: 12 applied')
     await group.waitFor({ state: 'detached' })
-    assert.match(await (await fetch(`${world.url}/-/api/audit`)).text(), /the bank is back/)
+    assert.match(await (await fetch(`${fixture.url}/-/api/audit`)).text(), /the bank is back/)
     await until(
       async () =>
         (await runtime.count(order, { state: 'paid', where: { customer: 'bank' } })) === 12 || undefined,
@@ -49,25 +49,25 @@ export async function problemTasks(t: TestContext, world: World): Promise<void> 
     await actor.start({ address: 'Hill 3' })
     await assert.rejects(actor.output())
     failures.delete('Hill 3')
-    const tab = await world.open(t, '#/problems')
+    const tab = await fixture.open(t, '#/problems')
     await tab.click(/^Failed actors/)
     await tab.click(groupOf(tab, 'CarrierClosed').getByRole('button', { name: 'Retry all' }))
     await tab.shows('the activity that failed runs again')
     await tab.shows('1 actor will resume, and 0 will be left.')
-    if (!world.isCluster) await tab.check('retry-preview')
+    if (!fixture.isCluster) await tab.check('retry-preview')
     await tab.click('Retry')
     await tab.shows('Finished: 1 applied')
     await actor.send({ type: 'DELIVERED' })
     assert.deepEqual(await actor.output(), { tracking: 'T-4711' })
   })
 
-  if (world.isCluster) return
+  if (fixture.isCluster) return
 
   await t.test('a long key and a long message leave the rest of the page in view', async t => {
     const key = 'f3a9'.repeat(40)
-    await world.failingOrders('proxy', [key], named('BadGateway', 'nginx '.repeat(1_000)))
+    await fixture.failingOrders('proxy', [key], named('BadGateway', 'nginx '.repeat(1_000)))
     t.after(() => runtime.actor(order, key).terminate('done'))
-    const tab = await world.open(t, '#/problems')
+    const tab = await fixture.open(t, '#/problems')
     const group = groupOf(tab, 'BadGateway')
     await tab.click(group.getByRole('button', { expanded: false }))
     const button = (await group.getByRole('button', { name: 'Retry now' }).boundingBox())!
@@ -79,13 +79,13 @@ export async function problemTasks(t: TestContext, world: World): Promise<void> 
   await t.test('markup, control and direction characters stay text', async t => {
     const key = '<img src=x onerror=alert(1)>\u202E?#%/\u001b[2J'
     const shown = '<img src=x onerror=alert(1)>\\u202e?#%/\\u001b[2J'
-    await world.failingOrders(
+    await fixture.failingOrders(
       '<i>eve</i>\u2066',
       [key, '..'],
       named('<b>Bad</b>', '</pre><script>alert(1)</script>\u202E\u0007'),
     )
     t.after(() => Promise.all([key, '..'].map(one => runtime.actor(order, one).terminate('done'))))
-    const tab = await world.open(t, '#/problems')
+    const tab = await fixture.open(t, '#/problems')
     const assertOnlyText = async () => {
       assert.equal(await tab.page.locator('body').locator('img, script, b, i').count(), 0)
       const text = (await tab.page.locator('body').textContent())!

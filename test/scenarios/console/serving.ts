@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { getRequestListener } from '@hono/node-server'
 import { createRuntime } from '../../../runtime/index.js'
+import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
-import { serve, type World } from '../../support/console/world.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 
@@ -16,9 +16,9 @@ const STATELY = `<body><script>
   parent.postMessage({ type: '@statelyai.connected' }, '*')
 </script>`
 
-export async function servingTasks(t: TestContext, world: World): Promise<void> {
-  if (world.isCluster) return
-  const { runtime, browser } = world
+export async function servingTasks(t: TestContext, fixture: Fixture): Promise<void> {
+  if (fixture.isCluster) return
+  const { runtime, browser } = fixture
 
   await t.test('the first view is under 150 KB, behind a router that removes the mount path', async t => {
     let bytes = 0
@@ -75,7 +75,7 @@ export async function servingTasks(t: TestContext, world: World): Promise<void> 
       const { path, remove } = temporaryDirectory()
       const start = (port: number) =>
         createRuntime({
-          actors: [world.order],
+          actors: [fixture.order],
           path,
           limits: { inspectActorsMax: 1 },
           inspect: { actors: [{ type: 'order' }], port },
@@ -83,7 +83,7 @@ export async function servingTasks(t: TestContext, world: World): Promise<void> 
       let inspected = await start(0)
       t.after(() => inspected.stop().then(remove))
       for (const key of ['a', 'b'])
-        await inspected.actor(world.order, key).start({ customer: 'ann', total: 900 })
+        await inspected.actor(fixture.order, key).start({ customer: 'ann', total: 900 })
       await using context = await browser.newContext()
       context.setDefaultTimeout(TIMEOUT_MS)
       await context.route('https://stately.ai/**', route =>
@@ -104,7 +104,7 @@ export async function servingTasks(t: TestContext, world: World): Promise<void> 
       await inspected.stop()
       await page.getByText('The runtime cannot be reached').waitFor()
       inspected = await start(port)
-      await inspected.actor(world.order, 'b').send({ type: 'REJECT' })
+      await inspected.actor(fixture.order, 'b').send({ type: 'REJECT' })
       await frame.getByText('order/b canceled').waitFor()
     },
   )

@@ -1,13 +1,13 @@
 /** An operator's tasks in the view System. */
 import type { TestContext } from 'node:test'
+import type { Fixture } from '../../support/console/fixture.js'
 import type { Tab } from '../../support/console/tab.js'
-import type { World } from '../../support/console/world.js'
 
 const row = ({ page }: Tab, table: string, text: string | RegExp) =>
   page.getByRole('table', { name: table }).getByRole('row').filter({ hasText: text }).waitFor()
 
-export async function systemTasks(t: TestContext, world: World): Promise<void> {
-  const { runtime, newsletter, isCluster } = world
+export async function systemTasks(t: TestContext, fixture: Fixture): Promise<void> {
+  const { runtime, newsletter, isCluster } = fixture
 
   await t.test(
     'see when a schedule runs next, that a queue has no worker, and that a group is behind',
@@ -17,7 +17,7 @@ export async function systemTasks(t: TestContext, world: World): Promise<void> {
       const group = await runtime.consumerGroup('archive', newsletter)
       for (const key of ['n-1', 'n-2', 'n-3']) await runtime.actor(newsletter, key).start({})
 
-      const tab = await world.open(t)
+      const tab = await fixture.open(t)
       await tab.click('System')
       await row(tab, 'Schedules', /spring.*Mar 1, 2099, 9:00:00/)
       await row(tab, 'Queues and workers', /mail.*No worker.*03/)

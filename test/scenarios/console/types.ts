@@ -4,8 +4,8 @@ import type { TestContext } from 'node:test'
 import { createMachine } from 'xstate'
 import { order as demoOrder } from '../../../examples/orders/actors/definitions.js'
 import { defineActor } from '../../../runtime/index.js'
+import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
-import { serve, type World } from '../../support/console/world.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { createRuntime } from '../../support/runtime-here.js'
 
@@ -57,25 +57,25 @@ const OVERLAPS = `[...document.querySelectorAll('.chart-state[data-kind=leaf], .
     .filter(([, b]) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom)
     .map(([other]) => [name, other]))`
 
-export async function typeTasks(t: TestContext, world: World): Promise<void> {
+export async function typeTasks(t: TestContext, fixture: Fixture): Promise<void> {
   await t.test('find the orders that have waited longest in review', async t => {
-    const tab = await world.open(t)
+    const tab = await fixture.open(t)
     await tab.click('Types')
     await tab.shows('agent')
-    if (!world.isCluster) await tab.check('types')
+    if (!fixture.isCluster) await tab.check('types')
     await tab.click('order')
     const review = tab.page.getByRole('link', { name: /^review, \d+ actors, the oldest for/ })
     await review.waitFor()
-    if (!world.isCluster) await tab.check('type')
+    if (!fixture.isCluster) await tab.check('type')
     await tab.click(review)
     const rows = tab.page.getByRole('table', { name: 'Actors', exact: true }).getByRole('row')
     assert.match(String(await rows.nth(1).textContent()), /o-7/)
     assert.equal(await tab.page.getByLabel('Order', { exact: true }).inputValue(), 'longest')
   })
-  if (world.isCluster) return
+  if (fixture.isCluster) return
 
   await t.test('see what workflows and agents wait for', async t => {
-    const tab = await world.open(t, '#/types/shipment')
+    const tab = await fixture.open(t, '#/types/shipment')
     await tab.shows('1 attempt')
     await tab.check('type-workflow')
     await tab.click('Types')
@@ -86,7 +86,7 @@ export async function typeTasks(t: TestContext, world: World): Promise<void> {
   await t.test('every machine is drawn without overlaps, or listed', async t => {
     const { path, remove } = temporaryDirectory()
     const runtime = await createRuntime({ path, actors: [demoOrder, tangled, huge], control: false })
-    const context = await world.browser.newContext()
+    const context = await fixture.browser.newContext()
     const url = await serve(t, runtime.console)
     const tab = await Tab.open(t, context, url)
     t.after(() =>

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { connect, createRuntime } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
-import { serve, type World } from '../../support/console/world.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { testLimits } from '../../support/timeouts.js'
 import { firstVersions, plan, startOnFirstVersions, trial } from '../../support/versioned-plans.js'
 
-export async function upgradeTasks(t: TestContext, { browser, isCluster }: World): Promise<void> {
+export async function upgradeTasks(t: TestContext, { browser, isCluster }: Fixture): Promise<void> {
   const { path, remove } = temporaryDirectory()
   await using _directory = { [Symbol.asyncDispose]: async () => remove() }
   const server = isCluster ? await startNatsServer() : undefined

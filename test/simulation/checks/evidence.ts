@@ -8,7 +8,7 @@ import type { Bindings } from '../../../runtime/engine/step/bindings.js'
 import type { ShardService } from '../../../runtime/shard/shard-service.js'
 import type { Submission } from '../clients.js'
 import type { DurableModel } from '../durable-model.js'
-import type { EffectLedger } from '../world.js'
+import type { EffectLedger } from '../outside.js'
 
 /** A shard, with the model of its durable state. */
 export interface ShardEvidence {

@@ -31,7 +31,7 @@ export function checkWork(evidence: Evidence): void {
   const { books, shards, fail } = evidence
   const owed = new Set(shards.flatMap(({ durableModel }) => [...durableModel.idempotencyKeys]))
   for (const key of [...books.ledger.keys(), ...books.printed.keys()])
-    if (!owed.has(key)) fail(`the world did ${key}, which nothing durable ever owed`)
+    if (!owed.has(key)) fail(`the outside world did ${key}, which nothing durable ever owed`)
   for (const [key, times] of books.printed) if (times > 1) fail(`${key} was printed ${times} times`)
   const used = new Set<string>()
   for (const job of actorsOf<JobContext>(evidence, 'job')) checkJob(evidence, job, used)
@@ -70,7 +70,7 @@ function checkTour(
     fail(`${id} was given the greetings ${greetings}, and received ${context.heard}`)
 }
 
-/** Each receipt matches the world's ledger and is held by only one actor. */
+/** Each receipt matches the outside world's ledger and is held by only one actor. */
 function checkReceipts(
   { books, fail }: Evidence,
   id: string,
@@ -79,7 +79,8 @@ function checkReceipts(
 ): void {
   for (const { key, receipt } of receipts) {
     const effect = books.ledger.get(key)
-    if (effect?.receipt !== receipt) fail(`${id} holds '${receipt}' for ${key}, the world ${effect?.receipt}`)
+    if (effect?.receipt !== receipt)
+      fail(`${id} holds '${receipt}' for ${key}, the outside world ${effect?.receipt}`)
     if (used.has(key)) fail(`${id} holds the receipt of ${key}, which another has too`)
     used.add(key)
   }

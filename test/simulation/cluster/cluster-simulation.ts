@@ -17,13 +17,13 @@ import { definitionsFor } from '../definitions.js'
 import { attemptName, DurableModel } from '../durable-model.js'
 import { Maintenance } from '../maintenance.js'
 import { Operator } from '../operator.js'
+import { EffectLedger, Outside } from '../outside.js'
 import { QueueLoad } from '../queue-load.js'
 import { Random } from '../random.js'
 import { RunRecord } from '../run-record.js'
 import { Scheduler } from '../scheduler.js'
 import type { SimulationOptions, SimulationResult } from '../simulation.js'
 import { Watch } from '../watch.js'
-import { EffectLedger, World } from '../world.js'
 import { type ClusterPlan, clusterPlanFor } from './cluster-plan.js'
 import { Deploy } from './deploy.js'
 import { Members } from './members.js'
@@ -65,7 +65,7 @@ class ClusterSimulation {
     const { count, trace, fail } = record
     const each = <Item>(make: () => Item) => Array.from({ length: plan.shards }, make)
     this.#truths = each(() => new DurableModel({ fail, timerFired: () => {} }))
-    const world = new World({
+    const outside = new Outside({
       scheduler,
       random: stream('nobody'),
       kill() {},
@@ -75,7 +75,7 @@ class ClusterSimulation {
       trace,
       fail,
     })
-    const definitions = definitionsFor(world, plan.snapshotEvery)
+    const definitions = definitionsFor(outside, plan.snapshotEvery)
     this.#watches = this.#truths.map(durableModel => new Watch({ durableModel, definitions, trace, fail }))
     this.#streams = new SharedStreams(plan.shards, (shard, commit) => {
       this.#truths[shard]!.add(commit)
@@ -85,7 +85,7 @@ class ClusterSimulation {
     this.#members = new Members({
       scheduler,
       random: stream('faults'),
-      worldly: stream('world'),
+      outsideRandom: stream('world'),
       plan,
       books: this.#books,
       streams: this.#streams,

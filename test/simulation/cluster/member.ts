@@ -25,12 +25,12 @@ import { MemberShard } from '../../../runtime/member/shards/member-shard.js'
 import { definitionsFor } from '../definitions.js'
 import { MAILING_QUEUES } from '../machines/mailing.js'
 import { RELEASES, type Release } from '../machines/parcel.js'
+import { type EffectLedger, Outside } from '../outside.js'
 import { unreliably } from '../queue-load.js'
 import type { Random } from '../random.js'
 import { formatFields } from '../run-record.js'
 import { type Owner, ProcessClock, type Scheduler } from '../scheduler.js'
 import { withOverrides } from '../with-overrides.js'
-import { type EffectLedger, World } from '../world.js'
 import type { ClusterPlan } from './cluster-plan.js'
 import type { Copy } from './copy.js'
 import { logEndOf, type MemberStreamsDeps, memberStreams } from './member-streams.js'
@@ -43,7 +43,7 @@ export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member'
   readonly table: Table
   readonly books: EffectLedger
   /** The random stream of the outside world. */
-  readonly worldly: Random
+  readonly outsideRandom: Random
   readonly offsetMs: number
   readonly release: Release
   readonly lostTails: Pick<LostTails, 'get' | 'note' | 'forget'>
@@ -90,24 +90,24 @@ export class Member implements Owner {
   #minted = 0
 
   constructor(slot: number, life: string, deps: MemberDeps) {
-    const { scheduler, random, worldly, plan, books, table, offsetMs } = deps
+    const { scheduler, random, outsideRandom, plan, books, table, offsetMs } = deps
     this.#deps = deps
     this.slot = slot
     this.name = `m${slot}`
     this.life = life
     this.#clock = new ProcessClock(scheduler, random, this, offsetMs)
     this.#commitScheduler = new CommitScheduler(this.#clock, plan.limits)
-    const world = new World(
+    const outside = new Outside(
       {
         ...deps,
-        random: worldly,
+        random: outsideRandom,
         kill: () => deps.die(this, 'of a command'),
         caller: () => (this.alive ? this : undefined),
       },
       books,
     )
     this.bindings = new Bindings([
-      ...Object.values(definitionsFor(world, plan.snapshotEvery)),
+      ...Object.values(definitionsFor(outside, plan.snapshotEvery)),
       ...(plan.deploys ? RELEASES[deps.release] : []),
     ])
     this.release = deps.release
@@ -160,7 +160,7 @@ export class Member implements Owner {
   }
 
   /** Tells it which code the live members have. */
-  hear(members: readonly Member[]): void {
+  setMembers(members: readonly Member[]): void {
     this.#announcements = members.map(({ bindings }) => {
       const current = bindings.defined.filter(one => one === bindings.current(one.type))
       return {

@@ -13,10 +13,10 @@ import type { AttemptRequest } from '../../../runtime/engine/step/attempt-comman
 import type { ShardService } from '../../../runtime/shard/shard-service.js'
 import type { Release } from '../machines/parcel.js'
 import type { Operated } from '../operator.js'
+import type { EffectLedger } from '../outside.js'
 import type { Random } from '../random.js'
 import type { Sabotage } from '../sabotage.js'
 import type { Owner, Scheduler } from '../scheduler.js'
-import type { EffectLedger } from '../world.js'
 import type { ClusterPlan } from './cluster-plan.js'
 import { Disks } from './disks.js'
 import { Member } from './member.js'
@@ -28,7 +28,7 @@ export interface MembersDeps {
   readonly scheduler: Scheduler
   readonly random: Random
   /** The random stream of the outside world. */
-  readonly worldly: Random
+  readonly outsideRandom: Random
   readonly plan: ClusterPlan
   readonly books: EffectLedger
   readonly streams: SharedStreams
@@ -154,7 +154,7 @@ export class Members {
   }
 
   #start(slot: number): void {
-    const { scheduler, random, worldly, plan, books, streams, count, trace, fail, began, sabotage } =
+    const { scheduler, random, outsideRandom, plan, books, streams, count, trace, fail, began, sabotage } =
       this.#deps
     this.#disks.mount(slot)
     const changes = new Map<number, (commit: Commit) => Commit>()
@@ -162,7 +162,7 @@ export class Members {
     const member = new Member(slot, `life-${++this.#lives}`, {
       scheduler,
       random,
-      worldly,
+      outsideRandom,
       plan,
       table: this.#table,
       books,
@@ -209,7 +209,7 @@ export class Members {
   }
 
   #announce(): void {
-    for (const member of this.all) member.hear(this.all)
+    for (const member of this.all) member.setMembers(this.all)
   }
 
   #appendFault({ pending }: Commit): AppendFault {

@@ -107,7 +107,7 @@ export class StreamClients {
       stopWaiting()
       this.#copies.set(one, this.#unheard(one) - 1)
       // A stream orders the commands of all clients, so they count as one process.
-      this.#hear(one, answer, { sentStep, process: this })
+      this.#onReply(one, answer, { sentStep, process: this })
     }
     streams.publish(`${id}#${++this.#tries}`, { command, reply })
   }
@@ -132,7 +132,7 @@ export class StreamClients {
     })
   }
 
-  #hear(one: Submission, reply: Reply, asked: Pick<ClientReply, 'sentStep' | 'process'>): void {
+  #onReply(one: Submission, reply: Reply, asked: Pick<ClientReply, 'sentStep' | 'process'>): void {
     const { scheduler, random, trace, fail } = this.#deps
     const { id } = one.order
     if (reply.ok) {

@@ -1,7 +1,7 @@
 /** A counter that records and publishes each addition in order. Its first message creates it. */
 import { assign, emit, setup } from 'xstate'
 import { defineActor } from '../../../runtime/index.js'
-import type { World } from '../world.js'
+import type { Outside } from '../outside.js'
 
 export interface CounterContext {
   key: string
@@ -18,7 +18,7 @@ export type CounterEvent =
   | { type: 'KILL' }
   | { type: 'NOTHING' }
 
-export function counterDefinition(world: World, snapshotEvery: number) {
+export function counterDefinition(outside: Outside, snapshotEvery: number) {
   const machine = setup({
     types: {
       input: {} as { key: string },
@@ -27,7 +27,7 @@ export function counterDefinition(world: World, snapshotEvery: number) {
       emitted: {} as { type: 'COUNTED'; id: string; total: number },
     },
     actions: {
-      act: (_, params: { about: string }) => world.act(params.about),
+      act: (_, params: { about: string }) => outside.act(params.about),
     },
   }).createMachine({
     id: 'counter',
@@ -47,7 +47,7 @@ export function counterDefinition(world: World, snapshotEvery: number) {
       KILL: {
         actions: assign({
           seen: () => {
-            world.kill()
+            outside.kill()
             return 'killed'
           },
         }),

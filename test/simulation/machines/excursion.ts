@@ -1,6 +1,6 @@
 /** A workflow that a tour starts as a linked actor: it charges, sleeps, and records that it is over. */
 import { activity, workflow } from '../../../runtime/index.js'
-import type { World } from '../world.js'
+import type { Outside } from '../outside.js'
 import type { ChargeInput, Receipt } from './job.js'
 
 export interface ExcursionInput {
@@ -14,8 +14,8 @@ export interface ExcursionContext {
   isOver: boolean
 }
 
-export function excursionDefinition(world: World, snapshotEvery: number) {
-  const charge = activity<Receipt, ChargeInput>(call => world.charge(call), {
+export function excursionDefinition(outside: Outside, snapshotEvery: number) {
+  const charge = activity<Receipt, ChargeInput>(call => outside.charge(call), {
     retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
     attemptMs: 2_000,
   })

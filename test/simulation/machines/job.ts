@@ -4,7 +4,7 @@
  */
 import { assign, setup } from 'xstate'
 import { activity, defineActor, each } from '../../../runtime/index.js'
-import type { World } from '../world.js'
+import type { Outside } from '../outside.js'
 
 export interface JobInput {
   id: string
@@ -32,12 +32,12 @@ export interface ChargeInput {
   amount: number
 }
 
-function parts(world: World) {
+function parts(outside: Outside) {
   const charge = (attempts: number) =>
     activity<Receipt, ChargeInput>(
       call => {
         call.heartbeat(call.idempotencyKey)
-        return world.charge(call)
+        return outside.charge(call)
       },
       {
         retry: { attempts, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
@@ -55,7 +55,7 @@ function parts(world: World) {
     actors: {
       chargeEach: each(charge(1_000), { concurrency: 2 }),
       fragile: charge(2),
-      print: activity<string, string>(call => world.print(call), {
+      print: activity<string, string>(call => outside.print(call), {
         once: true,
         attemptMs: 2_000,
       }),
@@ -68,8 +68,8 @@ function parts(world: World) {
   })
 }
 
-export function jobDefinition(world: World, snapshotEvery: number) {
-  const machine = parts(world).createMachine({
+export function jobDefinition(outside: Outside, snapshotEvery: number) {
+  const machine = parts(outside).createMachine({
     id: 'job',
     context: ({ input }) => ({ ...input, receipts: [], failures: 0, page: '', redone: 0 }),
     initial: 'fan',

@@ -1,7 +1,7 @@
 /** A workflow with queued activities: for workers only, for workers or the runtime, and under limits without a queue. */
 import type { QueueSettings } from '../../../actors/contract/queues.js'
 import { activity, each, workflow } from '../../../runtime/index.js'
-import type { World } from '../world.js'
+import type { Outside } from '../outside.js'
 import type { Receipt } from './job.js'
 
 export interface MailingContext {
@@ -21,22 +21,22 @@ export const MAILING_QUEUES: QueueSettings = {
   post: { elsewhere: true, concurrency: MAILING_LIMITS[0].concurrency, perSecond: 20 },
 }
 
-export function mailingActivities(world: World) {
+export function mailingActivities(outside: Outside) {
   const retried = {
     retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
     attemptMs: 2_000,
   }
   const limited = { ...retried, concurrency: MAILING_LIMITS[1].concurrency, limitKey: 'scales' }
   return {
-    post: activity<Receipt, number>(call => world.charge(call), { ...retried, queue: 'post' }),
-    stamp: activity<string, number>(call => world.print(call), {
+    post: activity<Receipt, number>(call => outside.charge(call), { ...retried, queue: 'post' }),
+    stamp: activity<string, number>(call => outside.print(call), {
       once: true,
       attemptMs: 2_000,
       queue: 'post',
     }),
-    sort: activity<Receipt, number>(call => world.charge(call), { ...limited, queue: 'sort' }),
-    weigh: activity<Receipt, number>(call => world.charge(call), limited),
-    fold: activity<Receipt, number>(call => world.charge(call), {
+    sort: activity<Receipt, number>(call => outside.charge(call), { ...limited, queue: 'sort' }),
+    weigh: activity<Receipt, number>(call => outside.charge(call), limited),
+    fold: activity<Receipt, number>(call => outside.charge(call), {
       ...retried,
       concurrency: 1,
       limitKey: foldKey,
@@ -45,8 +45,8 @@ export function mailingActivities(world: World) {
   }
 }
 
-export function mailingDefinition(world: World, snapshotEvery: number) {
-  const activities = mailingActivities(world)
+export function mailingDefinition(outside: Outside, snapshotEvery: number) {
+  const activities = mailingActivities(outside)
   return workflow({
     type: 'mailing',
     version: '1',

@@ -3,7 +3,7 @@
  * and linked actors that it waits for or cancels.
  */
 import { activity, starts, workflow } from '../../../runtime/index.js'
-import type { World } from '../world.js'
+import type { Outside } from '../outside.js'
 import type { excursionDefinition } from './excursion.js'
 import type { ChargeInput, Receipt } from './job.js'
 
@@ -26,13 +26,13 @@ export type TourEvent = { type: 'HELLO'; id: string }
 const CANCEL = ['wait', 'request', 'abandon'] as const
 
 export function tourDefinition(
-  world: World,
+  outside: Outside,
   excursion: ReturnType<typeof excursionDefinition>,
   snapshotEvery: number,
   impureBody: boolean,
 ) {
   const begun = new Set<string>()
-  const charge = activity<Receipt, ChargeInput>(call => world.charge(call), {
+  const charge = activity<Receipt, ChargeInput>(call => outside.charge(call), {
     retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
     attemptMs: 2_000,
   })

@@ -4,7 +4,7 @@
  */
 import { sendTo, setup } from 'xstate'
 import { activity, asks, defineActor, ref } from '../../../runtime/index.js'
-import type { World } from '../world.js'
+import type { Outside } from '../outside.js'
 import type { AccountEvent, accountDefinition } from './account.js'
 import type { CounterEvent } from './counter.js'
 
@@ -17,7 +17,7 @@ export interface TransferInput {
 
 const ASK_MS = 5_000
 
-function parts(world: World, account: ReturnType<typeof accountDefinition>) {
+function parts(outside: Outside, account: ReturnType<typeof accountDefinition>) {
   return setup({
     types: {
       input: {} as TransferInput,
@@ -26,7 +26,7 @@ function parts(world: World, account: ReturnType<typeof accountDefinition>) {
     },
     actors: {
       ask: asks(account, 'last', { timeoutMs: ASK_MS }),
-      fee: activity<unknown, TransferInput>(call => world.charge(call), {
+      fee: activity<unknown, TransferInput>(call => outside.charge(call), {
         retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
         attemptMs: 2_000,
       }),
@@ -46,8 +46,8 @@ function parts(world: World, account: ReturnType<typeof accountDefinition>) {
   })
 }
 
-export function transferDefinition(world: World, account: ReturnType<typeof accountDefinition>) {
-  const machine = parts(world, account).createMachine({
+export function transferDefinition(outside: Outside, account: ReturnType<typeof accountDefinition>) {
+  const machine = parts(outside, account).createMachine({
     id: 'transfer',
     context: ({ input }) => input,
     initial: 'debiting',

@@ -46,8 +46,8 @@ async function stateOf(pid: number): Promise<string> {
     const text = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '')
     return text === '' ? 'gone' : text.slice(text.lastIndexOf(')') + 2)
   }
-  const said = await promisify(execFile)('ps', ['-o', 'state=', '-p', String(pid)]).catch(() => undefined)
-  return said?.stdout.trim() || 'gone'
+  const printed = await promisify(execFile)('ps', ['-o', 'state=', '-p', String(pid)]).catch(() => undefined)
+  return printed?.stdout.trim() || 'gone'
 }
 
 function isGone(state: string): boolean {

@@ -9,13 +9,13 @@ const PROGRAM = new URL('./till-program.js', import.meta.url)
 export class TillMember {
   readonly id: string
   /** All lines it has printed so far. */
-  readonly said: TillOutput[] = []
+  readonly logged: TillOutput[] = []
   readonly #child: ChildProgram
 
   private constructor(program: TillProgram) {
     this.id = program.cluster.member
     this.#child = new ChildProgram(PROGRAM, [JSON.stringify(program)])
-    this.#child.output.on('line', line => this.said.push(JSON.parse(line) as TillOutput))
+    this.#child.output.on('line', line => this.logged.push(JSON.parse(line) as TillOutput))
   }
 
   /** Resolves once the member has joined. */
@@ -32,12 +32,12 @@ export class TillMember {
 
   /** The shards that it last reported as owned. */
   get owned(): readonly number[] {
-    return this.said.findLast(one => one.owned !== undefined)?.owned ?? []
+    return this.logged.findLast(one => one.owned !== undefined)?.owned ?? []
   }
 
   /** The shards that failed on this member, with their errors. */
   get losses(): { readonly shard: number; readonly name: string; readonly message: string }[] {
-    return this.said.flatMap(({ message, facts }) =>
+    return this.logged.flatMap(({ message, facts }) =>
       message === 'a shard failed on this member and will be tried again' && facts?.error !== undefined
         ? [{ shard: facts.shard ?? -1, name: facts.error.name, message: facts.error.message }]
         : [],

@@ -35,7 +35,7 @@ export interface TillOutput {
 }
 
 const { directory, cluster } = JSON.parse(process.argv[2] ?? '{}') as TillProgram
-const say = (said: TillOutput) => writeSync(1, `${JSON.stringify(said)}\n`)
+const say = (logged: TillOutput) => writeSync(1, `${JSON.stringify(logged)}\n`)
 
 /** After SIGUSR2 it assumes that it still owns its shards and defers membership changes, until the log fences it. */
 const trust = { isBlind: false, unheard: [] as (() => void)[] }

@@ -24,8 +24,8 @@ export function code(text: string): string {
 
 /** An item of a list: a term, and what there is to say about it. */
 export function item(term: string, ...texts: (string | undefined)[]): string {
-  const said = texts.map(sentence).filter(text => text !== '')
-  return said.length === 0 ? `- ${term}` : `- ${term}: ${said.join(' ')}`
+  const sentences = texts.map(sentence).filter(text => text !== '')
+  return sentences.length === 0 ? `- ${term}` : `- ${term}: ${sentences.join(' ')}`
 }
 
 export function table(head: readonly string[], rows: readonly (readonly unknown[])[]): string {

@@ -7,15 +7,15 @@
 import { join } from 'node:path'
 import { createRuntime } from 'perdure'
 import { orderV1, riskProfileActor } from '../../actors/order-actors.js'
-import { openOrderWorld } from '../order-world.js'
+import { openExternalServices } from '../external-services.js'
 import { reviewAnswer, reviewAnswerId } from '../reviewer.js'
 import { type MemberProgram, READY } from './member-fleet.js'
 
 const minuteMs = 60_000
 
 const { directory, gatewayPort, answerMsMax, cluster } = JSON.parse(process.argv[2] ?? '{}') as MemberProgram
-const world = openOrderWorld({ directory, gatewayPort, answerMsMax, onCircuit: () => {}, review })
-const orders = orderV1(world.services)
+const external = openExternalServices({ directory, gatewayPort, answerMsMax, onCircuit: () => {}, review })
+const orders = orderV1(external.services)
 const runtime = await createRuntime({
   actors: [orders, riskProfileActor],
   path: join(directory, 'journal'),

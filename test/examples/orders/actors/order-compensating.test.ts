@@ -10,7 +10,7 @@ const byHand: OrderEvent = { type: 'SETTLED_BY_HAND', by: 'bob', note: 'transfer
 async function unresolved(...deeds: ('refund' | 'cancelBooking')[]): Promise<OrderLife> {
   const life = new OrderLife()
   for (const deed of deeds) life.fail(deed)
-  return life.hear(purchased(), approved, cancel)
+  return life.send(purchased(), approved, cancel)
 }
 
 describe('a failed compensation', () => {
@@ -25,8 +25,8 @@ describe('a failed compensation', () => {
   it('is retried when the operator asks, newest first, without repeating the others', async () => {
     const life = await unresolved('refund', 'cancelBooking')
     const before = life.calls.length
-    life.mend()
-    await life.hear(retry)
+    life.recover()
+    await life.send(retry)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls.slice(before), ['cancelBooking o-1:book:m-1', 'refund o-1:charge:1'])
     assert.deepEqual([life.snapshot.output?.refunded, life.snapshot.output?.byHand], [100, []])
@@ -34,13 +34,13 @@ describe('a failed compensation', () => {
   })
 
   it('waits again when it fails again', async () => {
-    const life = await (await unresolved('refund')).hear(retry, retry)
+    const life = await (await unresolved('refund')).send(retry, retry)
     assert.equal(life.stage, 'compensating.unresolved')
     assert.equal(life.calls.filter(call => call.startsWith('refund')).length, 3)
   })
 
   it('that is settled by hand ends the order, and records the operator and the note', async () => {
-    const life = await (await unresolved('refund')).hear(byHand)
+    const life = await (await unresolved('refund')).send(byHand)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.snapshot.output?.byHand, ['refund o-1:charge:1'])
     const settled = life.entries.find(({ type }) => type === 'SETTLED_BY_HAND')
@@ -48,7 +48,7 @@ describe('a failed compensation', () => {
   })
 
   it('is required for RETRY_UNDO and SETTLED_BY_HAND to be accepted', async () => {
-    const life = await new OrderLife().hear(purchased(), approved)
+    const life = await new OrderLife().send(purchased(), approved)
     for (const word of [retry, byHand]) assert.equal(life.snapshot.can(word), false)
   })
 })
@@ -57,7 +57,7 @@ describe('while an order is being cancelled', () => {
   it('a cancellation has no transition', async () => {
     const life = new OrderLife()
     life.hold('refund')
-    await life.hear(purchased(), approved, cancel)
+    await life.send(purchased(), approved, cancel)
     assert.equal(life.stage, 'compensating.refunding')
     assert.equal(life.snapshot.can(cancel), false)
     await life.release('refund')
@@ -68,12 +68,12 @@ describe('while an order is being cancelled', () => {
     const life = new OrderLife()
     life.fail('charge')
     life.hold('refund')
-    await life.hear(purchased(), approved)
+    await life.send(purchased(), approved)
     assert.equal(life.snapshot.can(cancel), false)
   })
 
   it('carrier events are recorded for the operator', async () => {
-    const life = await (await unresolved('cancelBooking')).hear(handedOver, delivered)
+    const life = await (await unresolved('cancelBooking')).send(handedOver, delivered)
     assert.deepEqual(
       life.entries.filter(({ type }) => type === 'FACT_LATE').map(({ payload }) => payload.fact),
       ['HANDED_TO_CARRIER', 'DELIVERED'],

@@ -20,7 +20,7 @@ describe('a review by a person', () => {
   })
 
   it('that approves lets the order continue, and records who decided', async () => {
-    const life = await (await doubtful()).hear(approve, approved)
+    const life = await (await doubtful()).send(approve, approved)
     assert.equal(life.stage, 'awaitingCarrier')
     const decided = life.entries.filter(entry => entry.type === 'DECIDED')
     assert.deepEqual(
@@ -30,7 +30,7 @@ describe('a review by a person', () => {
   })
 
   it('that refuses rejects the order, with the given reason', async () => {
-    const life = await (await doubtful()).hear(refuse)
+    const life = await (await doubtful()).send(refuse)
     assert.equal(life.stage, 'rejected')
     const decided = life.entries.find(entry => entry.type === 'DECIDED')
     assert.deepEqual(
@@ -57,7 +57,7 @@ describe('a review by a person', () => {
 
   it('takes the first answer only', async () => {
     const life = await doubtful({ hold: 'askReviewer' })
-    await life.hear(approve)
+    await life.send(approve)
     assert.equal(life.snapshot.can(refuse), false)
     assert.equal(life.stage, 'reviewing.asking')
     await life.release('askReviewer')
@@ -67,18 +67,18 @@ describe('a review by a person', () => {
   it('still waits for an answer when the message to the reviewer failed', async () => {
     const life = await doubtful({ fail: 'askReviewer' })
     assert.equal(life.stage, 'reviewing.answering')
-    await life.hear(approve)
+    await life.send(approve)
     assert.equal(life.stage, 'awaitingPayment')
   })
 
   it('ends when the customer cancels', async () => {
-    const life = await (await doubtful()).hear(cancel)
+    const life = await (await doubtful()).send(cancel)
     assert.equal(life.stage, 'cancelled')
     assert.ok(!life.entryTypes.includes('DECIDED'))
   })
 
   it('accepts no answer when none was requested', async () => {
-    const life = await new OrderLife().hear(purchased())
+    const life = await new OrderLife().send(purchased())
     for (const answer of [approve, refuse]) assert.equal(life.snapshot.can(answer), false)
   })
 })

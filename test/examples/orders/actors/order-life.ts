@@ -87,7 +87,7 @@ export class OrderLife {
   }
 
   /** Sends the events in order, each after the order has settled from the previous one. */
-  async hear(...events: readonly OrderEvent[]): Promise<this> {
+  async send(...events: readonly OrderEvent[]): Promise<this> {
     for (const event of events) {
       this.#actor.send(event)
       await this.settled()
@@ -127,7 +127,7 @@ export class OrderLife {
     this.#failing.add(key === undefined ? deed : `${deed} ${key}`)
   }
 
-  mend(): void {
+  recover(): void {
     this.#failing.clear()
   }
 
@@ -163,7 +163,7 @@ export async function doubtful(
   const life = new OrderLife('o-1', new Map([['c-1', profile]]))
   if (trouble.hold !== undefined) life.hold(trouble.hold)
   if (trouble.fail !== undefined) life.fail(trouble.fail)
-  return life.hear(purchased({ amount: 900 }))
+  return life.send(purchased({ amount: 900 }))
 }
 
 function emptyProfile() {

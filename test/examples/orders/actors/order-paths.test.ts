@@ -8,16 +8,16 @@ import { orderMachine } from '../../../../examples/orders/actors/order.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { isFull, slowTest } from '../../../support/effort.js'
+import { PipelineFixture } from './pipeline-fixture.js'
 import { nameOf, type Path, pathsOf } from './pipeline-paths.js'
 import { drive, runPath } from './pipeline-run.js'
 import { transitionsOf } from './pipeline-transitions.js'
-import { PipelineWorld } from './pipeline-world.js'
 
 /** Unreachable transitions. There are none. */
 const impossible: readonly string[] = []
 
 describe('the order pipeline', () => {
-  const world = new PipelineWorld()
+  const fixture = new PipelineFixture()
   let single: readonly Path[]
   let split: readonly Path[]
 
@@ -44,7 +44,7 @@ describe('the order pipeline', () => {
     let commits = 0
     const paths = isFull ? [...single, ...split] : covering([...single, ...split])
     for (const path of paths) {
-      const ended = await runPath(path, world)
+      const ended = await runPath(path, fixture)
       commits += ended.commits
       assertSound(path, ended)
     }
@@ -55,19 +55,19 @@ describe('the order pipeline', () => {
     'follows the paths with at most one mishap on a journal on disk, crashing before every other move',
     async () => {
       await using runtime = await createTestRuntime({
-        actors: [world.definition],
+        actors: [fixture.definition],
         now: '2018-05-17T12:00:00Z',
       })
       const { engine, clock } = runtime as VirtualTimeRuntime
       const mishaps = single.filter(path => path.moves.filter(move => move.isMishap).length <= 1)
       const paths = isFull ? mishaps : covering(mishaps)
       for (const [nth, path] of paths.entries())
-        await drive(path, `o-${nth}`, world, {
+        await drive(path, `o-${nth}`, fixture, {
           engine,
           clock,
           beforeMove: async move => {
             if (move % 2 === nth % 2) return
-            world.forget()
+            fixture.forget()
             await runtime.crash()
           },
         })

@@ -6,7 +6,7 @@ const payments = { voucher: 30, debit_card: 20, credit_card: 50 }
 
 describe('a payment split over several instruments', () => {
   it('is charged in order, each under its own key, and added up', async () => {
-    const life = await new OrderLife().hear(purchased({ payments }), approved, handedOver, delivered)
+    const life = await new OrderLife().send(purchased({ payments }), approved, handedOver, delivered)
     assert.deepEqual(life.calls.slice(0, 3), [
       'charge o-1:charge:1',
       'charge o-1:charge:2',
@@ -24,7 +24,7 @@ describe('a payment split over several instruments', () => {
   it('with one declined instrument is refunded, newest charge first', async () => {
     const life = new OrderLife()
     life.fail('charge', 'o-1:charge:3')
-    await life.hear(purchased({ payments }), approved)
+    await life.send(purchased({ payments }), approved)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls.slice(3), [
       'refund o-1:charge:3',
@@ -38,13 +38,13 @@ describe('a payment split over several instruments', () => {
   it('that is cancelled midway charges no further instruments', async () => {
     const life = new OrderLife()
     life.hold('charge')
-    await life.hear(purchased({ payments }), approved, cancel)
+    await life.send(purchased({ payments }), approved, cancel)
     await life.release('charge')
     assert.deepEqual(life.calls, ['charge o-1:charge:1', 'refund o-1:charge:1'])
   })
 
   it('skips instruments with amount 0, so that a free order is not charged', async () => {
-    const life = await new OrderLife().hear(purchased({ payments: { voucher: 0 } }), approved)
+    const life = await new OrderLife().send(purchased({ payments: { voucher: 0 } }), approved)
     assert.equal(life.stage, 'awaitingCarrier')
     assert.ok(life.calls.every(call => !call.startsWith('charge')))
   })

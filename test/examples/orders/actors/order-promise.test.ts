@@ -3,20 +3,20 @@ import { describe, it } from 'node:test'
 import type { OrderEntry } from '../../../../examples/orders/actors/order-events.js'
 import { createTestRuntime, type TestRuntime } from '../../../../runtime/testing/index.js'
 import { approved, dayMs, delivered, handedOver, noon, purchased } from './order-life.js'
-import { PipelineWorld } from './pipeline-world.js'
+import { PipelineFixture } from './pipeline-fixture.js'
 
 const promised = noon + 10 * dayMs
 const deadline = { type: 'ESTIMATED_DELIVERY_DEADLINE', at: promised } as const
 
 /** An order bought at noon, promised for ten days later, in a runtime of its own. */
 async function withOrder(run: (order: Bought, runtime: TestRuntime) => Promise<void>): Promise<void> {
-  const world = new PipelineWorld()
-  world.answerAll()
+  const fixture = new PipelineFixture()
+  fixture.answerAll()
   await using runtime = await createTestRuntime({
-    actors: [world.definition],
+    actors: [fixture.definition],
     now: new Date(noon).toISOString(),
   })
-  const handle = runtime.actor(world.definition, 'o-1')
+  const handle = runtime.actor(fixture.definition, 'o-1')
   const overdue: OrderEntry[] = []
   handle.on('OVERDUE', entry => overdue.push(entry))
   for (const event of [purchased({ estimated: promised }), approved]) await handle.send(event)
@@ -28,7 +28,7 @@ interface Bought {
   readonly handle: ReturnType<typeof handleOf>
   readonly overdue: readonly OrderEntry[]
 }
-const handleOf = (runtime: TestRuntime, world: PipelineWorld) => runtime.actor(world.definition, 'o-1')
+const handleOf = (runtime: TestRuntime, fixture: PipelineFixture) => runtime.actor(fixture.definition, 'o-1')
 
 describe('the promised delivery date', () => {
   it('makes the order overdue once, to the millisecond, also after a crash', () =>

@@ -10,35 +10,35 @@ const arrived = (shipment: string): OrderEvent => ({ type: 'DELIVERED', at: noon
 
 describe('an order of several sellers', () => {
   it('books a shipment for each, and is delivered when all are', async () => {
-    const life = await new OrderLife().hear(bought, approved)
+    const life = await new OrderLife().send(bought, approved)
     assert.deepEqual(life.calls.slice(-3), ['book o-1:book:m-1', 'book o-1:book:m-2', 'book o-1:book:m-3'])
-    await life.hear(shipped('m-2'))
+    await life.send(shipped('m-2'))
     assert.equal(life.stage, 'partlyShipped')
-    await life.hear(arrived('m-2'), shipped('m-1'), shipped('m-3'))
+    await life.send(arrived('m-2'), shipped('m-1'), shipped('m-3'))
     assert.equal(life.stage, 'inTransit')
-    await life.hear(arrived('m-3'))
+    await life.send(arrived('m-3'))
     assert.equal(life.stage, 'inTransit')
-    await life.hear(arrived('m-1'))
+    await life.send(arrived('m-1'))
     assert.equal(life.stage, 'delivered')
     assert.equal(life.entryTypes.filter(type => type === 'SHIPMENT_HANDED_OVER').length, 3)
     assert.equal(life.entryTypes.filter(type => type === 'SHIPMENT_DELIVERED').length, 3)
   })
 
   it('applies an event without a shipment to all its shipments', async () => {
-    const life = await new OrderLife().hear(bought, approved, shipped('m-1'), handedOver)
+    const life = await new OrderLife().send(bought, approved, shipped('m-1'), handedOver)
     assert.equal(life.stage, 'inTransit')
     assert.equal(life.snapshot.can(shipped('m-2')), false)
   })
 
   it('has no transition for a shipment that is unknown or already handed over', async () => {
-    const life = await new OrderLife().hear(bought, approved, shipped('m-1'))
+    const life = await new OrderLife().send(bought, approved, shipped('m-1'))
     for (const told of [shipped('m-1'), shipped('m-9')]) assert.equal(life.snapshot.can(told), false)
   })
 
   it('cancels all bookings and refunds when one booking fails', async () => {
     const life = new OrderLife()
     life.fail('book', 'o-1:book:m-3')
-    await life.hear(bought, approved)
+    await life.send(bought, approved)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls.slice(-6), [
       'cancelBooking o-1:book:m-3',
@@ -52,7 +52,7 @@ describe('an order of several sellers', () => {
   })
 
   it('that is cancelled when partly shipped cancels the rest and refunds the undelivered part', async () => {
-    const life = await new OrderLife().hear(
+    const life = await new OrderLife().send(
       bought,
       approved,
       ...[shipped('m-1'), shipped('m-2'), arrived('m-1'), cancel],

@@ -18,7 +18,7 @@ import {
 
 describe('an order', () => {
   it('runs from purchase to delivery, and publishes every decision', async () => {
-    const life = await new OrderLife().hear(purchased(), approved, handedOver, delivered)
+    const life = await new OrderLife().send(purchased(), approved, handedOver, delivered)
     assert.equal(life.snapshot.status, 'done')
     assert.deepEqual(life.snapshot.output, {
       outcome: 'delivered',
@@ -58,45 +58,45 @@ describe('an order', () => {
   })
 
   it('charges nothing before the payment is approved', async () => {
-    const life = await new OrderLife().hear(purchased())
+    const life = await new OrderLife().send(purchased())
     assert.equal(life.stage, 'awaitingPayment')
     assert.deepEqual(life.calls, [])
   })
 
   it('that is unpaid for a week emits PAYMENT_OVERDUE once, and stays open', async () => {
-    const life = await new OrderLife().hear(purchased())
+    const life = await new OrderLife().send(purchased())
     await life.pass(7 * dayMs - 1)
     assert.ok(!life.entryTypes.includes('PAYMENT_OVERDUE'))
     await life.pass(1)
     await life.pass(7 * dayMs)
     assert.equal(life.entryTypes.filter(type => type === 'PAYMENT_OVERDUE').length, 1)
-    await life.hear(approved)
+    await life.send(approved)
     assert.equal(life.stage, 'awaitingCarrier')
   })
 
   it('that is paid in time never emits PAYMENT_OVERDUE', async () => {
-    const life = await new OrderLife().hear(purchased(), approved)
+    const life = await new OrderLife().send(purchased(), approved)
     await life.pass(30 * dayMs)
     assert.ok(!life.entryTypes.includes('PAYMENT_OVERDUE'))
   })
 
   it('is overdue after its deadline and can still be handed over and delivered', async () => {
-    const life = await new OrderLife().hear(purchased(), approved, deadline)
+    const life = await new OrderLife().send(purchased(), approved, deadline)
     assert.equal(life.stage, 'awaitingCarrier')
     assert.ok(life.snapshot.hasTag('overdue'))
-    await life.hear(handedOver)
+    await life.send(handedOver)
     assert.equal(life.stage, 'inTransit')
     assert.ok(life.snapshot.hasTag('overdue'))
-    await life.hear(delivered)
+    await life.send(delivered)
     assert.deepEqual([life.snapshot.output?.outcome, life.snapshot.output?.overdue], ['delivered', true])
   })
 
   it('may begin with its handover, and applies early facts once their stage is reached', async () => {
-    const life = await new OrderLife().hear(handedOver)
+    const life = await new OrderLife().send(handedOver)
     assert.equal(life.stage, 'awaitingPurchase')
-    await life.hear(purchased())
+    await life.send(purchased())
     assert.equal(life.stage, 'awaitingPayment')
-    await life.hear(approved)
+    await life.send(approved)
     assert.equal(life.stage, 'inTransit')
     assert.equal(life.calls.length, 3)
     assert.deepEqual(life.entries[0]?.payload, { fact: 'HANDED_TO_CARRIER' })
@@ -106,7 +106,7 @@ describe('an order', () => {
     const facts = [purchased(), approved, handedOver, delivered]
     await fc.assert(
       fc.asyncProperty(fc.shuffledSubarray(facts, { minLength: 4 }), async order => {
-        const life = await new OrderLife().hear(...order)
+        const life = await new OrderLife().send(...order)
         assert.equal(life.stage, 'delivered')
         assert.deepEqual(life.calls, ['charge o-1:charge:1', 'notify o-1:confirm', 'book o-1:book:m-1'])
       }),
@@ -118,7 +118,7 @@ describe('an order', () => {
     const facts = [purchased(), approved, handedOver, delivered, deadline]
     await fc.assert(
       fc.asyncProperty(fc.shuffledSubarray(facts), async order => {
-        const life = await new OrderLife().hear(...order)
+        const life = await new OrderLife().send(...order)
         assert.equal(life.stage, expectedStage(order))
       }),
       { numRuns: runs(200) },
@@ -126,10 +126,10 @@ describe('an order', () => {
   })
 
   it('accepts a fact once: the second time it has no transition', async () => {
-    const life = await new OrderLife().hear(purchased(), approved)
+    const life = await new OrderLife().send(purchased(), approved)
     assert.equal(life.snapshot.can(approved), false)
     assert.equal(life.snapshot.can(purchased({ amount: 5 })), false)
-    await life.hear(approved)
+    await life.send(approved)
     assert.equal(life.calls.filter(call => call.startsWith('charge')).length, 1)
   })
 
@@ -139,7 +139,7 @@ describe('an order', () => {
     for (let nth = 1; nth <= 6; nth++) {
       const at = noon + nth * 60_000
       const life = new OrderLife(`o-${nth}`, profiles)
-      await life.hear(purchased({ at, amount: 900 }), { type: 'PAYMENT_APPROVED', at: at + 1 })
+      await life.send(purchased({ at, amount: 900 }), { type: 'PAYMENT_APPROVED', at: at + 1 })
       decisions.push(life.stage)
       if (life.stage === 'rejected') assert.deepEqual(life.calls, [])
       if (nth === 3) assert.deepEqual(life.calls, ['askReviewer o-3:review'])
@@ -155,27 +155,27 @@ describe('an order', () => {
   })
 
   it('has no transition for events after its end', async () => {
-    const life = await new OrderLife().hear(purchased(), approved, handedOver, delivered)
+    const life = await new OrderLife().send(purchased(), approved, handedOver, delivered)
     for (const late of [deadline, cancel]) assert.equal(life.snapshot.can(late), false)
   })
 })
 
 describe('a cancellation', () => {
   it('before the purchase ends the order without calling a service', async () => {
-    const life = await new OrderLife().hear(cancel)
+    const life = await new OrderLife().send(cancel)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls, [])
   })
 
   it('before the payment undoes nothing', async () => {
-    const life = await new OrderLife().hear(purchased(), cancel)
+    const life = await new OrderLife().send(purchased(), cancel)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls, [])
     assert.equal(life.snapshot.output?.reason, 'changed my mind')
   })
 
   it('when awaiting the carrier undoes everything, newest first', async () => {
-    const life = await new OrderLife().hear(purchased(), approved, cancel)
+    const life = await new OrderLife().send(purchased(), approved, cancel)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls.slice(3), [
       'cancelBooking o-1:book:m-1',
@@ -189,7 +189,7 @@ describe('a cancellation', () => {
   })
 
   it('in transit refunds, and keeps the booking that the carrier already has', async () => {
-    const life = await new OrderLife().hear(purchased(), approved, handedOver, cancel)
+    const life = await new OrderLife().send(purchased(), approved, handedOver, cancel)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls.slice(3), ['notify o-1:retract', 'refund o-1:charge:1'])
   })
@@ -197,7 +197,7 @@ describe('a cancellation', () => {
   it('during the charge waits for it to settle, then refunds', async () => {
     const life = new OrderLife()
     life.hold('charge')
-    await life.hear(purchased(), approved, cancel)
+    await life.send(purchased(), approved, cancel)
     assert.equal(life.stage, 'charging.instrument')
     await life.release('charge')
     assert.equal(life.stage, 'cancelled')
@@ -209,7 +209,7 @@ describe('a cancellation', () => {
   it('during the booking waits for it to settle, then undoes it too', async () => {
     const life = new OrderLife()
     life.hold('book')
-    await life.hear(purchased(), approved, cancel)
+    await life.send(purchased(), approved, cancel)
     assert.equal(life.stage, 'booking')
     await life.release('book')
     assert.deepEqual(life.calls.slice(2), [
@@ -221,7 +221,7 @@ describe('a cancellation', () => {
   })
 
   it('after delivery has no transition', async () => {
-    const life = await new OrderLife().hear(purchased(), approved, handedOver, delivered, cancel)
+    const life = await new OrderLife().send(purchased(), approved, handedOver, delivered, cancel)
     assert.equal(life.stage, 'delivered')
     assert.equal(life.calls.length, 3)
   })
@@ -231,7 +231,7 @@ describe('an activity that fails permanently', () => {
   it('cancels the order and is itself compensated, since it may have taken effect', async () => {
     const life = new OrderLife()
     life.fail('charge')
-    await life.hear(purchased(), approved)
+    await life.send(purchased(), approved)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls, ['charge o-1:charge:1', 'refund o-1:charge:1'])
     assert.equal(life.snapshot.output?.reason, 'charge is out of order')
@@ -240,7 +240,7 @@ describe('an activity that fails permanently', () => {
   it('does not stop the order if it is the customer notification', async () => {
     const life = new OrderLife()
     life.fail('notify')
-    await life.hear(purchased(), approved, handedOver, delivered)
+    await life.send(purchased(), approved, handedOver, delivered)
     assert.equal(life.stage, 'delivered')
     assert.ok(life.entryTypes.includes('STEP_FAILED'))
   })
@@ -248,7 +248,7 @@ describe('an activity that fails permanently', () => {
   it('during compensation keeps the order open for an operator; the rest is still undone', async () => {
     const life = new OrderLife()
     life.fail('cancelBooking')
-    await life.hear(purchased(), approved, cancel)
+    await life.send(purchased(), approved, cancel)
     assert.equal(life.stage, 'compensating.unresolved')
     assert.ok(life.snapshot.hasTag('unresolved'))
     assert.equal(life.calls.at(-1), 'refund o-1:charge:1')
@@ -268,6 +268,6 @@ function expectedStage(facts: readonly OrderEvent[]): string {
 }
 
 it('an order tracks its deadline independently of its stage', async () => {
-  const life = await new OrderLife().hear({ type: 'ESTIMATED_DELIVERY_DEADLINE', at: noon - dayMs })
+  const life = await new OrderLife().send({ type: 'ESTIMATED_DELIVERY_DEADLINE', at: noon - dayMs })
   assert.deepEqual(life.snapshot.value, { open: { stage: 'awaitingPurchase', schedule: 'overdue' } })
 })

@@ -36,7 +36,7 @@ const verdict = (decision: 'accept' | 'review' | 'reject') => ({
   turns: 1,
 })
 
-/** The output of each invocation on the happy path. `PipelineWorld` gives the same to a runtime. */
+/** The output of each invocation on the happy path. `PipelineFixture` gives the same to a runtime. */
 const invocations = {
   askRiskProfile: () => ({
     ...{ ordersHour: 0, ordersDay: 0, ordersMonth: 0 },

@@ -16,9 +16,9 @@ import { SystemClock } from '../../../../runtime/util/system-clock.js'
 import { withOverrides } from '../../../simulation/with-overrides.js'
 import { MemoryJournal } from '../../../support/memory-journal.js'
 import { noon } from './order-life.js'
+import type { PipelineFixture } from './pipeline-fixture.js'
 import { type Move, purchaseBy } from './pipeline-moves.js'
 import { lookOf, type Path } from './pipeline-paths.js'
-import type { PipelineWorld } from './pipeline-world.js'
 
 /** The commit at which the process crashes, counted from 1, and whether that commit is written first. */
 export interface Death {
@@ -48,24 +48,24 @@ const retryMs = 5_000
 const turnsMax = 2_000
 
 /** Runs one order along a path, in its own runtime with an in-memory journal. */
-export async function runPath(path: Path, world: PipelineWorld, death?: Death): Promise<Ended> {
-  const mortal = new Mortal(world, death)
+export async function runPath(path: Path, fixture: PipelineFixture, death?: Death): Promise<Ended> {
+  const mortal = new Mortal(fixture, death)
   try {
     const commitsBefore: number[] = []
     const { engine, clock } = mortal
     const beforeMove = async () => void commitsBefore.push(mortal.commits)
-    await drive(path, 'o-1', world, { engine, clock, beforeMove }, mortal)
+    await drive(path, 'o-1', fixture, { engine, clock, beforeMove }, mortal)
     const { output } = look(mortal.engine, addressOf('order', 'o-1'))!
     return {
       output: output as OrderOutput,
-      effects: [...world.effects].sort(),
+      effects: [...fixture.effects].sort(),
       commits: mortal.commits,
       commitsBefore,
       died: mortal.hasDied,
     }
   } finally {
-    world.forget()
-    world.effects.clear()
+    fixture.forget()
+    fixture.effects.clear()
     mortal.engine.shard.host.runner.abort('the test ends')
     await mortal.engine.stop()
   }
@@ -75,19 +75,19 @@ export async function runPath(path: Path, world: PipelineWorld, death?: Death): 
 export async function drive(
   path: Path,
   key: string,
-  world: PipelineWorld,
+  fixture: PipelineFixture,
   { engine, clock, beforeMove }: Driven,
   mortal?: Mortal,
 ): Promise<void> {
   const address = addressOf('order', key)
-  world.isSplit = path.kind === 'split'
+  fixture.isSplit = path.kind === 'split'
   const birth = clock.now()
   for (const [index, move] of path.moves.entries()) {
     await beforeMove?.(index)
     const until = clock.now() + (move.cause.kind === 'wait' ? move.cause.ms : 0)
-    await perform(move, `${key}:${index}`, address, birth, world, { engine, clock }, mortal)
+    await perform(move, `${key}:${index}`, address, birth, fixture, { engine, clock }, mortal)
     await reach(path, index, address, until, { engine, clock })
-    world.answered()
+    fixture.answered()
   }
 }
 
@@ -96,15 +96,15 @@ async function perform(
   commandId: string,
   target: Address,
   birth: number,
-  world: PipelineWorld,
+  fixture: PipelineFixture,
   { engine }: Driven,
   mortal: Mortal | undefined,
 ): Promise<void> {
-  if (cause.kind === 'answer') return world.answer(cause.deed, cause.answer)
+  if (cause.kind === 'answer') return fixture.answer(cause.deed, cause.answer)
   if (cause.kind === 'wait') return
   // The promised date is relative to the order's creation.
   const isPurchase = cause.event.type === 'PURCHASED'
-  const event = { ...(isPurchase ? purchaseBy(world.isSplit ? 'split' : 'single', birth) : cause.event) }
+  const event = { ...(isPurchase ? purchaseBy(fixture.isSplit ? 'split' : 'single', birth) : cause.event) }
   for (let tries = 0; tries < 3; tries++) {
     const lost = mortal === undefined || mortal.hasDied ? [] : [mortal.restarted]
     const sent = engine.service.submit({ kind: 'message', commandId, target, event }).then(
@@ -162,7 +162,7 @@ class Mortal implements Driven {
   readonly engine: EmbeddedRuntime
   readonly clock = new VirtualClock(noon, new SystemClock())
   readonly #journal = new MemoryJournal()
-  readonly #world: PipelineWorld
+  readonly #fixture: PipelineFixture
   readonly #death: Death | undefined
   commits = 0
   hasDied = false
@@ -170,14 +170,14 @@ class Mortal implements Driven {
   readonly restarted: Promise<'lost'>
   #begunAgain: () => void = () => {}
 
-  constructor(world: PipelineWorld, death: Death | undefined) {
-    this.#world = world
+  constructor(fixture: PipelineFixture, death: Death | undefined) {
+    this.#fixture = fixture
     this.#death = death
     this.restarted = new Promise(resolve => {
       this.#begunAgain = () => resolve('lost')
     })
     this.engine = new EmbeddedRuntime({
-      actors: [world.definition],
+      actors: [fixture.definition],
       clock: this.clock,
       limits,
       logger: { ...quietLogger(), warn() {} },
@@ -198,7 +198,7 @@ class Mortal implements Driven {
     if (!dies) return
     this.hasDied = true
     setImmediate(() => {
-      this.#world.forget()
+      this.#fixture.forget()
       this.engine.restart()
       this.#begunAgain()
     })

@@ -21,7 +21,7 @@ import { httpHandler } from '../../../../runtime/api/http/handler.js'
 import type { EmbeddedRuntime } from '../../../../runtime/embedded/embedded-runtime.js'
 import { connect, defineActor } from '../../../../runtime/index.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
-import { ask } from '../../../support/http-world.js'
+import { ask } from '../../../support/http-fixture.js'
 import { createRuntime } from '../../../support/runtime-here.js'
 
 type Fields = Readonly<Record<string, unknown>>

@@ -21,9 +21,9 @@ import {
   noon,
   purchased,
 } from '../../../examples/orders/actors/order-life.js'
-import { PipelineWorld } from '../../../examples/orders/actors/pipeline-world.js'
+import { PipelineFixture } from '../../../examples/orders/actors/pipeline-fixture.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import { engineWorld } from '../../../support/engine-world.js'
+import { engineFixture } from '../../../support/engine-fixture.js'
 import { remove } from '../../../support/journal-commits.js'
 import { createRuntime } from '../../../support/runtime-here.js'
 
@@ -52,25 +52,25 @@ async function trailOf(api: Api, address: string, limit?: number): Promise<Publi
 
 describe('the published events of an order', () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-published-'))
-  const world = new PipelineWorld()
+  const fixture = new PipelineFixture()
   const clock = new SystemClock()
   const heard = new Map<string, unknown[]>()
   const live = new Map<string, PublishedView[]>()
   let journal: SqliteJournal
 
-  const offline = (...definitions: PipelineWorld['definition'][]) => {
+  const offline = (...definitions: PipelineFixture['definition'][]) => {
     const bindings = definitions.length === 0 ? undefined : new Bindings(definitions)
     return offlineApi({ journal, path, clock, limits, perdure: '0', bindings })
   }
 
   before(async () => {
-    const runtime = await createRuntime({ actors: [world.definition], path })
-    world.answerAll()
+    const runtime = await createRuntime({ actors: [fixture.definition], path })
+    fixture.answerAll()
     for (const [key, events] of Object.entries(lives)) {
-      const order = runtime.actor(world.definition, key)
-      const said: unknown[] = []
-      heard.set(key, said)
-      for (const type of types) order.on(type, entry => said.push(entry))
+      const order = runtime.actor(fixture.definition, key)
+      const received: unknown[] = []
+      heard.set(key, received)
+      for (const type of types) order.on(type, entry => received.push(entry))
       for (const event of events) {
         await order.send(event)
         await order.waitFor(({ tags, status }) => status === 'done' || tags.has('waiting'))
@@ -102,7 +102,7 @@ describe('the published events of an order', () => {
         trail,
         own.map(({ seq, at, event }) => ({ seq, at, event })),
       )
-      assert.deepEqual(await trailOf(offline(world.definition), `order/${key}`), trail)
+      assert.deepEqual(await trailOf(offline(fixture.definition), `order/${key}`), trail)
     }
   })
 
@@ -134,7 +134,7 @@ describe('the published events of an order', () => {
 
   it('come in pages that never split the events of one entry', async () => {
     for (const limit of [1, 2, 3]) {
-      const api = offline(world.definition)
+      const api = offline(fixture.definition)
       assert.deepEqual(await trailOf(api, 'order/delivered', limit), live.get('delivered'))
       const { events, next } = await api.published({ address: 'order/delivered', limit })
       assert.ok(events.length >= limit && next === events.at(-1)?.seq)
@@ -143,14 +143,14 @@ describe('the published events of an order', () => {
   })
 
   it('are empty for an order that was never started', async () => {
-    assert.deepEqual(await trailOf(offline(world.definition), 'order/unheard-of'), [])
+    assert.deepEqual(await trailOf(offline(fixture.definition), 'order/unheard-of'), [])
   })
 
   it('cannot be read offline without the version that published them', async () => {
     const address = 'order/delivered'
     const refused = { code: 'Unavailable', retryable: false, actorId: address }
     await assert.rejects(offline().published({ address }), { ...refused, message: /--actors/ })
-    const { definition } = new PipelineWorld('2')
+    const { definition } = new PipelineFixture('2')
     await assert.rejects(offline(definition).published({ address }), {
       ...refused,
       message: /pinned to order@1/,
@@ -168,7 +168,7 @@ describe('a long list of published events', () => {
 
   it('is read in bounded pages, also after a crash, from the oldest retained state', async () => {
     const bounds = limitsWith({ pageRowsMax: 16, readAheadEntriesMax: 4 })
-    await using rt = await engineWorld([counter], bounds)
+    await using rt = await engineFixture([counter], bounds)
     const { api } = rt.engine
     const c = rt.actor(counter, 'c')
     for (let n = 1; n <= 30; n++) await c.send({ type: 'ADD', n })
@@ -187,7 +187,7 @@ describe('a long list of published events', () => {
   })
 
   it('does not block commands while it is read', async () => {
-    await using rt = await engineWorld([counter], { readAheadEntriesMax: 4 })
+    await using rt = await engineFixture([counter], { readAheadEntriesMax: 4 })
     const c = rt.actor(counter, 'c')
     for (let n = 1; n <= 40; n++) await c.send({ type: 'ADD', n })
     let isRead = false

@@ -16,7 +16,7 @@ import { openControlSocket } from '../../../../runtime/api/control/control-socke
 import { CHANNEL_TARGET, readFrames, writeFrame } from '../../../../runtime/api/control/frames.js'
 import { reply } from '../../../../runtime/api/http/replies.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
-import { gate, listeningLogger } from '../../../support/engine-world.js'
+import { gate, listeningLogger } from '../../../support/engine-fixture.js'
 import { TIMEOUT_MS } from '../../../support/timeouts.js'
 
 const BYTES_MAX = 1_000_000
@@ -27,7 +27,7 @@ const limits = limitsWith({
   controlCloseMsMax: TIMEOUT_MS,
 })
 
-function world(t: TestContext) {
+function fixture(t: TestContext) {
   const path = mkdtempSync(join(tmpdir(), 'perdure-channel-'))
   const logger = listeningLogger()
   const byHttp: string[] = []
@@ -54,7 +54,7 @@ function world(t: TestContext) {
 }
 
 test('reports pass an open poll; values, errors and long requests arrive as by HTTP', async t => {
-  const { worker, serve, report, byHttp, logger } = world(t)
+  const { worker, serve, report, byHttp, logger } = fixture(t)
   const { open, opened } = gate()
   const outputs: unknown[] = []
   await serve({
@@ -72,7 +72,7 @@ test('reports pass an open poll; values, errors and long requests arrive as by H
   assert.deepEqual(outputs, sent)
   await assert.rejects(report('full'), { code: 'Overloaded', retryable: true })
   await assert.rejects(report('bug'), /failed with an internal error/)
-  assert.deepEqual(logger.said, ["a worker's request failed unexpectedly"])
+  assert.deepEqual(logger.logged, ["a worker's request failed unexpectedly"])
   await report('x'.repeat(BYTES_MAX))
   assert.deepEqual(byHttp, ['/activities/report'])
   open()
@@ -80,7 +80,7 @@ test('reports pass an open poll; values, errors and long requests arrive as by H
 })
 
 test('a worker uses HTTP with a runtime that has no channel, and the channel of the next one', async t => {
-  const { worker, serve, report, byHttp } = world(t)
+  const { worker, serve, report, byHttp } = fixture(t)
   const earlier = await serve()
   await worker.poll({ queue: 'mail' })
   await earlier.close()
@@ -91,7 +91,7 @@ test('a worker uses HTTP with a runtime that has no channel, and the channel of 
 })
 
 test('a runtime that stops still responds to what it has accepted', async t => {
-  const { serve, report } = world(t)
+  const { serve, report } = fixture(t)
   const [arrived, committed] = [gate(), gate()]
   const control = await serve({
     report: () => {
@@ -109,7 +109,7 @@ test('a runtime that stops still responds to what it has accepted', async t => {
 })
 
 test('the poll of a worker that has gone is aborted', async t => {
-  const { worker, serve } = world(t)
+  const { worker, serve } = fixture(t)
   const [arrived, aborted] = [gate(), gate()]
   await serve({
     poll: async ({ signal }) => {
@@ -127,7 +127,7 @@ test('the poll of a worker that has gone is aborted', async t => {
 })
 
 test('a channel refuses other verbs and damaged bodies, and closes at a frame that is too long', async t => {
-  const { path, serve } = world(t)
+  const { path, serve } = fixture(t)
   await serve({})
   const connection = new ControlConnection(path, clock, limits)
   assert.equal(await connection.tunnel('worker:2'), undefined)

@@ -20,7 +20,7 @@ import { type Limits, limitsWith } from '../../../../actors/limits/limits.js'
 import { openControlSocket } from '../../../../runtime/api/control/control-socket.js'
 import { findControl } from '../../../../runtime/api/control/socket-path.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
-import { gate } from '../../../support/engine-world.js'
+import { gate } from '../../../support/engine-fixture.js'
 
 const made: string[] = []
 afterEach(() => {
@@ -40,7 +40,7 @@ async function open(
   given: Partial<Limits> = {},
 ) {
   const warnings: unknown[] = []
-  const logger = { warn: (...said: unknown[]) => warnings.push(said), error: () => {} }
+  const logger = { warn: (...logged: unknown[]) => warnings.push(logged), error: () => {} }
   const clock = new SystemClock()
   const limits = limitsWith({ controlCloseMsMax: 50, ...given })
   const control = await openControlSocket({ directory: path, handler, clock, limits, logger })

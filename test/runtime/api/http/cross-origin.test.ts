@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { test } from 'node:test'
 import { verbNames, verbOf } from '../../../../actors/contract/contract.js'
-import { HttpWorld } from '../../../support/http-world.js'
+import { HttpFixture } from '../../../support/http-fixture.js'
 
 type Headers = Readonly<Record<string, string>>
 
@@ -21,8 +21,8 @@ function post(url: string, headers: Headers, body?: string): Promise<number | un
 }
 
 /** `x-allow` stands for CORS middleware that has allowed an origin. */
-function openWorld() {
-  return HttpWorld.open({}, handler => (request, response) => {
+function openFixture() {
+  return HttpFixture.open({}, handler => (request, response) => {
     const allowed = request.headers['x-allow']
     if (allowed !== undefined) response.setHeader('Access-Control-Allow-Origin', allowed)
     handler(request, response)
@@ -51,23 +51,23 @@ const forged: Readonly<Record<string, Headers>> = {
 }
 
 test('no verb that writes can be sent from another origin without a preflight, with a body or without', async () => {
-  await using world = await openWorld()
-  await world.ask('/actors/parcel/p/start', { body: { input: { to: 'Ann' } } })
-  const before = await world.ask('/actors/parcel/p')
+  await using fixture = await openFixture()
+  await fixture.ask('/actors/parcel/p/start', { body: { input: { to: 'Ann' } } })
+  const before = await fixture.ask('/actors/parcel/p')
   for (const name of verbNames) {
     const { method, path, open } = verbOf(name).http
     if (method === 'GET' || open === 'local') continue
-    const url = world.url + path.replace(':type/:key', 'parcel/p').replace(/:\w+/, 'x')
+    const url = fixture.url + path.replace(':type/:key', 'parcel/p').replace(/:\w+/, 'x')
     for (const [what, headers] of Object.entries(forged))
       for (const body of [undefined, '{"reason":"r"}'])
         assert.equal(await post(url, headers, body), 403, `${name}: ${what}`)
   }
-  assert.deepEqual((await world.ask('/actors/parcel/p')).body, before.body)
-  assert.equal((await world.ask('/actors/parcel/p', { headers: crossSite })).status, 200)
+  assert.deepEqual((await fixture.ask('/actors/parcel/p')).body, before.body)
+  assert.equal((await fixture.ask('/actors/parcel/p', { headers: crossSite })).status, 200)
 })
 
 test('programs, pages of the same origin and front ends with CORS can write', async () => {
-  await using world = await openWorld()
+  await using fixture = await openFixture()
   const shop = { origin: 'http://shop.example' }
   const allowed: Readonly<Record<string, Headers>> = {
     curl: {},
@@ -75,7 +75,7 @@ test('programs, pages of the same origin and front ends with CORS can write', as
     "Node's fetch": { 'sec-fetch-mode': 'cors' },
     'the same origin behind a proxy': { origin: 'https://shop.example', 'sec-fetch-site': 'same-origin' },
     'the user': { 'sec-fetch-site': 'none' },
-    'the same origin over plain HTTP': { origin: world.url },
+    'the same origin over plain HTTP': { origin: fixture.url },
     'the default port in Host': { ...shop, host: 'Shop.example:80' },
     'a proxy that drops the port': { origin: 'http://shop.example:8080', host: 'shop.example' },
     'X-Forwarded-Host': { ...shop, 'x-forwarded-host': 'shop.example, inner' },
@@ -86,7 +86,7 @@ test('programs, pages of the same origin and front ends with CORS can write', as
     'an origin that CORS allows': { ...crossSite, 'x-allow': OTHER, cookie: 'session=1' },
     'CORS that allows everybody': { ...crossSite, 'x-allow': '*' },
   }
-  await world.ask('/actors/parcel/p/start', { body: { input: { to: 'Ann' } } })
+  await fixture.ask('/actors/parcel/p/start', { body: { input: { to: 'Ann' } } })
   for (const [what, headers] of Object.entries(allowed))
-    assert.equal(await post(`${world.url}/actors/parcel/p/retry`, headers), 200, what)
+    assert.equal(await post(`${fixture.url}/actors/parcel/p/retry`, headers), 200, what)
 })

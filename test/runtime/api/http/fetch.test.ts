@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { decode, encode } from '../../../../actors/codec/codec.js'
 import { MSGPACK } from '../../../../runtime/api/http/paths.js'
-import { engineWorld } from '../../../support/engine-world.js'
-import { parcel, strict } from '../../../support/http-world.js'
+import { engineFixture } from '../../../support/engine-fixture.js'
+import { parcel, strict } from '../../../support/http-fixture.js'
 
 const get = (path: string, init?: RequestInit) => new Request(`https://shop.test${path}`, init)
 const post = (path: string, body: unknown, headers = {}) =>
@@ -17,7 +17,7 @@ const bodyOf = async (response: Promise<Response>) => JSON.parse(await (await re
 suite('runtime.fetch', () => {
   for (const mount of ['', '/perdure', '/api/v1/perdure'])
     test(`serves commands, reads and documents under '${mount}'`, async () => {
-      await using runtime = await engineWorld([parcel])
+      await using runtime = await engineFixture([parcel])
       const { fetch } = runtime
       const actor = `${mount}/actors/parcel/stats`
       assert.equal((await fetch(post(`${actor}/start`, { input: { to: 'Ann' } }))).status, 201)
@@ -35,7 +35,7 @@ suite('runtime.fetch', () => {
     })
 
   test('takes the mount path from basePath, or from the catch-all parameter of Next.js', async () => {
-    await using runtime = await engineWorld([parcel])
+    await using runtime = await engineFixture([parcel])
     await runtime.actor(parcel, 'p').start({ to: 'Ann' })
     const contexts = (path?: string[]) => [{ basePath: '/actors/' }, { params: Promise.resolve({ path }) }]
     for (const context of contexts(['actors', 'parcel', 'p']))
@@ -48,7 +48,7 @@ suite('runtime.fetch', () => {
   })
 
   test('responds to HEAD, OPTIONS and MessagePack', async () => {
-    await using runtime = await engineWorld([strict])
+    await using runtime = await engineFixture([strict])
     const headers = { accept: MSGPACK, 'content-type': MSGPACK }
     const body = encode({ type: 'ADD', n: 2 })
     const packed = await runtime.fetch(get('/actors/strict/s/send', { method: 'POST', headers, body }))
@@ -62,7 +62,7 @@ suite('runtime.fetch', () => {
   })
 
   test('refuses an endless body, a forged request and a body that was read', async () => {
-    await using runtime = await engineWorld([strict], { requestBytesMax: 1_000 })
+    await using runtime = await engineFixture([strict], { requestBytesMax: 1_000 })
     const body = new ReadableStream({ pull: controller => controller.enqueue(new Uint8Array(100)) })
     const endless = await runtime.fetch(
       get('/actors/strict/s/send', { method: 'POST', body, duplex: 'half' }),
@@ -77,7 +77,7 @@ suite('runtime.fetch', () => {
   })
 
   test('streams every state to a slow reader, and ends the stream with the runtime', async () => {
-    await using runtime = await engineWorld([strict])
+    await using runtime = await engineFixture([strict])
     const response = await runtime.fetch(get('/p/actors/strict/s/changes?after=0'))
     assert.match(response.headers.get('content-type')!, /^text\/event-stream/)
     const actor = runtime.actor(strict, 's')
@@ -96,7 +96,7 @@ suite('runtime.fetch', () => {
   })
 
   test('ends a stream or a wait when the client disconnects', async () => {
-    await using runtime = await engineWorld([parcel])
+    await using runtime = await engineFixture([parcel])
     const actor = runtime.actor(parcel, 'p')
     await actor.start({ to: 'Ann' })
     const client = new AbortController()

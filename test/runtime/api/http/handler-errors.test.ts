@@ -3,17 +3,17 @@ import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { connect } from 'node:net'
 import { suite, test } from 'node:test'
-import { gate } from '../../../support/engine-world.js'
-import { codeOf, HttpWorld, parcel, strict } from '../../../support/http-world.js'
+import { gate } from '../../../support/engine-fixture.js'
+import { codeOf, HttpFixture, parcel, strict } from '../../../support/http-fixture.js'
 
 const P = '/actors/parcel/p-1'
 const S = '/actors/strict/s'
 
 suite('errors of the HTTP handler', () => {
   test('each failure has its status and its code, and names the actor', async () => {
-    await using world = await HttpWorld.open()
-    await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
-    const cases: [string, Parameters<HttpWorld['ask']>[1], number, string][] = [
+    await using fixture = await HttpFixture.open()
+    await fixture.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
+    const cases: [string, Parameters<HttpFixture['ask']>[1], number, string][] = [
       ['/actors/parcel/none', {}, 404, 'NotFound'],
       [`${P}?child=none`, {}, 404, 'NotFound'],
       ['/actors/nothing/x', {}, 404, 'NotFound'],
@@ -56,29 +56,29 @@ suite('errors of the HTTP handler', () => {
       ['/backup', { body: { to: '/tmp/x' } }, 404, 'NotFound'],
     ]
     for (const [path, asking, status, code] of cases) {
-      const reply = await world.ask(path, asking)
+      const reply = await fixture.ask(path, asking)
       assert.deepEqual([path, reply.status, String(codeOf(reply))], [path, status, code])
       const { message, retryable } = reply.body.error as Record<string, unknown>
       assert.equal(reply.body.ok, false)
       assert.ok(String(message).length > 10, `${path}: ${message}`)
       assert.equal(typeof retryable, 'boolean')
     }
-    const none = await world.ask('/actors/parcel/none')
+    const none = await fixture.ask('/actors/parcel/none')
     assert.equal((none.body.error as { actorId?: unknown }).actorId, 'parcel/none')
-    const nowhere = await world.ask('/nowhere')
+    const nowhere = await fixture.ask('/nowhere')
     assert.match(String((nowhere.body.error as { message: unknown }).message), /GET \/actors\/:type\/:key/)
   })
 
   test('a timeout is 504 and names the command id to retry with', async () => {
-    await using world = await HttpWorld.open()
-    await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
+    await using fixture = await HttpFixture.open()
+    await fixture.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
     const body = { type: 'PICK' }
-    const asked = world.ask(`${P}/ask?until=arrived&timeoutMs=500`, {
+    const asked = fixture.ask(`${P}/ask?until=arrived&timeoutMs=500`, {
       body,
       headers: { 'idempotency-key': 'w' },
     })
-    await world.rt.actor(parcel, 'p-1').waitFor(snapshot => snapshot.seq > 1)
-    await world.rt.advance(500)
+    await fixture.rt.actor(parcel, 'p-1').waitFor(snapshot => snapshot.seq > 1)
+    await fixture.rt.advance(500)
     const reply = await asked
     assert.deepEqual([reply.status, codeOf(reply)], [504, 'Timeout'])
     const { retryable, details } = reply.body.error as { retryable: unknown; details: unknown }
@@ -86,7 +86,7 @@ suite('errors of the HTTP handler', () => {
   })
 
   test('a full inbox is 503 with Retry-After; a stopped runtime is 503 too', async () => {
-    await using full = await HttpWorld.open({ inboxCommandsMax: 1, batchCommandsMax: 1 })
+    await using full = await HttpFixture.open({ inboxCommandsMax: 1, batchCommandsMax: 1 })
     // A blocked disk: one command is being committed, the next is stepped, and a third fills the inbox.
     const { journal, inbox } = full.rt.engine.shard
     const [commit, disk] = [journal.append.bind(journal), gate()]
@@ -115,34 +115,34 @@ suite('errors of the HTTP handler', () => {
     disk.open()
     assert.deepEqual(new Set(await Promise.all(crowd)), new Set(['sent', 'Overloaded']))
     assert.equal((await full.ask('/actors/strict/s/send', { body: { type: 'ADD', n: 1 } })).status, 200)
-    await using world = await HttpWorld.open()
-    await world.rt.stop()
+    await using fixture = await HttpFixture.open()
+    await fixture.rt.stop()
     for (const path of ['/', '/actors', S, `${S}/changes`, `${S}/events`, '/dead-letters', '/stats'])
-      assert.deepEqual([path, codeOf(await world.ask(path))], [path, 'Unavailable'])
-    const late = await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n: 1 } })
+      assert.deepEqual([path, codeOf(await fixture.ask(path))], [path, 'Unavailable'])
+    const late = await fixture.ask('/actors/strict/s/send', { body: { type: 'ADD', n: 1 } })
     assert.deepEqual([late.status, codeOf(late)], [503, 'Unavailable'])
   })
 
   test('a client that disconnects in the middle of a body is not logged as an error', async () => {
-    await using world = await HttpWorld.open()
+    await using fixture = await HttpFixture.open()
     const logged: unknown[] = []
-    world.rt.engine.handlerDeps.logger.error = (facts: object) => logged.push(facts)
-    const { hostname, port } = new URL(world.url)
+    fixture.rt.engine.handlerDeps.logger.error = (facts: object) => logged.push(facts)
+    const { hostname, port } = new URL(fixture.url)
     const outgoing = request({ hostname, port, path: `${S}/send`, method: 'POST' })
     outgoing.on('error', () => {})
-    const met = new Promise<IncomingMessage>(resolve => world.server.once('request', resolve))
+    const met = new Promise<IncomingMessage>(resolve => fixture.server.once('request', resolve))
     outgoing.write('{"type":')
     const incoming = await met
     const closed = new Promise(resolve => incoming.once('close', resolve))
     outgoing.destroy()
     await closed
-    assert.equal((await world.ask('/actors/count')).body.count, 0)
+    assert.equal((await fixture.ask('/actors/count')).body.count, 0)
     assert.deepEqual(logged, [])
   })
 
   test('a body far over the limit gets 413, and its connection is closed', async () => {
-    await using world = await HttpWorld.open({ requestBytesMax: 1_000 })
-    const { hostname, port } = new URL(world.url)
+    await using fixture = await HttpFixture.open({ requestBytesMax: 1_000 })
+    const { hostname, port } = new URL(fixture.url)
     const socket = connect(Number(port), hostname)
     socket.on('error', () => {})
     const closed = once(socket, 'close')
@@ -156,16 +156,16 @@ suite('errors of the HTTP handler', () => {
   })
 
   test('unsupported methods, media types and bodies are refused', async () => {
-    await using world = await HttpWorld.open({ requestBytesMax: 1_000 })
-    const wrong = await world.ask(`${P}/send`)
+    await using fixture = await HttpFixture.open({ requestBytesMax: 1_000 })
+    const wrong = await fixture.ask(`${P}/send`)
     assert.deepEqual([wrong.status, wrong.headers.get('allow')], [405, 'POST, OPTIONS'])
-    const deleted = await world.ask(P, { method: 'DELETE' })
+    const deleted = await fixture.ask(P, { method: 'DELETE' })
     assert.deepEqual([deleted.status, deleted.headers.get('allow')], [405, 'GET, HEAD, OPTIONS'])
-    const options = await world.ask(P, { method: 'OPTIONS' })
+    const options = await fixture.ask(P, { method: 'OPTIONS' })
     assert.deepEqual([options.status, options.headers.get('allow')], [204, 'GET, HEAD, OPTIONS'])
 
     const raw = (body: string, type: string) =>
-      fetch(`${world.url}/actors/strict/s/send`, {
+      fetch(`${fixture.url}/actors/strict/s/send`, {
         method: 'POST',
         body,
         headers: { 'content-type': type },
@@ -174,41 +174,43 @@ suite('errors of the HTTP handler', () => {
     assert.equal((await raw('\xff\xff', 'application/msgpack')).status, 400)
     assert.equal((await raw('type=ADD', 'application/x-www-form-urlencoded')).status, 415)
     assert.equal((await raw('{"type":"ADD","n":1}', 'application/json; charset=utf-8')).status, 200)
-    const large = await world.ask('/actors/strict/s/send', { body: { type: 'ADD', text: 'x'.repeat(1_000) } })
+    const large = await fixture.ask('/actors/strict/s/send', {
+      body: { type: 'ADD', text: 'x'.repeat(1_000) },
+    })
     assert.deepEqual([large.status, codeOf(large)], [413, 'InvalidEvent'])
     // Only the valid request was applied.
-    const { body } = await world.ask('/actors/strict/s')
+    const { body } = await fixture.ask('/actors/strict/s')
     assert.equal((body.actor as { context: { n: unknown } }).context.n, 1)
   })
 
   test('HEAD has the headers and no body; nothing may be cached', async () => {
-    await using world = await HttpWorld.open()
-    const head = await fetch(`${world.url}/stats`, { method: 'HEAD' })
+    await using fixture = await HttpFixture.open()
+    const head = await fetch(`${fixture.url}/stats`, { method: 'HEAD' })
     assert.equal(head.status, 200)
     assert.equal(head.headers.get('cache-control'), 'no-store, no-transform')
     assert.equal(head.headers.get('content-type'), 'application/json; charset=utf-8')
     assert.ok(Number(head.headers.get('content-length')) > 0)
     assert.equal(await head.text(), '')
-    const stream = await fetch(`${world.url}${P}/changes`, { method: 'HEAD' })
+    const stream = await fetch(`${fixture.url}${P}/changes`, { method: 'HEAD' })
     assert.equal(stream.headers.get('content-type'), 'text/event-stream; charset=utf-8')
   })
 
   test('keys with special characters work, including dots and slashes', async () => {
-    await using world = await HttpWorld.open()
+    await using fixture = await HttpFixture.open()
     for (const key of ['a/b', 'ä ö', '%', 'a?b#c', 'x.y']) {
       const path = `/actors/strict/${encodeURIComponent(key)}/ask`
-      const { body } = await world.ask(path, { body: { type: 'ADD', n: 1 } })
+      const { body } = await fixture.ask(path, { body: { type: 'ADD', n: 1 } })
       assert.equal((body.snapshot as { context: { n: unknown } }).context.n, 1)
     }
     // URL parsers treat this as `..`. Sent unnormalized, it is an ordinary key.
     const status = await new Promise(resolve => {
-      const { hostname, port } = new URL(world.url)
+      const { hostname, port } = new URL(fixture.url)
       request({ hostname, port, path: '/actors/strict/%2E%2E' }, response => {
         response.resume()
         resolve(response.statusCode)
       }).end()
     })
     assert.equal(status, 404)
-    assert.equal((await world.ask('/actors/count')).body.count, 5)
+    assert.equal((await fixture.ask('/actors/count')).body.count, 5)
   })
 })

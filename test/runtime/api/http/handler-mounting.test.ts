@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import Fastify from 'fastify'
-import { ask, codeOf, HttpWorld } from '../../../support/http-world.js'
+import { ask, codeOf, HttpFixture } from '../../../support/http-fixture.js'
 
 const P = '/actors/parcel/p-1'
 
 suite('the HTTP handler mounted in another server', () => {
   test('under a prefix of fastify, behind its authentication', async () => {
-    await using world = await HttpWorld.open()
+    await using fixture = await HttpFixture.open()
     const app = Fastify()
     app.register(async scope => {
       scope.addHook('onRequest', async (request, reply) => {
@@ -20,7 +20,7 @@ suite('the HTTP handler mounted in another server', () => {
       scope.all('/perdure*', (request, reply) => {
         reply.hijack()
         request.raw.url = request.raw.url!.slice('/perdure'.length)
-        world.rt.handler(request.raw, reply.raw)
+        fixture.rt.handler(request.raw, reply.raw)
       })
     })
     const url = await app.listen({ port: 0, host: '127.0.0.1' })
@@ -38,7 +38,7 @@ suite('the HTTP handler mounted in another server', () => {
   })
 
   test('behind a router that strips the prefix and has already read the body', async () => {
-    await using world = await HttpWorld.open({}, handler => async (request, response) => {
+    await using fixture = await HttpFixture.open({}, handler => async (request, response) => {
       request.url = request.url!.replace(/^\/api/, '')
       const chunks: Uint8Array[] = []
       for await (const chunk of request) chunks.push(chunk as Uint8Array)
@@ -46,9 +46,9 @@ suite('the HTTP handler mounted in another server', () => {
         Object.assign(request, { body: JSON.parse(Buffer.concat(chunks).toString()) as unknown })
       handler(request, response)
     })
-    const born = await world.ask(`/api${P}/start`, { body: { input: { to: 'Ann' } } })
+    const born = await fixture.ask(`/api${P}/start`, { body: { input: { to: 'Ann' } } })
     assert.equal(born.status, 201)
-    const { body } = await world.ask(`/api${P}/ask`, { body: { type: 'WEIGH', grams: 3 } })
+    const { body } = await fixture.ask(`/api${P}/ask`, { body: { type: 'WEIGH', grams: 3 } })
     assert.deepEqual((body.snapshot as { context: { grams: unknown } }).context.grams, [3])
   })
 })

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { verbNames, verbOf } from '../../../../actors/contract/contract.js'
-import { HttpWorld } from '../../../support/http-world.js'
+import { HttpFixture } from '../../../support/http-fixture.js'
 
 suite('the OpenAPI document', () => {
   test('is valid, and describes every enabled route and the types of this runtime', async () => {
-    await using world = await HttpWorld.open()
-    const { body, headers } = await world.ask('/openapi.json')
+    await using fixture = await HttpFixture.open()
+    const { body, headers } = await fixture.ask('/openapi.json')
     assert.equal(headers.get('content-type'), 'application/json; charset=utf-8')
     const result = await new Validator().validate(structuredClone(body))
     assert.deepEqual(result.errors ?? [], [])
@@ -23,8 +23,8 @@ suite('the OpenAPI document', () => {
   })
 
   test('has no dangling references', async () => {
-    await using world = await HttpWorld.open()
-    const { body } = await world.ask('/openapi.json')
+    await using fixture = await HttpFixture.open()
+    const { body } = await fixture.ask('/openapi.json')
     const refs = [...JSON.stringify(body).matchAll(/"\$ref":"#\/components\/(\w+)\/(\w+)"/g)]
     assert.ok(refs.length > 20)
     const components = body.components as Record<string, Record<string, unknown>>
@@ -32,30 +32,30 @@ suite('the OpenAPI document', () => {
   })
 
   test('has schemas that match the fields of actual replies', async () => {
-    await using world = await HttpWorld.open()
-    const { body } = await world.ask('/openapi.json')
+    await using fixture = await HttpFixture.open()
+    const { body } = await fixture.ask('/openapi.json')
     const { schemas } = body.components as {
       schemas: Record<string, { properties: object; required: string[] }>
     }
-    await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n: -1 } })
-    const [letter] = (await world.ask('/dead-letters')).body.deadLetters as { id: string }[]
+    await fixture.ask('/actors/strict/s/send', { body: { type: 'ADD', n: -1 } })
+    const [letter] = (await fixture.ask('/dead-letters')).body.deadLetters as { id: string }[]
     const answers: Record<string, Record<string, unknown>> = {
-      describeReply: (await world.ask('/')).body,
-      statsReply: (await world.ask('/stats')).body,
-      startReply: (await world.ask('/actors/parcel/p/start', { body: { input: { to: 'x' } } })).body,
-      askReply: (await world.ask('/actors/strict/s/ask', { body: { type: 'ADD', n: 1 } })).body,
-      tellReply: (await world.ask('/actors/parcel/p/send', { body: { type: 'WEIGH', grams: 1 } })).body,
-      terminateReply: (await world.ask('/actors/strict/s/terminate', { body: { reason: 'x' } })).body,
-      selectReply: (await world.ask('/actors/parcel/p/select/by')).body,
-      getReply: (await world.ask('/actors/strict/s')).body,
-      historyReply: (await world.ask('/actors/strict/s/history')).body,
-      publishedReply: (await world.ask('/actors/parcel/p/published')).body,
-      listReply: (await world.ask('/actors')).body,
-      countReply: (await world.ask('/actors/count')).body,
-      deadLettersReply: (await world.ask('/dead-letters')).body,
-      deadLetterReply: (await world.ask(`/dead-letters/${letter!.id}`)).body,
-      dropDeadLetterReply: (await world.ask(`/dead-letters/${letter!.id}/drop`, { method: 'POST' })).body,
-      Failure: (await world.ask('/nowhere')).body,
+      describeReply: (await fixture.ask('/')).body,
+      statsReply: (await fixture.ask('/stats')).body,
+      startReply: (await fixture.ask('/actors/parcel/p/start', { body: { input: { to: 'x' } } })).body,
+      askReply: (await fixture.ask('/actors/strict/s/ask', { body: { type: 'ADD', n: 1 } })).body,
+      tellReply: (await fixture.ask('/actors/parcel/p/send', { body: { type: 'WEIGH', grams: 1 } })).body,
+      terminateReply: (await fixture.ask('/actors/strict/s/terminate', { body: { reason: 'x' } })).body,
+      selectReply: (await fixture.ask('/actors/parcel/p/select/by')).body,
+      getReply: (await fixture.ask('/actors/strict/s')).body,
+      historyReply: (await fixture.ask('/actors/strict/s/history')).body,
+      publishedReply: (await fixture.ask('/actors/parcel/p/published')).body,
+      listReply: (await fixture.ask('/actors')).body,
+      countReply: (await fixture.ask('/actors/count')).body,
+      deadLettersReply: (await fixture.ask('/dead-letters')).body,
+      deadLetterReply: (await fixture.ask(`/dead-letters/${letter!.id}`)).body,
+      dropDeadLetterReply: (await fixture.ask(`/dead-letters/${letter!.id}/drop`, { method: 'POST' })).body,
+      Failure: (await fixture.ask('/nowhere')).body,
     }
     const check = (name: string, answer: object) => {
       const { properties, required = [] } = schemas[name]!

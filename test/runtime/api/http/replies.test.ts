@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { toReplyJson } from '../../../../actors/codec/codec.js'
-import { HttpWorld } from '../../../support/http-world.js'
+import { HttpFixture } from '../../../support/http-fixture.js'
 
 const P = '/actors/parcel/p-1'
 
 suite('bodies', () => {
   test('have the same content in JSON and msgpack, on every route', async () => {
-    await using world = await HttpWorld.open()
-    await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
-    await world.ask(`${P}/ask`, { body: { type: 'WEIGH', grams: 5 }, headers: { 'idempotency-key': 'k' } })
-    await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n: -1 } })
+    await using fixture = await HttpFixture.open()
+    await fixture.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
+    await fixture.ask(`${P}/ask`, { body: { type: 'WEIGH', grams: 5 }, headers: { 'idempotency-key': 'k' } })
+    await fixture.ask('/actors/strict/s/send', { body: { type: 'ADD', n: -1 } })
     const again = { body: { type: 'WEIGH', grams: 5 }, headers: { 'idempotency-key': 'k' } }
-    const requests: [string, Parameters<HttpWorld['ask']>[1]][] = [
+    const requests: [string, Parameters<HttpFixture['ask']>[1]][] = [
       ['/', {}],
       [P, {}],
       [`${P}?atSeq=1`, {}],
@@ -27,8 +27,8 @@ suite('bodies', () => {
       [`${P}/select/nope`, {}],
     ]
     for (const [path, asking] of requests) {
-      const text = await world.ask(path, asking)
-      const packed = await world.ask(path, { ...asking, packed: true })
+      const text = await fixture.ask(path, asking)
+      const packed = await fixture.ask(path, { ...asking, packed: true })
       assert.equal(packed.headers.get('content-type'), 'application/msgpack', path)
       assert.equal(packed.status, text.status, path)
       assert.deepEqual(JSON.parse(toReplyJson(packed.body), withoutState), text.body, path)
@@ -36,13 +36,13 @@ suite('bodies', () => {
   })
 
   test('in msgpack preserve values that JSON cannot represent', async () => {
-    await using world = await HttpWorld.open()
+    await using fixture = await HttpFixture.open()
     const input = { to: 'Ann', rich: { when: new Date(7), big: 9n, missing: undefined, set: new Set([1]) } }
-    await world.ask(`${P}/start`, { body: { input }, packed: true })
-    const { body } = await world.ask(`${P}/history`, { packed: true })
+    await fixture.ask(`${P}/start`, { body: { input }, packed: true })
+    const { body } = await fixture.ask(`${P}/history`, { packed: true })
     const [entry] = body.entries as { command: { input: unknown } }[]
     assert.deepEqual(entry!.command.input, input)
-    const seen = await world.ask(P, { packed: true })
+    const seen = await fixture.ask(P, { packed: true })
     const { context, state } = seen.body.actor as { context: { rich: unknown }; state: unknown }
     assert.deepEqual(context.rich, {
       at: new Date(0),

@@ -6,17 +6,17 @@ import { createParser } from 'eventsource-parser'
 import { decode } from '../../../../actors/codec/codec.js'
 import type { ActorView } from '../../../../actors/contract/views.js'
 import { slowTest } from '../../../support/effort.js'
-import { HttpWorld, parcel } from '../../../support/http-world.js'
+import { HttpFixture, parcel } from '../../../support/http-fixture.js'
 import { until } from '../../../support/until.js'
 
 const P = '/actors/parcel/p-1'
 
-async function born(world: HttpWorld): Promise<void> {
-  await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
+async function born(fixture: HttpFixture): Promise<void> {
+  await fixture.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
 }
 
-async function weigh(world: HttpWorld, from: number, to: number): Promise<void> {
-  const p = world.rt.actor(parcel, 'p-1')
+async function weigh(fixture: HttpFixture, from: number, to: number): Promise<void> {
+  const p = fixture.rt.actor(parcel, 'p-1')
   for (let grams = from; grams <= to; grams++) await p.send({ type: 'WEIGH', grams })
 }
 
@@ -24,10 +24,10 @@ const upTo = (from: number, to: number) => Array.from({ length: to - from + 1 },
 
 suite('streams over HTTP', () => {
   test('changes: past states, then live ones, each with its seq as event id', async () => {
-    await using world = await HttpWorld.open({ readAheadEntriesMax: 4 })
-    await born(world)
-    await weigh(world, 1, 9)
-    const stream = await world.events(`${P}/changes?after=0`)
+    await using fixture = await HttpFixture.open({ readAheadEntriesMax: 4 })
+    await born(fixture)
+    await weigh(fixture, 1, 9)
+    const stream = await fixture.events(`${P}/changes?after=0`)
     assert.equal(stream.response.headers.get('content-type'), 'text/event-stream; charset=utf-8')
     const first = await stream.next()
     assert.deepEqual([first?.event, first?.id], ['change', '1'])
@@ -37,20 +37,20 @@ suite('streams over HTTP', () => {
       upTo(2, 10),
     )
     assert.equal(past[0]?.state, undefined)
-    await weigh(world, 10, 12)
+    await weigh(fixture, 10, 12)
     const [, , last] = await stream.take<ActorView>(3)
     assert.deepEqual((last!.context as { grams: unknown }).grams, upTo(3, 12))
     stream.close()
   })
 
   test('a reader that reconnects resumes after Last-Event-ID and misses nothing', async () => {
-    await using world = await HttpWorld.open()
-    await born(world)
+    await using fixture = await HttpFixture.open()
+    await born(fixture)
     const seqs: number[] = []
-    const adding = weigh(world, 1, 60)
+    const adding = weigh(fixture, 1, 60)
     let lastId = '0'
     for (const share of [7, 1, 20, 33]) {
-      const stream = await world.events(`${P}/changes?after=999`, { 'last-event-id': lastId })
+      const stream = await fixture.events(`${P}/changes?after=999`, { 'last-event-id': lastId })
       for (let n = 0; n < share; n++) {
         const event = await stream.next()
         lastId = event!.id!
@@ -63,11 +63,11 @@ suite('streams over HTTP', () => {
   })
 
   test('a seq beyond the history is refused, so that a browser stops reconnecting', async () => {
-    await using world = await HttpWorld.open()
-    await born(world)
+    await using fixture = await HttpFixture.open()
+    await born(fixture)
     for (const asked of [
-      world.ask(`${P}/changes`, { headers: { 'last-event-id': '999' } }),
-      world.ask(`${P}/changes?after=2`),
+      fixture.ask(`${P}/changes`, { headers: { 'last-event-id': '999' } }),
+      fixture.ask(`${P}/changes?after=2`),
     ]) {
       const { status, body } = await asked
       const { code, details } = body.error as { code: string; details: { lastSeq: number } }
@@ -76,20 +76,20 @@ suite('streams over HTTP', () => {
   })
 
   test('changes without `after` begin with the next state', async () => {
-    await using world = await HttpWorld.open()
-    await born(world)
-    const stream = await world.events(`${P}/changes`)
-    await weigh(world, 1, 1)
+    await using fixture = await HttpFixture.open()
+    await born(fixture)
+    const stream = await fixture.events(`${P}/changes`)
+    await weigh(fixture, 1, 1)
     const [view] = await stream.take<ActorView>(1)
     assert.equal(view?.seq, 2)
     stream.close()
   })
 
   test('events: the events that the actor emits', async () => {
-    await using world = await HttpWorld.open()
-    await born(world)
-    const stream = await world.events(`${P}/events`)
-    await weigh(world, 1, 3)
+    await using fixture = await HttpFixture.open()
+    await born(fixture)
+    const stream = await fixture.events(`${P}/events`)
+    await weigh(fixture, 1, 3)
     const event = await stream.next()
     assert.deepEqual([event?.event, JSON.parse(event!.data)], ['emitted', { type: 'WEIGHED', grams: 1 }])
     assert.deepEqual(await stream.take(2), [
@@ -100,9 +100,9 @@ suite('streams over HTTP', () => {
   })
 
   test('the msgpack encoding is lossless and includes the encoded state', async () => {
-    await using world = await HttpWorld.open()
-    await born(world)
-    const stream = await world.events(`${P}/changes?after=0&encoding=msgpack`)
+    await using fixture = await HttpFixture.open()
+    await born(fixture)
+    const stream = await fixture.events(`${P}/changes?after=0&encoding=msgpack`)
     const event = await stream.next()
     const view = decode(Buffer.from(event!.data, 'base64')) as ActorView
     assert.ok(view.state instanceof Uint8Array)
@@ -111,21 +111,21 @@ suite('streams over HTTP', () => {
   })
 
   test('an idle stream sends keep-alive comments on a timer', async () => {
-    await using world = await HttpWorld.open()
-    await born(world)
-    const stream = await world.events(`${P}/changes`)
-    await world.rt.advance(14_999)
-    await world.rt.advance(1)
+    await using fixture = await HttpFixture.open()
+    await born(fixture)
+    const stream = await fixture.events(`${P}/changes`)
+    await fixture.rt.advance(14_999)
+    await fixture.rt.advance(1)
     await stream.comment()
     assert.equal(stream.comments.length, 1)
     stream.close()
   })
 
   test('a stream ends with a `failed` event when the runtime stops', async () => {
-    await using world = await HttpWorld.open()
-    await born(world)
-    const streams = [await world.events(`${P}/changes`), await world.events(`${P}/events`)]
-    await world.rt.stop()
+    await using fixture = await HttpFixture.open()
+    await born(fixture)
+    const streams = [await fixture.events(`${P}/changes`), await fixture.events(`${P}/events`)]
+    await fixture.rt.stop()
     for (const stream of streams) {
       const last = await stream.next()
       assert.equal(last?.event, 'failed')
@@ -135,9 +135,9 @@ suite('streams over HTTP', () => {
   })
 
   test('the subscription is released when the reader disconnects', async () => {
-    await using world = await HttpWorld.open()
-    await born(world)
-    const { followers } = world.rt.engine.shard.host
+    await using fixture = await HttpFixture.open()
+    await born(fixture)
+    const { followers } = fixture.rt.engine.shard.host
     const stops: number[] = []
     const follow = followers.onStep.bind(followers)
     followers.onStep = (address, listener) => {
@@ -147,17 +147,17 @@ suite('streams over HTTP', () => {
         stop()
       }
     }
-    const stream = await world.events(`${P}/changes?after=0`)
+    const stream = await fixture.events(`${P}/changes?after=0`)
     await stream.take(1)
     stream.close()
-    await weigh(world, 1, 1)
+    await weigh(fixture, 1, 1)
     await until(() => stops[0])
   })
 })
 
 /** Opens a stream and does not read from it until it is resumed. */
-function stalled(world: HttpWorld, path: string): Promise<IncomingMessage> {
-  const { hostname, port } = new URL(world.url)
+function stalled(fixture: HttpFixture, path: string): Promise<IncomingMessage> {
+  const { hostname, port } = new URL(fixture.url)
   const outgoing = request({ hostname, port, path, headers: { accept: 'text/event-stream' } })
   const opened = new Promise<IncomingMessage>(resolve => {
     outgoing.once('response', response => {
@@ -175,12 +175,12 @@ suite('a stalled reader', () => {
   const COUNT = 300
 
   /** Creates 15 MB of large states, and a reader that has consumed almost none of them. */
-  async function stuck(world: HttpWorld) {
+  async function stuck(fixture: HttpFixture) {
     const sockets = new Set<Socket>()
-    world.server.on('connection', socket => sockets.add(socket))
-    const p = world.rt.actor(parcel, 'p-1')
+    fixture.server.on('connection', socket => sockets.add(socket))
+    const p = fixture.rt.actor(parcel, 'p-1')
     await p.start({ to: 'x'.repeat(BYTES) })
-    const response = await stalled(world, `${P}/changes?after=0`)
+    const response = await stalled(fixture, `${P}/changes?after=0`)
     await Promise.all(upTo(1, COUNT).map(grams => p.send({ type: 'WEIGH', grams })))
     const waiting = () => [...sockets].reduce((sum, socket) => sum + socket.writableLength, 0)
     while (waiting() === 0) await new Promise(setImmediate)
@@ -196,8 +196,8 @@ suite('a stalled reader', () => {
   }
 
   slowTest('causes no unbounded buffering, and gets every state once it reads', async () => {
-    await using world = await HttpWorld.open()
-    const { response, waiting } = await stuck(world)
+    await using fixture = await HttpFixture.open()
+    const { response, waiting } = await stuck(fixture)
     assert.ok(waiting() < 10 * BYTES, `${waiting()} bytes wait`)
     const ids: number[] = []
     const parser = createParser({ onEvent: event => ids.push(Number(event.id)) })
@@ -210,19 +210,19 @@ suite('a stalled reader', () => {
   })
 
   test('is disconnected after streamStallMsMax', async () => {
-    await using world = await HttpWorld.open({ streamStallMsMax: 1_000 })
-    const { response, waiting } = await stuck(world)
-    await world.rt.advance(999)
+    await using fixture = await HttpFixture.open({ streamStallMsMax: 1_000 })
+    const { response, waiting } = await stuck(fixture)
+    await fixture.rt.advance(999)
     assert.ok(waiting() > 0)
-    await world.rt.advance(1)
+    await fixture.rt.advance(1)
     assert.equal(await rest(response), false)
   })
 
   test('does not keep a runtime from stopping, nor its server from closing', async () => {
-    await using world = await HttpWorld.open()
-    const { response } = await stuck(world)
-    await world.rt.stop()
+    await using fixture = await HttpFixture.open()
+    const { response } = await stuck(fixture)
+    await fixture.rt.stop()
     assert.equal(await rest(response), false)
-    await new Promise(resolve => world.server.close(resolve))
+    await new Promise(resolve => fixture.server.close(resolve))
   })
 })

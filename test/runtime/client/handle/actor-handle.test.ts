@@ -6,7 +6,7 @@ import { defineActor } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
 import { alarmMachine } from '../../../support/engine-alarm.js'
 import { type CounterEvent, counterMachine } from '../../../support/engine-counter.js'
-import { engineWorld, historyOf, listeningLogger } from '../../../support/engine-world.js'
+import { engineFixture, historyOf, listeningLogger } from '../../../support/engine-fixture.js'
 
 const counter = defineActor({
   machine: counterMachine,
@@ -18,7 +18,7 @@ const add = (n: number): CounterEvent => ({ type: 'ADD', n })
 
 suite('an in-process actor handle', () => {
   test('creates the actor once when started several times concurrently', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     const answers = await Promise.all([1, 2, 3].map(from => c.start({ from })))
     assert.deepEqual(
@@ -32,7 +32,7 @@ suite('an in-process actor handle', () => {
   })
 
   test('passes the time of the engine to selectors', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
     await rt.advance(1_234)
@@ -41,7 +41,7 @@ suite('an in-process actor handle', () => {
 
   test('delivers all events after on(), across a crash and despite a throwing listener', async () => {
     const logger = listeningLogger()
-    await using rt = await engineWorld([counter], {}, logger)
+    await using rt = await engineFixture([counter], {}, logger)
     const c = rt.actor(counter, 'c')
     await c.send(add(1))
     const heard: number[] = []
@@ -56,11 +56,11 @@ suite('an in-process actor handle', () => {
     broken.unsubscribe()
     await c.send(add(4))
     assert.deepEqual(heard, [2, 3])
-    assert.deepEqual(logger.said, ['a listener threw', 'a listener threw'])
+    assert.deepEqual(logger.logged, ['a listener threw', 'a listener threw'])
   })
 
   test('sends nothing when its signal is already aborted', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
     const reason = new Error('no more')
@@ -69,7 +69,7 @@ suite('an in-process actor handle', () => {
   })
 
   test('rejects output() when the actor is terminated', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
     const never = assert.rejects(c.output(), { code: 'StepFailed', message: /counter\/c.*stopped/ })
@@ -78,7 +78,7 @@ suite('an in-process actor handle', () => {
   })
 
   test('gets replies to all commands that were accepted before a stop', async () => {
-    const rt = await engineWorld([counter], { batchCommandsMax: 7 })
+    const rt = await engineFixture([counter], { batchCommandsMax: 7 })
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
     const sent = Array.from({ length: 50 }, () => c.ask(add(1)))
@@ -126,7 +126,7 @@ test('mutating the tags of a snapshot affects neither the actor nor lists', asyn
     version: '1',
     create: () => undefined,
   })
-  await using rt = await engineWorld([lamp])
+  await using rt = await engineFixture([lamp])
   const l = rt.actor(lamp, 'l')
   const { snapshot } = await l.ask({ type: 'LOOK' })
   snapshot.tags.add('broken')
@@ -137,7 +137,7 @@ test('mutating the tags of a snapshot affects neither the actor nor lists', asyn
 
 test('a timer step that throws rejects waitFor and output, but does not end subscriptions', async () => {
   const alarm = defineActor({ machine: alarmMachine, version: '1' })
-  await using rt = await engineWorld([alarm])
+  await using rt = await engineFixture([alarm])
   const one = rt.actor(alarm, 'one')
   await one.start(undefined)
   const followed: unknown[] = []

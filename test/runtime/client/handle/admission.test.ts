@@ -13,7 +13,7 @@ import { TIMEOUT_MS_MAX } from '../../../../actors/limits/limits.js'
 import { type ActorHandle, defineActor } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { type CounterEvent, counterMachine } from '../../../support/engine-counter.js'
-import { deadLetters, engineWorld, historyOf } from '../../../support/engine-world.js'
+import { deadLetters, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', selectors: { n: s => s.context.n } })
 const strict = defineActor({ machine: counterMachine, version: '1', type: 'strict', unhandled: 'refuse' })
@@ -42,7 +42,7 @@ async function refused(promise: Promise<unknown>, { is, code, says, retryable = 
 
 /** Runs `bad` against a counter at 1, and checks that nothing changed. */
 async function unharmed(bad: (c: Counter, rt: VirtualTimeRuntime) => Promise<void>) {
-  await using rt = await engineWorld([counter, strict])
+  await using rt = await engineFixture([counter, strict])
   const c = rt.actor(counter, 'c-1')
   await c.start({ from: 1 })
   const [before, position] = [await c.getSnapshot(), rt.engine.shard.journal.position]
@@ -58,7 +58,7 @@ const event = (value: unknown) => value as CounterEvent
 
 suite('unknown actors', () => {
   test('an unknown type is refused with the list of known types', async () => {
-    await using rt = await engineWorld([counter, strict])
+    await using rt = await engineFixture([counter, strict])
     const unknown = {
       is: UnknownTypeError,
       code: 'NotFound',
@@ -72,7 +72,7 @@ suite('unknown actors', () => {
   })
 
   test('invalid keys are refused', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const bad: [unknown, RegExp][] = [
       ['', /empty/],
       ['k'.repeat(257), /256.*257/],
@@ -95,7 +95,7 @@ suite('unknown actors', () => {
   })
 
   test('commands and selectors on an actor that was never started give NotFound', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'nobody')
     const notBorn = { is: NotStartedError, code: 'NotFound', says: [/counter\/nobody/, /never started/] }
     await refused(c.send({ type: 'ADD', n: 1 }), notBorn)
@@ -151,7 +151,7 @@ suite('invalid events are refused', () => {
     }))
 
   test('nesting that is too deep; the journal can store every accepted depth', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'deep')
     await c.start({ from: 0 })
     let deep: unknown = 1
@@ -251,7 +251,7 @@ suite('invalid options are refused', () => {
 
 suite('an event that the state does not handle', () => {
   test('is recorded without effect, and the reply reports it as unhandled', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c-1')
     await c.start({ from: 1 })
     const { handled, snapshot } = await c.ask(event({ type: 'NONSENSE' }))
@@ -261,7 +261,7 @@ suite('an event that the state does not handle', () => {
   })
 
   test('is refused with `unhandled: refuse`', async () => {
-    await using rt = await engineWorld([strict])
+    await using rt = await engineFixture([strict])
     const s = rt.actor(strict, 's-1')
     await s.start({ from: 1 })
     await refused(s.ask(event({ type: 'NONSENSE' })), {

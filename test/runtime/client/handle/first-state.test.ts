@@ -7,7 +7,7 @@ import { LocalClient } from '../../../../runtime/client/local-client.js'
 import { defineActor } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import { engineWorld, gate } from '../../../support/engine-world.js'
+import { engineFixture, gate } from '../../../support/engine-fixture.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
@@ -55,7 +55,7 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
 
 suite('waiting for a state of a remote actor', () => {
   test('an ask returns the first match after its command, even if later states come first', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const near = rt.actor(counter, 'c')
     await near.send({ type: 'ADD', n: 1 })
     // The command is applied beforehand, so the repeated ask must read the later states from the history.
@@ -82,7 +82,7 @@ suite('waiting for a state of a remote actor', () => {
   })
 
   test('states that arrive while the history is read are tested if the history has no match', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const near = rt.actor(counter, 'c')
     await near.ask({ type: 'ADD', n: 1 }, { id: 'asked' })
     await near.send({ type: 'ADD', n: 1 })
@@ -101,7 +101,7 @@ suite('waiting for a state of a remote actor', () => {
   })
 
   test('a wait tests the state at its call before states that arrive during the fetch', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const near = rt.actor(counter, 'c')
     await near.send({ type: 'ADD', n: 1 })
     const read = gate()
@@ -113,7 +113,7 @@ suite('waiting for a state of a remote actor', () => {
   })
 
   test('changes() skips no state while history reads and commits interleave', async () => {
-    await using rt = await engineWorld([counter], { readAheadEntriesMax: 2 })
+    await using rt = await engineFixture([counter], { readAheadEntriesMax: 2 })
     const near = rt.actor(counter, 'c')
     for (let n = 0; n < 5; n++) await near.send({ type: 'ADD', n: 1 })
     const tick = () => new Promise<void>(setImmediate)
@@ -138,7 +138,7 @@ suite('waiting for a state of a remote actor', () => {
   })
 
   test('a wait rejects with the error of a failed read, and when the runtime stops', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const far = new LocalClient(farFrom(rt, () => Promise.reject(new RangeError('nobody there')))).actor(
       counter,
       'c',

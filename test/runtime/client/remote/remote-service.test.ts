@@ -6,13 +6,13 @@ import { forwardingApi } from '../../../../runtime/api/common/forwarding-api.js'
 import { RemoteService } from '../../../../runtime/client/remote/remote-service.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import { engineWorld, gate } from '../../../support/engine-world.js'
+import { engineFixture, gate } from '../../../support/engine-fixture.js'
 import { noBlobs } from '../../../support/no-blobs.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 test('the history shows a state that was committed before a slow subscription was established', async () => {
-  await using rt = await engineWorld([counter])
+  await using rt = await engineFixture([counter])
   const { api, bindings, service } = rt.engine
   const local = rt.actor(counter, 'c')
   await local.send({ type: 'ADD', n: 1 })

@@ -8,10 +8,10 @@ import { counterMachine } from '../../../support/engine-counter.js'
 import {
   assertRefolds,
   deadLetters,
-  engineWorld,
+  engineFixture,
   historyOf,
   listeningLogger,
-} from '../../../support/engine-world.js'
+} from '../../../support/engine-fixture.js'
 
 type Note = { type: 'NOTE'; text: string }
 
@@ -61,7 +61,7 @@ const toClosed = defineActor({
 suite('a message between actors', () => {
   for (const batchCommandsMax of [1, 3, 512])
     test(`arrives once and in order across crashes, in batches of ${batchCommandsMax}`, async () => {
-      await using rt = await engineWorld([writer, counter], { batchCommandsMax })
+      await using rt = await engineFixture([writer, counter], { batchCommandsMax })
       const w = rt.actor(writer, 'w')
       for (let from = 0; from < 60; from += 20) {
         await w.send({ type: 'WRITE', from, to: from + 20, key: 'c' })
@@ -77,7 +77,7 @@ suite('a message between actors', () => {
     })
 
   test('to a missing actor or unknown type becomes a dead letter and blocks no other', async () => {
-    await using rt = await engineWorld([toClosed, closed, counter])
+    await using rt = await engineFixture([toClosed, closed, counter])
     await rt.actor(toClosed, 'l').send({ type: 'GO' })
     await rt.advance(0)
     await rt.crash()
@@ -93,7 +93,7 @@ suite('a message between actors', () => {
   })
 
   test('with a reserved event type fails the step that sends it', async () => {
-    await using rt = await engineWorld([writer, counter])
+    await using rt = await engineFixture([writer, counter])
     await assert.rejects(rt.actor(writer, 'w').send({ type: 'RESERVED', key: 'c' }), {
       code: 'StepFailed',
       message: /xstate.stop.*reserved/,
@@ -161,7 +161,7 @@ suite('actors that message each other endlessly', () => {
   })
 
   test('do not starve external commands, activities or timers', async () => {
-    await using rt = await engineWorld([player, counter, worker], { batchCommandsMax: 16 })
+    await using rt = await engineFixture([player, counter, worker], { batchCommandsMax: 16 })
     const serve = { type: 'BALL', to: 'b', back: 'a' } as const
     for (let pair = 0; pair < 20; pair++) await rt.actor(player, 'a').send(serve)
     const workers = Array.from({ length: 5 }, (_, n) => rt.actor(worker, `w-${n}`))
@@ -180,7 +180,7 @@ suite('actors that message each other endlessly', () => {
   })
 
   test('leave external commands a fair share of the steps, however many arrive', async () => {
-    await using rt = await engineWorld([player, counter])
+    await using rt = await engineFixture([player, counter])
     await rt.actor(player, 'a').send({ type: 'BALL', to: 'b', back: 'a' })
     const { journal } = rt.engine.shard
     const before = journal.position
@@ -208,7 +208,7 @@ suite('actors that message each other endlessly', () => {
         }),
         version: '1',
       })
-      await using rt = await engineWorld([player, counter, busy], bounds)
+      await using rt = await engineFixture([player, counter, busy], bounds)
       await rt.actor(player, 'a').send({ type: 'BALL', to: 'b', back: 'a' })
       const workers = Array.from({ length: busyOnes }, (_, n) => rt.actor(busy, `w-${n}`))
       await Promise.all(workers.map(w => w.start(undefined)))
@@ -247,7 +247,7 @@ suite('custom actions', () => {
     const seen: number[] = []
     const probe = { position: () => 0 }
     const definition = acting(() => void seen.push(probe.position()))
-    await using rt = await engineWorld([definition])
+    await using rt = await engineFixture([definition])
     probe.position = () => rt.engine.shard.journal.position
     const a = rt.actor(definition, 'a')
     await a.ask({ type: 'ACT' }, { id: 'x' })
@@ -270,12 +270,12 @@ suite('custom actions', () => {
     test(`that ${how} are logged and do not fail the step`, async () => {
       const definition = acting(act)
       const logger = listeningLogger()
-      await using rt = await engineWorld([definition], {}, logger)
+      await using rt = await engineFixture([definition], {}, logger)
       const a = rt.actor(definition, 'a')
       await a.send({ type: 'ACT' })
       assert.equal((await a.ask({ type: 'ACT' })).snapshot.context.n, 2)
       assert.ok((await historyOf(a)).every(one => one.outcome === 'applied'))
-      assert.deepEqual(logger.said, ['a custom action failed', 'a custom action failed'])
+      assert.deepEqual(logger.logged, ['a custom action failed', 'a custom action failed'])
     })
 })
 
@@ -292,7 +292,7 @@ suite('a message that would create its actor', () => {
   })
 
   test('creates none if it is refused', async () => {
-    await using rt = await engineWorld([door])
+    await using rt = await engineFixture([door])
     const d = rt.actor(door, 'd')
     await assert.rejects(d.send({ type: 'LOCK' }), { code: 'NotHandled' })
     assert.equal(await d.getSnapshot(), undefined)
@@ -319,7 +319,7 @@ test('a machine may repeatedly log values that cannot be serialized', async () =
     version: '1',
     create: () => undefined,
   })
-  await using rt = await engineWorld([talker], { digestEvery: 1 })
+  await using rt = await engineFixture([talker], { digestEvery: 1 })
   const t = rt.actor(talker, 't')
   for (let n = 1; n <= 3; n++) assert.equal((await t.ask({ type: 'TALK' })).snapshot.context.n, n)
   assertRefolds(rt)
@@ -331,7 +331,7 @@ test('the size limit of a record includes its timers, and a batch is limited in 
     on: { KEEP: {} },
   })
   const keeper = defineActor({ machine, version: '1', create: () => undefined })
-  await using rt = await engineWorld([keeper], { recordBytesMax: 100_000, commitBytesMax: 50_000 })
+  await using rt = await engineFixture([keeper], { recordBytesMax: 100_000, commitBytesMax: 50_000 })
   const keep = (key: string) =>
     rt.actor(keeper, key).send({ type: 'KEEP', text: 'x'.repeat(30_000) }, { delayMs: 60_000 })
   const keys = Array.from({ length: 10 }, (_, index) => `k-${index}`)
@@ -362,7 +362,7 @@ test('a command to a child is refused before its step if `until` names an unknow
     }),
     version: '1',
   })
-  await using rt = await engineWorld([parent])
+  await using rt = await engineFixture([parent])
   await rt.actor(parent, 'p').start(undefined)
   const ask = (until: string) =>
     new Promise<CommandOutcome>(settle => {

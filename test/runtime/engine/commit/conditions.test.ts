@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { activity, defineActor } from '../../../../machines/index.js'
-import { assertRefolds, deadLetters, engineWorld, historyOf } from '../../../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 
 const HOUR = 3_600_000
 const charge = activity(() => Promise.reject(new Error('the service is down')), {
@@ -31,11 +31,11 @@ const attributes = ({ context }: { context: { isApproved: boolean } }) => ({ ...
 const v1 = defineActor({ machine, version: '1', attributes })
 const order = defineActor({ machine, version: '2', attributes, previous: [v1], migrate: old => old })
 
-type World = Awaited<ReturnType<typeof engineWorld>>
+type Fixture = Awaited<ReturnType<typeof engineFixture>>
 
 /** Orders `a` and `b` on version 1, which have waited for their next attempt for an hour. */
 async function twoOrders() {
-  const rt = await engineWorld([order])
+  const rt = await engineFixture([order])
   for (const target of ['order/a', 'order/b'])
     await rt.engine.service.submit({ kind: 'start', commandId: 's', target, input: undefined, version: '1' })
   await rt.advance(HOUR)
@@ -43,7 +43,7 @@ async function twoOrders() {
 }
 
 /** Runs `change` after a batch has found its first page, before it gives its order. */
-function afterSearch(rt: World, change: () => Promise<unknown>) {
+function afterSearch(rt: Fixture, change: () => Promise<unknown>) {
   const { service } = rt.engine
   const list = service.list.bind(service)
   service.list = async query => {
@@ -55,7 +55,7 @@ function afterSearch(rt: World, change: () => Promise<unknown>) {
 }
 
 /** Crashes once the order for `address` is durable, before the batch has its result. */
-function crashAfterOrder(rt: World, address: string, meanwhile = async () => {}) {
+function crashAfterOrder(rt: Fixture, address: string, meanwhile = async () => {}) {
   const { service } = rt.engine
   const submit = service.submit.bind(service)
   return new Promise<void>(resolve => {
@@ -75,16 +75,16 @@ const operations = [
   { upgrade: true },
   { retry: true },
 ] as const
-const approve = (rt: World) => rt.actor(order, 'a').send({ type: 'APPROVE' })
+const approve = (rt: Fixture) => rt.actor(order, 'a').send({ type: 'APPROVE' })
 const changes = [
   [{ where: { isApproved: false } }, approve],
   [{ state: 'open' }, approve],
   [{ tag: 'undecided' }, approve],
   [{ retrying: true }, approve],
-  [{ status: 'active' }, (rt: World) => rt.actor(order, 'a').terminate('by hand')],
-  [{ version: '1' }, (rt: World) => rt.actor(order, 'a').upgrade()],
-  [{ idleMs: 60_000 }, (rt: World) => rt.actor(order, 'a').send({ type: 'NOTE' })],
-  [{}, (rt: World) => rt.actor(order, 'a').erase()],
+  [{ status: 'active' }, (rt: Fixture) => rt.actor(order, 'a').terminate('by hand')],
+  [{ version: '1' }, (rt: Fixture) => rt.actor(order, 'a').upgrade()],
+  [{ idleMs: 60_000 }, (rt: Fixture) => rt.actor(order, 'a').send({ type: 'NOTE' })],
+  [{}, (rt: Fixture) => rt.actor(order, 'a').erase()],
 ] as const
 
 for (const operation of operations)

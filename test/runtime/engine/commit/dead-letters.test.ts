@@ -14,14 +14,14 @@ import {
   assertRefolds,
   crashFor,
   deadLetters,
-  engineWorld,
+  engineFixture,
   entriesAt,
-} from '../../../support/engine-world.js'
+} from '../../../support/engine-fixture.js'
 
 /** Simulates a bug: `work` throws until this is set, as if a fix had been deployed. */
-let mended = false
+let fixed = false
 const work = () => {
-  if (!mended) throw new RangeError('boom')
+  if (!fixed) throw new RangeError('boom')
 }
 
 const machine = setup({
@@ -115,9 +115,9 @@ const dependent = defineActor({
   }),
 })
 
-async function world() {
-  mended = false
-  return engineWorld([fragile, late, sender, dependent])
+async function fixture() {
+  fixed = false
+  return engineFixture([fragile, late, sender, dependent])
 }
 const settle = (rt: VirtualTimeRuntime, order: DeadLetterOperation) =>
   rt.engine.service.resolveDeadLetter(order)
@@ -129,12 +129,12 @@ const only = (rt: VirtualTimeRuntime) => {
 
 suite('a redriven dead letter', () => {
   test('is stepped again and removed: a second redrive does not find it', async () => {
-    await using rt = await world()
+    await using rt = await fixture()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
     await assert.rejects(one.send({ type: 'GO' }, { id: 'go' }), StepFailedError)
     const letter = only(rt)
-    mended = true
+    fixed = true
     const receipt = await settle(rt, { type: 'redrive', letter })
     assert.equal(receipt.handled, true)
     assert.equal((await one.getSnapshot())?.context.n, 1)
@@ -159,7 +159,7 @@ suite('a redriven dead letter', () => {
   })
 
   test('that fails again becomes a new letter, which refers to the old one', async () => {
-    await using rt = await world()
+    await using rt = await fixture()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
     await assert.rejects(one.send({ type: 'GO' }), StepFailedError)
@@ -168,33 +168,33 @@ suite('a redriven dead letter', () => {
     const second = only(rt)
     assert.notEqual(second, first)
     assert.equal(deadLetters(rt)[0]?.command.redriven, first)
-    mended = true
+    fixed = true
     await settle(rt, { type: 'redrive', letter: second })
     assert.equal((await one.getSnapshot())?.context.n, 1)
     assertRefolds(rt)
   })
 
   test('is applied only once when redriven twice concurrently', async () => {
-    await using rt = await world()
+    await using rt = await fixture()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
     await assert.rejects(one.send({ type: 'GO' }), StepFailedError)
     const letter = only(rt)
-    mended = true
+    fixed = true
     const both = await Promise.allSettled([1, 2].map(() => settle(rt, { type: 'redrive', letter })))
     assert.deepEqual(both.map(one => one.status).sort(), ['fulfilled', 'rejected'])
     assert.equal((await one.getSnapshot())?.context.n, 1)
   })
 
   test('of a timer fires the timer, however late', async () => {
-    await using rt = await world()
+    await using rt = await fixture()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
     await one.send({ type: 'WAIT' })
     await rt.advance(1_000)
     assert.equal(deadLetters(rt)[0]?.command.kind, 'timer')
     await rt.advance(5_000)
-    mended = true
+    fixed = true
     await settle(rt, { type: 'redrive', letter: only(rt) })
     const { value, context } = (await one.getSnapshot())!
     assert.deepEqual([value, context.got], ['idle', 'rang'])
@@ -202,14 +202,14 @@ suite('a redriven dead letter', () => {
   })
 
   test('that its actor no longer waits for is removed and reported as not handled', async () => {
-    await using rt = await world()
+    await using rt = await fixture()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
     await one.send({ type: 'WAIT' })
     await rt.advance(1_000)
     const letter = only(rt)
     await one.terminate('enough')
-    mended = true
+    fixed = true
     assert.equal((await settle(rt, { type: 'redrive', letter })).handled, false)
     assert.deepEqual(deadLetters(rt), [])
     assertRefolds(rt)
@@ -221,14 +221,14 @@ for (const [event, about] of [
   ['BEAR', "a child's start"],
 ] as const)
   test(`redriving ${about} does nothing once the invoking actor has stopped waiting`, async () => {
-    await using rt = await world()
+    await using rt = await fixture()
     const one = rt.actor(dependent, 'd')
     await one.start(undefined)
     await one.send({ type: event })
     await rt.advance(0)
     assert.equal((await one.getSnapshot())?.value, 'resigned')
     const letter = only(rt)
-    mended = true
+    fixed = true
     assert.equal((await settle(rt, { type: 'redrive', letter })).handled, false)
     await rt.advance(0)
     assert.deepEqual(deadLetters(rt), [])
@@ -241,11 +241,11 @@ for (const [event, about] of [
 
 suite('the dead letter of an actor whose creation failed', () => {
   test('creates the actor when it is redriven', async () => {
-    await using rt = await world()
+    await using rt = await fixture()
     await assert.rejects(rt.actor(late, 'x').start(7), StepFailedError)
     const letter = only(rt)
     await assert.rejects(settle(rt, { type: 'redrive', letter }), StepFailedError)
-    mended = true
+    fixed = true
     await settle(rt, { type: 'redrive', letter: only(rt) })
     assert.equal((await rt.actor(late, 'x').getSnapshot())?.context.n, 7)
     assert.deepEqual(deadLetters(rt), [])
@@ -253,7 +253,7 @@ suite('the dead letter of an actor whose creation failed', () => {
   })
 
   test('holds the message that would have created it, which a redrive then applies', async () => {
-    await using rt = await world()
+    await using rt = await fixture()
     await rt.actor(sender, 's').start(undefined)
     await rt.actor(sender, 's').send({ type: 'TELL' })
     await rt.advance(0)
@@ -261,14 +261,14 @@ suite('the dead letter of an actor whose creation failed', () => {
       deadLetters(rt).map(({ command }) => command.kind),
       ['message'],
     )
-    mended = true
+    fixed = true
     await settle(rt, { type: 'redrive', letter: only(rt) })
     assert.equal((await rt.actor(late, 'told').getSnapshot())?.context.n, 41)
     assertRefolds(rt)
   })
 
   test('can be dropped', async () => {
-    await using rt = await world()
+    await using rt = await fixture()
     await assert.rejects(rt.actor(late, 'x').start(7), StepFailedError)
     await settle(rt, { type: 'drop', letter: only(rt), reason: 'a typo' })
     await crashFor(rt, 10)
@@ -283,7 +283,7 @@ suite('the dead letter of an actor whose creation failed', () => {
 })
 
 test('a dead letter stays when its redrive is refused', async () => {
-  await using rt = await world()
+  await using rt = await fixture()
   const { journal } = rt.engine.shard
   const command = {
     kind: 'message',

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
 import { type AnyDefinition, activity, defineActor, workflow } from '../../../../runtime/index.js'
-import { assertRefolds, engineWorld, entriesAt } from '../../../support/engine-world.js'
+import { assertRefolds, engineFixture, entriesAt } from '../../../support/engine-fixture.js'
 
 const ENDED = 'an actor ended with an error'
 const FAILED = 'an activity failed'
@@ -18,7 +18,7 @@ interface Line {
 async function logged(t: TestContext, actor: AnyDefinition) {
   const all: Line[] = []
   const note = (fields: object, message: string) => void all.push({ ...fields, message } as Line)
-  const rt = await engineWorld([actor], {}, { warn: note, error: note })
+  const rt = await engineFixture([actor], {}, { warn: note, error: note })
   t.after(() => rt.stop())
   return { rt, lines: (message: string) => all.filter(line => line.message === message) }
 }

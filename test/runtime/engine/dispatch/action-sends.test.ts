@@ -7,7 +7,7 @@ import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import { defineActor, ref, workflow } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
-import { assertRefolds } from '../../../support/engine-world.js'
+import { assertRefolds } from '../../../support/engine-fixture.js'
 import { outside, senderWith, WAYS } from '../../../support/sending-actions.js'
 
 async function runtimeWith(...actors: Parameters<typeof createTestRuntime>[0]['actors']) {

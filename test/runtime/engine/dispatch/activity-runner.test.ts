@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { activity, defineActor } from '../../../../runtime/index.js'
+import { assertRefolds, engineFixture, gate, historyOf } from '../../../support/engine-fixture.js'
 import { workerOf } from '../../../support/engine-worker.js'
-import { assertRefolds, engineWorld, gate, historyOf } from '../../../support/engine-world.js'
 
 const hang = () => new Promise<never>(() => {})
 
@@ -16,7 +16,7 @@ suite('retries', () => {
       },
       { retry: { attempts: 6, initialMs: 1_000, factor: 2, maxMs: 60_000 } },
     )
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     await rt.advance(0)
@@ -44,7 +44,7 @@ suite('retries', () => {
 
   test('a crash costs an attempt; the idempotency key is stable and differs between actors', async () => {
     const worker = workerOf(({ attempt }) => (attempt < 4 ? hang() : Promise.resolve(attempt)))
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     for (let crash = 0; crash < 3; crash++) {
@@ -64,7 +64,7 @@ suite('retries', () => {
   test('are exhausted by crashes too', async () => {
     const worker = workerOf(hang, { retry: { attempts: 3 } })
     for (const batchCommandsMax of [512, 1]) {
-      await using rt = await engineWorld([worker], { batchCommandsMax })
+      await using rt = await engineFixture([worker], { batchCommandsMax })
       const w = rt.actor(worker, 'w')
       await w.start({})
       for (let crash = 0; crash < 3; crash++) await rt.crash()
@@ -87,7 +87,7 @@ suite('an invocation whose state is exited', () => {
       signals.push(signal)
       return answers[calls++]!.opened
     })
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     await rt.advance(0)
@@ -108,7 +108,7 @@ suite('an invocation whose state is exited', () => {
 
   test('restarts when its state is re-entered, but not on other events', async () => {
     const worker = workerOf(hang)
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     await w.send({ type: 'POKE' })
@@ -137,7 +137,7 @@ suite('an activity with `once`', () => {
         },
         { once: true },
       )
-      await using rt = await engineWorld([worker], { batchCommandsMax })
+      await using rt = await engineFixture([worker], { batchCommandsMax })
       const w = rt.actor(worker, 'w')
       await w.start({})
       await rt.advance(0)
@@ -160,7 +160,7 @@ suite('an activity with `once`', () => {
       },
       { once: true },
     )
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     probe.position = () => rt.engine.shard.journal.position
     const w = rt.actor(worker, 'w')
     await w.start({})
@@ -175,7 +175,7 @@ suite('an activity with `once`', () => {
 
   test('runs once after a crash that came before its start was durable', async () => {
     const worker = workerOf(async () => 'ran', { once: true })
-    await using rt = await engineWorld([worker], { batchCommandsMax: 1 })
+    await using rt = await engineFixture([worker], { batchCommandsMax: 1 })
     const w = rt.actor(worker, 'w')
     await w.start({})
     // The actor's start is durable; the order to start the attempt is not.
@@ -193,7 +193,7 @@ suite('an activity with `once`', () => {
       },
       { once: true },
     )
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     await rt.advance(3600_000)
@@ -212,7 +212,7 @@ suite('more activities than activitiesRunningMax', () => {
         running--
         return 'done'
       })
-      await using rt = await engineWorld([worker], {
+      await using rt = await engineFixture([worker], {
         activitiesRunningMax: 2,
         dispatchQueueMax,
         dueActorsPageMax: 4,
@@ -234,7 +234,7 @@ suite('more activities than activitiesRunningMax', () => {
       },
       { retry: { initialMs: 3600_000, maxMs: 3600_000 } },
     )
-    await using rt = await engineWorld([worker], { activitiesRunningMax: 1, dispatchQueueMax: 1 })
+    await using rt = await engineFixture([worker], { activitiesRunningMax: 1, dispatchQueueMax: 1 })
     const names = Array.from({ length: 12 }, (_, index) => `w-${String(index).padStart(2, '0')}`)
     const argOf = (name: string) => (name < 'w-08' ? 'later' : 'now')
     await Promise.all(names.map(name => rt.actor(worker, name).start({ arg: argOf(name) })))
@@ -248,7 +248,7 @@ suite('more activities than activitiesRunningMax', () => {
 
   test('free slots for the rest when they are cancelled', async () => {
     const worker = workerOf(({ input }) => (input === 'hang' ? hang() : Promise.resolve('done')))
-    await using rt = await engineWorld([worker], { activitiesRunningMax: 1, dispatchQueueMax: 2 })
+    await using rt = await engineFixture([worker], { activitiesRunningMax: 1, dispatchQueueMax: 2 })
     const hanging = ['a', 'b', 'c'].map(key => rt.actor(worker, key))
     const rest = ['x', 'y', 'z'].map(key => rt.actor(worker, key))
     for (const handle of hanging) await handle.start({ arg: 'hang' })
@@ -279,7 +279,7 @@ test('an activity that ends while a commit of its actor is in flight is not star
       },
     })
     const busy = defineActor({ machine, version: '1' })
-    await using rt = await engineWorld([busy])
+    await using rt = await engineFixture([busy])
     const b = rt.actor(busy, 'b')
     await b.start(undefined)
     await rt.advance(0)
@@ -303,7 +303,7 @@ test('a stop waits for running activities, but not for those cancelled meanwhile
     },
   })
   const racer = defineActor({ machine, version: '1' })
-  const rt = await engineWorld([racer])
+  const rt = await engineFixture([racer])
   try {
     const r = rt.actor(racer, 'r')
     await r.start(undefined)

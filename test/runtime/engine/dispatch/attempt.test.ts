@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { assertRefolds, engineFixture, gate, historyOf } from '../../../support/engine-fixture.js'
 import { type RecordedError, workerOf } from '../../../support/engine-worker.js'
-import { assertRefolds, engineWorld, gate, historyOf } from '../../../support/engine-world.js'
 
 type Worker = ReturnType<typeof workerOf>
 
 /** Starts one worker, advances time by `ms`, and returns its outcome, activity calls and history. */
 async function outcomeOf(worker: Worker, ms = 3600_000, arg: unknown = undefined) {
-  await using rt = await engineWorld([worker])
+  await using rt = await engineFixture([worker])
   const w = rt.actor(worker, 'w')
   await w.start({ arg })
   await rt.advance(ms)
@@ -141,7 +141,7 @@ suite('an activity that hangs', () => {
       },
       { attemptMs: 4_000, overallMs: 10_000, retry: { initialMs: 1_000, maxMs: 1_000, factor: 1 } },
     )
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     now = () => rt.clock.now()
     const w = rt.actor(worker, 'w')
     const born = now()
@@ -160,7 +160,7 @@ suite('an activity that hangs', () => {
 
   test('is not restarted if the process was down past the overall deadline', async () => {
     const worker = workerOf(hang, { overallMs: 10_000 })
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     await rt.advance(1)
@@ -177,7 +177,7 @@ suite('an activity that hangs', () => {
   test('and ignores its signal has its late result dropped', async () => {
     const late = gate<string>()
     const worker = workerOf(() => late.opened, { attemptMs: 100, retry: { attempts: 1 } })
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     await rt.advance(100)
@@ -243,7 +243,7 @@ suite('a heartbeat', () => {
       },
       { heartbeatMs: 1_000, retry: { initialMs: 10_000, maxMs: 10_000 } },
     )
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     await rt.advance(1_000)
@@ -267,7 +267,7 @@ suite('a heartbeat', () => {
       heartbeat({ attempt, page: 2 })
       return hang()
     })
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     await rt.advance(0)
@@ -291,7 +291,7 @@ suite('a heartbeat', () => {
       },
       { heartbeatMs: 1_000 },
     )
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const w = rt.actor(worker, 'w')
     await w.start({})
     await rt.advance(1)
@@ -336,7 +336,7 @@ test('events that an activity emits reach current listeners and are not stored',
     emit({ type: 'TOKEN' })
     return 'said'
   })
-  await using rt = await engineWorld([worker])
+  await using rt = await engineFixture([worker])
   const w = rt.actor(worker, 'w')
   const heard: unknown[] = []
   w.on('TOKEN' as never, event => heard.push(event))

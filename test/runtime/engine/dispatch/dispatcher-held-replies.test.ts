@@ -11,7 +11,7 @@ import { VirtualClock } from '../../../../runtime/testing/virtual-clock.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
 
 /** Held replies for commands to `job/j`, which by default wait until the state `late`. */
-function world(bounds: Parameters<typeof limitsWith>[0] = {}) {
+function fixture(bounds: Parameters<typeof limitsWith>[0] = {}) {
   const limits = limitsWith({ recentCommandsMax: 8, untilHeldMs: 100, ...bounds })
   const clock = new VirtualClock(0, new SystemClock())
   const followers = new Followers(error => assert.fail(String(error)))
@@ -50,7 +50,7 @@ function instanceAt(value: string, seq: number): ActorInstance {
 }
 
 test('a reply is sent at once if its state matches or the command has no `until`', () => {
-  const { ask, answered } = world()
+  const { ask, answered } = fixture()
   ask('late', 1)
   ask('early', 2, null)
   assert.deepEqual(answered, [
@@ -60,7 +60,7 @@ test('a reply is sent at once if its state matches or the command has no `until`
 })
 
 test('a held reply is sent once, with the first matching state', () => {
-  const { ask, step, goTo, answered } = world()
+  const { ask, step, goTo, answered } = fixture()
   ask('early', 3)
   // The steps of the command's own commit are announced afterwards, including those before the command.
   step('late', 2)
@@ -74,7 +74,7 @@ test('a held reply is sent once, with the first matching state', () => {
 })
 
 test('after untilHeldMs or too many later steps, the reply has the state after its command', () => {
-  const { ask, step, goTo, answered } = world()
+  const { ask, step, goTo, answered } = fixture()
   ask('early', 1)
   goTo(99)
   assert.deepEqual(answered, [])
@@ -90,12 +90,12 @@ test('after untilHeldMs or too many later steps, the reply has the state after i
 })
 
 test('replies are not held beyond the count and byte limits, or when the shard stops', () => {
-  const many = world({ untilHeldMax: 2 })
+  const many = fixture({ untilHeldMax: 2 })
   for (const seq of [1, 2, 3]) many.ask('early', seq)
   assert.deepEqual(many.answered, [['early', 3]])
   many.followers.end(new UnavailableError('it stops'))
   assert.equal(many.answered.length, 3)
-  const much = world({ untilHeldBytesMax: 30 })
+  const much = fixture({ untilHeldBytesMax: 30 })
   for (const seq of [1, 2, 3]) much.ask('early', seq)
   assert.deepEqual(much.answered, [['early', 3]])
   much.step('late', 4)

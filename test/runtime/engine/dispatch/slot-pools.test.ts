@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { activity, workflow } from '../../../../runtime/index.js'
-import { assertRefolds, engineWorld, gate } from '../../../support/engine-world.js'
+import { assertRefolds, engineFixture, gate } from '../../../support/engine-fixture.js'
 
 const hang = activity(() => new Promise<never>(() => {}))
 /** Its addresses come before those of built-in actors, so that a scan in address order finds its backlog first. */
@@ -16,9 +16,9 @@ const bulk = workflow({
 const tick = workflow({ type: 'tick', version: '1', *run(_, _tick: object) {} })
 const few = { activitiesRunningMax: 2, dispatchQueueMax: 4, dueActorsPageMax: 4 }
 
-type World = Awaited<ReturnType<typeof engineWorld>>
+type Fixture = Awaited<ReturnType<typeof engineFixture>>
 
-async function fillSlots(rt: World) {
+async function fillSlots(rt: Fixture) {
   await Promise.all(Array.from({ length: 30 }, (_, n) => rt.actor(bulk, `b${n}`).start()))
   await rt.advance(0)
 }
@@ -37,7 +37,7 @@ function slowToCheck() {
       yield* receive('GO')
     },
   })
-  async function begin(rt: World, id: string) {
+  async function begin(rt: Fixture, id: string) {
     await rt.actor(definition, id).start()
     checks.free = 1
     const batch = await rt.batch(id, definition, {}, { send: { type: 'GO' } })
@@ -49,7 +49,7 @@ function slowToCheck() {
 
 suite('while activities of users fill all slots and the queue', () => {
   test('a schedule ticks, and a batch ends their actors', async () => {
-    await using rt = await engineWorld([bulk, tick], few)
+    await using rt = await engineFixture([bulk, tick], few)
     await fillSlots(rt)
     assert.equal(rt.calls('hang').length, 2)
     await rt.schedule('s', { cron: '* * * * *', start: tick, input: {} })
@@ -63,7 +63,7 @@ suite('while activities of users fill all slots and the queue', () => {
   for (const crashes of [1, 4])
     test(`a batch goes on after ${crashes} crashes during its activity`, async () => {
       const slow = slowToCheck()
-      await using rt = await engineWorld([bulk, slow.definition], { ...few, dispatchQueueMax: 8 })
+      await using rt = await engineFixture([bulk, slow.definition], { ...few, dispatchQueueMax: 8 })
       await fillSlots(rt)
       const batch = await slow.begin(rt, 'go')
       for (let crash = 0; crash < crashes; crash++) {
@@ -81,7 +81,7 @@ suite('while activities of users fill all slots and the queue', () => {
 test('batches that wait take no slot of users or schedules, and all end though their queue overflows', async () => {
   const slow = slowToCheck()
   const limits = { ...few, activitiesRunningMax: 1, builtInActivitiesRunningMax: 1, dispatchQueueMax: 2 }
-  await using rt = await engineWorld([bulk, tick, slow.definition], limits)
+  await using rt = await engineFixture([bulk, tick, slow.definition], limits)
   const batches = [await slow.begin(rt, 'first')]
   for (let n = 0; n < 8; n++) batches.push(await rt.batch(`b${n}`, tick, {}, { terminate: 'none is active' }))
   await fillSlots(rt)

@@ -4,8 +4,8 @@ import { setImmediate } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
 import { activity, defineActor, each } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
+import { assertRefolds, engineFixture } from '../../../support/engine-fixture.js'
 import { workerOf } from '../../../support/engine-worker.js'
-import { assertRefolds, engineWorld } from '../../../support/engine-world.js'
 
 const hang = () => new Promise<never>(() => {})
 
@@ -46,7 +46,7 @@ suite('an activity that crashes its process', () => {
         },
         { attemptMs: 600_000 },
       )
-      await using rt = await engineWorld([worker], { suspectAloneMsMax: 1_000 })
+      await using rt = await engineFixture([worker], { suspectAloneMsMax: 1_000 })
       const names = Array.from({ length: innocents }, (_, n) => `w-${n}`)
       await Promise.all(names.map(name => rt.actor(worker, name).start({ arg: name })))
       await rt.actor(worker, 'v').start({ arg: 'deadly' })
@@ -82,7 +82,7 @@ suite('an activity that crashes its process', () => {
         },
       }),
     })
-    await using rt = await engineWorld([list])
+    await using rt = await engineFixture([list])
     await rt.actor(list, 'l').start(undefined)
     const deaths = await deathsOf(rt)
     assert.ok(deaths <= 5, `given up after ${deaths} deaths`)
@@ -96,7 +96,7 @@ suite('an activity that crashes its process', () => {
 
   test('is not confused with a suspect that survives its trial before each crash', async () => {
     const worker = workerOf(hang, { attemptMs: 600_000 })
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     await rt.actor(worker, 'w').start({})
     for (let crash = 0; crash < 8; crash++) {
       await rt.advance(20_000)
@@ -118,7 +118,7 @@ suite('suspected activities', () => {
       },
       { attemptMs: 600_000 },
     )
-    await using rt = await engineWorld([worker])
+    await using rt = await engineFixture([worker])
     const names = Array.from({ length: 12 }, (_, n) => `w-${n}`)
     await Promise.all(names.map(name => rt.actor(worker, name).start({ arg: name })))
     await rt.advance(0)

@@ -7,8 +7,8 @@ import { suite, test } from 'node:test'
 import { inspect } from 'node:util'
 import { setup } from 'xstate'
 import { activity, defineActor } from '../../../../runtime/index.js'
+import { assertRefolds, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 import { workerOf } from '../../../support/engine-worker.js'
-import { assertRefolds, engineWorld, historyOf } from '../../../support/engine-world.js'
 
 /** Like the errors of the `openai` package: a subclass whose `name` is still `Error`. */
 class ApiError extends Error {
@@ -33,7 +33,7 @@ async function triesOf(thrown: () => never, retry: object): Promise<number[]> {
     },
     { retry: { attempts: 3, initialMs: 10, ...retry } },
   )
-  await using rt = await engineWorld([worker])
+  await using rt = await engineFixture([worker])
   now = () => rt.clock.now()
   await rt.actor(worker, 'w').start({ arg: undefined })
   await rt.advance(3600_000)
@@ -63,7 +63,7 @@ suite('an error', () => {
     const worker = workerOf(async () => refuse(), { retry: { attempts: 2, initialMs: 1 } })
     const logged: object[] = []
     const warn = (facts: object) => void logged.push(facts)
-    await using rt = await engineWorld([worker], {}, { warn, error: warn })
+    await using rt = await engineFixture([worker], {}, { warn, error: warn })
     const w = rt.actor(worker, 'w')
     await w.start({ arg: undefined })
     await rt.advance(60_000)
@@ -97,14 +97,14 @@ test('`output()` of an actor that ended in an error gives that error as the caus
   )
   const machine = setup({ actors: { charge } }).createMachine({ id: 'payment', invoke: { src: 'charge' } })
   const payment = defineActor({ machine, version: '1' })
-  await using rt = await engineWorld([payment])
+  await using rt = await engineFixture([payment])
   const p = rt.actor(payment, 'p')
   await p.start(undefined)
   await rt.advance(0)
   await assert.rejects(p.output(), ({ code, message, cause }: Error & { code: string }) => {
     assert.deepEqual([code, message], ['StepFailed', 'payment/p failed on entry 2: no funds'])
-    const { name, ...said } = cause as Error & { code: string; details: unknown }
-    assert.deepEqual({ name, ...said }, { name: 'Declined', code: 'E_FUNDS', details: { short: 7 } })
+    const { name, ...logged } = cause as Error & { code: string; details: unknown }
+    assert.deepEqual({ name, ...logged }, { name: 'Declined', code: 'E_FUNDS', details: { short: 7 } })
     return true
   })
 })

@@ -7,9 +7,9 @@ import {
   assertRefolds,
   crashFor,
   deadLetters,
-  engineWorld,
+  engineFixture,
   historyOf,
-} from '../../../support/engine-world.js'
+} from '../../../support/engine-fixture.js'
 
 type Rung = { type: 'RING'; what: string }
 type BellEvent =
@@ -59,8 +59,8 @@ const bellMachine = setup({
 const bell = defineActor({ machine: bellMachine, version: '1', create: () => undefined })
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
-async function bellWorld(limits = {}) {
-  const rt = await engineWorld([bell, counter], limits)
+async function bellFixture(limits = {}) {
+  const rt = await engineFixture([bell, counter], limits)
   const b = rt.actor(bell, 'b')
   await b.start(undefined)
   const t0 = rt.clock.now()
@@ -76,7 +76,7 @@ async function bellWorld(limits = {}) {
 
 suite('timers', () => {
   test('of states fire in sequence, on time and not earlier', async () => {
-    const { rt, b } = await bellWorld()
+    const { rt, b } = await bellFixture()
     await using _ = rt
     await rt.advance(999)
     assert.equal((await b.getSnapshot())?.value, 'first')
@@ -94,7 +94,7 @@ suite('timers', () => {
   })
 
   test('fire by due time, and in the order they were set when due together', async () => {
-    const { rt, b, rung } = await bellWorld()
+    const { rt, b, rung } = await bellFixture()
     await using _ = rt
     for (const [what, ms] of [
       ['a', 500],
@@ -116,7 +116,7 @@ suite('timers', () => {
   })
 
   test('survive a crash', async () => {
-    const { rt, b, rung } = await bellWorld()
+    const { rt, b, rung } = await bellFixture()
     await using _ = rt
     await b.send({ type: 'SET', ms: 5_000, what: 'a' })
     await rt.advance(3_000)
@@ -128,7 +128,7 @@ suite('timers', () => {
   })
 
   test('due while the process is down fire in order after the restart', async () => {
-    const { rt, b, rung } = await bellWorld({ dueActorsPageMax: 2 })
+    const { rt, b, rung } = await bellFixture({ dueActorsPageMax: 2 })
     await using _ = rt
     await b.send({ type: 'SET', ms: 5_000, what: 'late' })
     await b.send({ type: 'SET', ms: 3_000, what: 'early' })
@@ -144,7 +144,7 @@ suite('timers', () => {
   })
 
   test('can target another actor, which is created when they fire', async () => {
-    const { rt, b, rung } = await bellWorld()
+    const { rt, b, rung } = await bellFixture()
     await using _ = rt
     await b.send({ type: 'TO', key: 'other', ms: 700 })
     await rt.crash()
@@ -155,7 +155,7 @@ suite('timers', () => {
   })
 
   test('do not fire once cancelled; of several with one id, the newest is cancelled', async () => {
-    const { rt, b, rung } = await bellWorld()
+    const { rt, b, rung } = await bellFixture()
     await using _ = rt
     await b.send({ type: 'SET', ms: 100, what: 'old' })
     await b.send({ type: 'SET', ms: 50, what: 'new' })
@@ -167,7 +167,7 @@ suite('timers', () => {
   })
 
   test('whose step throws fire once and leave a dead letter; the actor stays active', async () => {
-    const { rt, b, rung } = await bellWorld()
+    const { rt, b, rung } = await bellFixture()
     await using _ = rt
     await b.send({ type: 'BREAK_LATER', ms: 100 })
     await b.send({ type: 'SET', ms: 200, what: 'fine' })
@@ -184,7 +184,7 @@ suite('timers', () => {
   })
 
   test('all fire at their own time when the clock advances in one large jump', async () => {
-    const { rt, b, rung } = await bellWorld()
+    const { rt, b, rung } = await bellFixture()
     await using _ = rt
     for (let n = 1; n <= 20; n++) await b.send({ type: 'SET', ms: n * 50_000, what: `${n}` })
     await rt.advance(1_000_000)
@@ -195,7 +195,7 @@ suite('timers', () => {
   })
 
   test('of many actors that are due together each fire once', async () => {
-    const { rt, rung } = await bellWorld({ dueActorsPageMax: 7, batchCommandsMax: 5 })
+    const { rt, rung } = await bellFixture({ dueActorsPageMax: 7, batchCommandsMax: 5 })
     await using _ = rt
     const keys = Array.from({ length: 40 }, (_, n) => `k-${n}`)
     await Promise.all(keys.map(key => rt.actor(bell, key).send({ type: 'SET', ms: 100, what: key })))
@@ -207,7 +207,7 @@ suite('timers', () => {
   })
 
   test('are limited in number: exceeding the limit fails the step', async () => {
-    const { rt, b } = await bellWorld({ actorTimersMax: 3 })
+    const { rt, b } = await bellFixture({ actorTimersMax: 3 })
     await using _ = rt
     await b.send({ type: 'SET', ms: 100, what: 'a' })
     await b.send({ type: 'SET', ms: 100, what: 'b' })
@@ -220,7 +220,7 @@ suite('timers', () => {
 
 suite('a delayed send', () => {
   test('is durable at once and stepped when its time comes', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     const receipt = await c.send({ type: 'ADD', n: 1 }, { delayMs: 1_000, id: 'later' })
     assert.equal(receipt.duplicate, false)
@@ -236,7 +236,7 @@ suite('a delayed send', () => {
   })
 
   test('does not outlive its actor', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.send({ type: 'ADD', n: 1 }, { delayMs: 1_000 })
     await c.send({ type: 'STOP' })

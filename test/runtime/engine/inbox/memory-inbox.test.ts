@@ -4,12 +4,12 @@ import { enqueueActions, setup } from 'xstate'
 import { OverloadedError, StepFailedError } from '../../../../actors/errors/errors.js'
 import { defineActor, ref } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import { assertRefolds, deadLetters, engineWorld } from '../../../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture } from '../../../support/engine-fixture.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 test('a full inbox refuses with Overloaded, applies accepted commands, then accepts again', async () => {
-  await using rt = await engineWorld([counter], { inboxCommandsMax: 10 })
+  await using rt = await engineFixture([counter], { inboxCommandsMax: 10 })
   const c = rt.actor(counter, 'c')
   const sent = await Promise.allSettled(Array.from({ length: 25 }, () => c.send({ type: 'ADD', n: 1 })))
   const refusals = sent.flatMap(one => (one.status === 'rejected' ? [one.reason as unknown] : []))
@@ -36,7 +36,7 @@ const shouter = setup({ types: { events: {} as { type: 'SHOUT'; times: number } 
 
 test('a step that sends more than pendingCommandsMax fails entirely; the actor stays active', async () => {
   const definition = defineActor({ machine: shouter, version: '1', create: () => undefined })
-  await using rt = await engineWorld([definition, counter], { pendingCommandsMax: 10 })
+  await using rt = await engineFixture([definition, counter], { pendingCommandsMax: 10 })
   const s = rt.actor(definition, 's')
   await assert.rejects(s.send({ type: 'SHOUT', times: 11 }), error => {
     assert.ok(error instanceof StepFailedError)
@@ -57,7 +57,10 @@ test('a step that sends more than pendingCommandsMax fails entirely; the actor s
 
 test('external commands wait while many actor messages are pending, so no step overflows', async () => {
   const definition = defineActor({ machine: shouter, version: '1', create: () => undefined })
-  await using rt = await engineWorld([definition, counter], { pendingCommandsMax: 100, batchCommandsMax: 8 })
+  await using rt = await engineFixture([definition, counter], {
+    pendingCommandsMax: 100,
+    batchCommandsMax: 8,
+  })
   const s = rt.actor(definition, 's')
   await Promise.all(Array.from({ length: 40 }, () => s.send({ type: 'SHOUT', times: 20 })))
   await rt.advance(0)
@@ -86,7 +89,7 @@ const heavy = setup({
 
 test('a step that sends more than pendingBytesMax fails entirely; the actor stays active', async () => {
   const definition = defineActor({ machine: heavy, version: '1', create: () => undefined })
-  await using rt = await engineWorld([definition, counter], { pendingBytesMax: 10_000 })
+  await using rt = await engineFixture([definition, counter], { pendingBytesMax: 10_000 })
   const h = rt.actor(definition, 'h')
   await assert.rejects(h.send({ type: 'SHOUT', times: 4, bytes: 3_000 }), error => {
     assert.ok(error instanceof StepFailedError)
@@ -107,7 +110,7 @@ test('a step that sends more than pendingBytesMax fails entirely; the actor stay
 
 test('external commands wait while many bytes are pending, and a full inbox refuses them', async () => {
   const definition = defineActor({ machine: heavy, version: '1', create: () => undefined })
-  await using rt = await engineWorld([definition, counter], {
+  await using rt = await engineFixture([definition, counter], {
     pendingBytesMax: 40_000,
     batchCommandsMax: 4,
     inboxCommandsMax: 20,
@@ -127,7 +130,7 @@ test('external commands wait while many bytes are pending, and a full inbox refu
 })
 
 test('the inbox is also limited in bytes, but an empty inbox accepts a larger command', async () => {
-  await using rt = await engineWorld([counter], { inboxBytesMax: 1_000 })
+  await using rt = await engineFixture([counter], { inboxBytesMax: 1_000 })
   const c = rt.actor(counter, 'c')
   const note = 'x'.repeat(400)
   const sent = await Promise.allSettled(

@@ -8,7 +8,7 @@ import type { Limits } from '../../../../actors/limits/limits.js'
 import { IS_RARE_LETTER } from '../../../../journal/sqlite/tables/schema.js'
 import { lettersExpireAt } from '../../../../runtime/engine/maintenance/dead-letter-ages.js'
 import { defineActor } from '../../../../runtime/index.js'
-import { assertRefolds, crashFor, deadLetters, engineWorld } from '../../../support/engine-world.js'
+import { assertRefolds, crashFor, deadLetters, engineFixture } from '../../../support/engine-fixture.js'
 
 const DAY_MS = 86_400_000
 const fail = {
@@ -26,14 +26,17 @@ const failing = defineActor({
   }),
 })
 
-async function world(t: TestContext, limits: Partial<Limits>) {
+async function fixture(t: TestContext, limits: Partial<Limits>) {
   const logged = { made: 0, dropped: 0, lines: 0 }
   const warn = ({ causes }: { causes?: { RangeError: number } }, message: string) => {
     if (causes === undefined) return
     logged[message.includes('dropped') ? 'dropped' : 'made'] += causes.RangeError
     logged.lines++
   }
-  const runtime = await engineWorld([failing], limits, { warn, error: (_, message) => assert.fail(message) })
+  const runtime = await engineFixture([failing], limits, {
+    warn,
+    error: (_, message) => assert.fail(message),
+  })
   t.after(() => runtime.stop())
   const actor = runtime.actor(failing, 'a')
   let sent = 0
@@ -49,7 +52,7 @@ async function world(t: TestContext, limits: Partial<Limits>) {
 }
 
 test('the newest letters stay, also across a crash, and the log counts by cause', async t => {
-  const { runtime, send, kept, logged } = await world(t, { deadLettersMax: 3 })
+  const { runtime, send, kept, logged } = await fixture(t, { deadLettersMax: 3 })
   await send(300)
   assert.deepEqual(kept(), [298, 299, 300])
   await runtime.advance(10_000)
@@ -61,13 +64,13 @@ test('the newest letters stay, also across a crash, and the log counts by cause'
 })
 
 test('large letters are limited by their bytes', async t => {
-  const { send, kept } = await world(t, { deadLetterBytesMax: 25_000 })
+  const { send, kept } = await fixture(t, { deadLetterBytesMax: 25_000 })
   await send(5, 'x'.repeat(10_000))
   assert.deepEqual(kept(), [4, 5])
 })
 
 test('a letter is dropped after 30 days, although nothing else happens', async t => {
-  const { runtime, send, kept } = await world(t, {})
+  const { runtime, send, kept } = await fixture(t, {})
   await send(1)
   await runtime.advance(20 * DAY_MS)
   await send(1)
@@ -79,7 +82,7 @@ test('a letter is dropped after 30 days, although nothing else happens', async t
 })
 
 test('a failed timer stays as long as its actor waits for it', async t => {
-  const { runtime, actor, send, kept } = await world(t, { deadLettersMax: 1 })
+  const { runtime, actor, send, kept } = await fixture(t, { deadLettersMax: 1 })
   await actor.send({ type: 'WAIT' })
   await runtime.advance(1000)
   await send(3)
@@ -92,7 +95,7 @@ test('a failed timer stays as long as its actor waits for it', async t => {
 })
 
 test('letters of a release without limits stay for 30 days after the upgrade', async t => {
-  const { runtime, send, kept } = await world(t, { deadLettersMax: 2 })
+  const { runtime, send, kept } = await fixture(t, { deadLettersMax: 2 })
   await send(2)
   runtime.engine.shard.host.kill()
   const db = new Database(join(runtime.directory, 'journal.db'))
@@ -106,7 +109,10 @@ test('letters of a release without limits stay for 30 days after the upgrade', a
 })
 
 test('without a limit of the user, only unreadable messages are limited by number and bytes', async t => {
-  const { runtime, send, kept } = await world(t, { unreadableLettersMax: 2, unreadableLetterBytesMax: 5_000 })
+  const { runtime, send, kept } = await fixture(t, {
+    unreadableLettersMax: 2,
+    unreadableLetterBytesMax: 5_000,
+  })
   const sendUnreadable = async (n: number) => {
     const event = { type: '$unreadable', n }
     runtime.engine.shard.host.submit({ kind: 'message', commandId: `${n}`, target: 'nothing/x', event })
@@ -120,7 +126,7 @@ test('without a limit of the user, only unreadable messages are limited by numbe
 })
 
 test('many letters stay, a start reads few of them, and all expire', async t => {
-  const { runtime, send } = await world(t, {})
+  const { runtime, send } = await fixture(t, {})
   const journal = () => runtime.engine.shard.journal
   for (let sent = 0; sent < 10_500; sent += 500) await send(500)
   await runtime.advance(60_000)
@@ -141,7 +147,7 @@ test('many letters stay, a start reads few of them, and all expire', async t => 
 })
 
 test('doctor warns a week before a letter is dropped, also from the files alone', async t => {
-  const { runtime, actor, send } = await world(t, { deadLetterAgeMsMax: 10 * DAY_MS })
+  const { runtime, actor, send } = await fixture(t, { deadLetterAgeMsMax: 10 * DAY_MS })
   const { service } = runtime.engine
   const warnings = async () =>
     (await service.api!.doctor()).filter(({ about }) => about === 'old dead letters')

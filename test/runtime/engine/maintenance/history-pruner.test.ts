@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
 import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
-import { engineWorld } from '../../../support/engine-world.js'
+import { engineFixture } from '../../../support/engine-fixture.js'
 import { noteTakerWith } from '../../../support/note-taker.js'
 
 const HOUR_MS = 3_600_000
@@ -11,7 +11,7 @@ const address = 'person/ann'
 
 test('only the newest entries stay, and readers continue from there', async () => {
   const person = noteTakerWith({ keep: { entries: 10 } })
-  await using rt = await engineWorld([person])
+  await using rt = await engineFixture([person])
   const ann = rt.actor(person, 'ann')
   for (let seq = 2; seq <= 30; seq++) await ann.send({ type: 'NOTE', text: `${seq}` })
   await rt.advance(2 * limits.retentionSweepMs)
@@ -41,7 +41,7 @@ test('only the newest entries stay, and readers continue from there', async () =
 
 test('entries of an idle actor are removed when they are old, except the newest', async () => {
   const person = noteTakerWith({ keep: { entries: 2, ms: HOUR_MS } })
-  await using rt = await engineWorld([person])
+  await using rt = await engineFixture([person])
   const firstSeq = async () => (await rt.engine.api.history({ address }))[0]?.seq
   const firstSeqs = []
   for (const notes of [3, 4, 0]) {

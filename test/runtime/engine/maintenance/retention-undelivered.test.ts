@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import { workflow } from '../../../../runtime/index.js'
-import { engineWorld, listeningLogger } from '../../../support/engine-world.js'
+import { engineFixture, listeningLogger } from '../../../support/engine-fixture.js'
 
 const failing = workflow({
   type: 'failing',
@@ -18,7 +18,7 @@ const failing = workflow({
 
 test('the deletion of a failed actor is logged if it has kept events', async () => {
   const logger = listeningLogger()
-  await using rt = await engineWorld([failing], { retentionSweepMs: 600_000 }, logger)
+  await using rt = await engineFixture([failing], { retentionSweepMs: 600_000 }, logger)
   for (const key of ['empty', 'kept', 'stored']) {
     await rt.actor(failing, key).start()
     await assert.rejects(rt.actor(failing, key).ask({ type: 'GO' }, { until: () => false }), /declined/)
@@ -28,6 +28,8 @@ test('the deletion of a failed actor is logged if it has kept events', async () 
   for (const _ of [1, 2]) await rt.actor(failing, 'kept').send({ type: 'GO' })
   await rt.advance('2h')
   assert.equal(await rt.count(failing), 0)
-  const warned = logger.said.flatMap(line => /deletes the failed actor (\S+ with \d+)/.exec(line)?.[1] ?? [])
+  const warned = logger.logged.flatMap(
+    line => /deletes the failed actor (\S+ with \d+)/.exec(line)?.[1] ?? [],
+  )
   assert.deepEqual(warned.sort(), ['failing/kept with 2', 'failing/stored with 1'])
 })

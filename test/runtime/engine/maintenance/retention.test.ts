@@ -8,7 +8,7 @@ import { setup } from 'xstate'
 import type { EmbeddedRuntime } from '../../../../runtime/embedded/embedded-runtime.js'
 import { createRuntime, defineActor } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
-import { engineWorld } from '../../../support/engine-world.js'
+import { engineFixture } from '../../../support/engine-fixture.js'
 import { filesWith } from '../../../support/stored-text.js'
 import { until } from '../../../support/until.js'
 
@@ -79,7 +79,7 @@ test('the bytes of an actor that expired before a restart leave the files too', 
 
 test('while the journal lags behind the removals, expired actors are removed slowly', async t => {
   const task = defineActor({ machine, version: '1', retainMs: 1_000 })
-  await using runtime = await engineWorld([task], { retentionSweepMs: 100 })
+  await using runtime = await engineFixture([task], { retentionSweepMs: 100 })
   const tasks = Array.from({ length: 500 }, (_, n) => runtime.actor(task, `t-${n}`))
   await Promise.all(tasks.map(one => one.start(undefined).then(() => one.send({ type: 'END' }))))
   const { journal } = runtime.engine.shard

@@ -3,8 +3,8 @@ import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { activity, asks, defineActor, each } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
+import { assertRefolds, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 import { workerOf } from '../../../support/engine-worker.js'
-import { assertRefolds, engineWorld, historyOf } from '../../../support/engine-world.js'
 
 const hang = () => new Promise<never>(() => {})
 
@@ -75,7 +75,7 @@ suite('recovery', () => {
       create: () => ({ from: 0 }),
       selectors: { n: s => s.context.n },
     })
-    await using rt = await engineWorld([definition, counter])
+    await using rt = await engineFixture([definition, counter])
     for (let n = 0; n < 5; n++) {
       const c = rt.actor(definition, `c-${n}`)
       await c.send({ type: 'NOTHING' } as never)
@@ -102,7 +102,7 @@ suite('recovery', () => {
   test('finds all actors with pending work, page by page, while new actors start', async () => {
     let hanging = true
     const worker = workerOf(() => (hanging ? hang() : Promise.resolve('done')))
-    await using rt = await engineWorld([worker], { dueActorsPageMax: 3, batchCommandsMax: 4 })
+    await using rt = await engineFixture([worker], { dueActorsPageMax: 3, batchCommandsMax: 4 })
     const handles = Array.from({ length: 25 }, (_, n) => rt.actor(worker, `w-${n}`))
     await Promise.all(handles.map(handle => handle.start({})))
     hanging = false
@@ -124,7 +124,7 @@ suite('recovery', () => {
   test('restarts all lost attempts, and writes no entry until an actor is touched', async () => {
     let hanging = true
     const worker = workerOf(() => (hanging ? hang() : Promise.resolve('done')))
-    await using rt = await engineWorld([worker], { dueActorsPageMax: 7 })
+    await using rt = await engineFixture([worker], { dueActorsPageMax: 7 })
     const handles = Array.from({ length: 40 }, (_, n) => rt.actor(worker, `w-${n}`))
     await Promise.all(handles.map(handle => handle.start({})))
     await rt.crash()
@@ -154,7 +154,7 @@ suite('recovery', () => {
   for (const lossesMax of [8, 2])
     test(`repeats no attempt number and keeps to the attempt limit (lossesMax ${lossesMax})`, async () => {
       const worker = workerOf(hang, { retry: { attempts: 4 } })
-      await using rt = await engineWorld([worker], { dueActorsPageMax: 5, lossesMax })
+      await using rt = await engineFixture([worker], { dueActorsPageMax: 5, lossesMax })
       const handles = Array.from({ length: 20 }, (_, n) => rt.actor(worker, `w-${n}`))
       await Promise.all(handles.map(handle => handle.start({})))
       for (let crashes = 1; crashes <= 3; crashes++) {
@@ -183,7 +183,7 @@ suite('recovery', () => {
     let hanging = true
     const worker = workerOf(() => (hanging ? hang() : Promise.resolve('done')), { retry: { attempts: 3 } })
     const places = { activitiesRunningMax: 2, dispatchQueueMax: 4, dueActorsPageMax: 2 }
-    await using rt = await engineWorld([worker], places)
+    await using rt = await engineFixture([worker], places)
     const handles = Array.from({ length: 30 }, (_, n) => rt.actor(worker, `w-${String(n).padStart(2, '0')}`))
     await Promise.all(handles.map(handle => handle.start({})))
     for (let crashes = 1; crashes <= 6; crashes++) await rt.crash()
@@ -199,7 +199,7 @@ suite('recovery', () => {
 
   test('fails `once` activities with OutcomeUnknown and does not run them again', async () => {
     const worker = workerOf(hang, { once: true })
-    await using rt = await engineWorld([worker], { dueActorsPageMax: 3 })
+    await using rt = await engineFixture([worker], { dueActorsPageMax: 3 })
     const handles = Array.from({ length: 9 }, (_, n) => rt.actor(worker, `w-${n}`))
     await Promise.all(handles.map(handle => handle.start({})))
     await rt.advance(0)
@@ -215,7 +215,7 @@ suite('recovery', () => {
 
   test('after repeated crashes loses no work and records each result once', async () => {
     const worker = workerOf(async () => 'done')
-    await using rt = await engineWorld([worker], { batchCommandsMax: 2, dueActorsPageMax: 2 })
+    await using rt = await engineFixture([worker], { batchCommandsMax: 2, dueActorsPageMax: 2 })
     const handles = Array.from({ length: 10 }, (_, n) => rt.actor(worker, `w-${n}`))
     for (const handle of handles) {
       await handle.start({})
@@ -233,7 +233,7 @@ suite('recovery', () => {
 
   test('is followed by a reply to every concurrent sender of one command id', async () => {
     const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.send({ type: 'ADD', n: 1 })
     await rt.crash()

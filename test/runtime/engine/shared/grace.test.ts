@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type TestContext, test } from 'node:test'
 import type { ActivityOptions, StopOptions } from '../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
-import { gate, listeningLogger } from '../../../support/engine-world.js'
+import { gate, listeningLogger } from '../../../support/engine-fixture.js'
 import { queuedJob, startJobs } from '../../../support/queued-job.js'
 
 /** One running attempt, which ends when the gate opens or its signal is aborted. */
@@ -67,5 +67,5 @@ test('invalid options are refused and stop nothing; the argument of a listener i
   await assert.rejects(rt.engine.stop({ grace: 5 } as never), /did you mean 'graceMs'/)
   assert.equal(signals[0]!.aborted, false)
   await rt.engine.stop('SIGTERM' as never)
-  assert.deepEqual([signals[0]!.aborted, logger.said], [true, []])
+  assert.deepEqual([signals[0]!.aborted, logger.logged], [true, []])
 })

@@ -12,10 +12,10 @@ import {
   workflow,
 } from '../../../../runtime/index.js'
 import { type VirtualTimeOptions, VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
-import { assertRefolds, gate, listeningLogger } from '../../../support/engine-world.js'
+import { assertRefolds, gate, listeningLogger } from '../../../support/engine-fixture.js'
 import { queuedJob, startJobs } from '../../../support/queued-job.js'
 
-function world(t: TestContext, options: VirtualTimeOptions) {
+function fixture(t: TestContext, options: VirtualTimeOptions) {
   const rt = new VirtualTimeRuntime({ patienceMs: 0, logger: listeningLogger(), ...options })
   t.after(() => rt.stop())
   return rt
@@ -42,7 +42,7 @@ test('an activity gets its actor, its name and the services, also in a child and
       return yield* child()
     },
   })
-  const handle = world(t, { actors: [order], services: { db: 'real' } }).actor(order, 'ö/1')
+  const handle = fixture(t, { actors: [order], services: { db: 'real' } }).actor(order, 'ö/1')
   await handle.start()
   const actor = { type: 'order', key: 'ö/1', id: 'order/%C3%B6%2F1/child' }
   assert.deepEqual(await handle.output(), [actor, 'look', { db: 'real' }, 'function'])
@@ -50,7 +50,7 @@ test('an activity gets its actor, its name and the services, also in a child and
 
 test('reading a service that nobody passed names the option', async t => {
   const job = queuedJob({ retry: { attempts: 1 } }, async ({ services }) => (services as { db: unknown }).db)
-  const outputs = await startJobs(world(t, { actors: [job] }), job, 1)
+  const outputs = await startJobs(fixture(t, { actors: [job] }), job, 1)
   assert.match(String(await outputs()), /services\.db is missing: pass the option 'services'/)
 })
 
@@ -61,7 +61,7 @@ test('`log` is a pino child, made when it is first read', async t => {
   const job = queuedJob({}, async call => {
     if (call.input === 1) for (const sku of ['tea', 'jam']) call.log.info({ sku }, 'reserving')
   })
-  await (await startJobs(world(t, { actors: [job], logger }), job, 3))()
+  await (await startJobs(fixture(t, { actors: [job], logger }), job, 3))()
   const common = { level: 30, actor: 'job/1', activity: 'mail', attempt: 1, msg: 'reserving' }
   assert.deepEqual(lines, [
     { ...common, sku: 'tea' },
@@ -79,7 +79,7 @@ test('a logger with only `warn` and `error` gets the lines of those levels, with
     log.child({ sku: 'tea' }).warn('%d left', 2)
     log.fatal(err)
   })
-  await (await startJobs(world(t, { actors: [job], logger: { warn: write, error: write } }), job, 1))()
+  await (await startJobs(fixture(t, { actors: [job], logger: { warn: write, error: write } }), job, 1))()
   const fields = { actor: 'job/0', activity: 'mail', attempt: 1 }
   assert.deepEqual(lines, [
     [{ ...fields, sku: 'tea' }, '2 left'],
@@ -92,7 +92,7 @@ test('the default logger writes `info`, whatever the fields hold', async t => {
   circular.self = circular
   const job = queuedJob({}, async ({ log }) => log.info(circular, 'reserving'))
   const write = t.mock.method(process.stderr, 'write', () => true)
-  const outputs = await (await startJobs(world(t, { actors: [job], logger: undefined }), job, 1))()
+  const outputs = await (await startJobs(fixture(t, { actors: [job], logger: undefined }), job, 1))()
   write.mock.restore()
   assert.deepEqual(outputs, [undefined])
   const { level, actor, msg } = JSON.parse(String(write.mock.calls[0]?.arguments[0]))
@@ -126,7 +126,10 @@ for (const [does, aroundActivity, expected] of interceptors)
       if (input === 1) throw new Error('failed')
       return `ran ${input}`
     })
-    assert.deepEqual(await (await startJobs(world(t, { actors: [job], aroundActivity }), job, 2))(), expected)
+    assert.deepEqual(
+      await (await startJobs(fixture(t, { actors: [job], aroundActivity }), job, 2))(),
+      expected,
+    )
   })
 
 test('an attempt that times out in its interceptor does not run afterwards', async t => {
@@ -137,7 +140,7 @@ test('an attempt that times out in its interceptor does not run afterwards', asy
     late = opened.then(() => next())
     return late
   }
-  const rt = world(t, { actors: [job], aroundActivity })
+  const rt = fixture(t, { actors: [job], aroundActivity })
   const outputs = await startJobs(rt, job, 1)
   await rt.advance(10)
   assert.deepEqual(await outputs(), ['Timeout'])
@@ -176,7 +179,7 @@ const shop = defineActor({
 test('onActorError gets each failure once, after its commit and not again after a crash', async t => {
   const reports: ActorErrorReport[] = []
   const durable: boolean[] = []
-  const rt = world(t, {
+  const rt = fixture(t, {
     actors: [shop],
     onActorError: report => {
       reports.push(report)
@@ -218,14 +221,14 @@ test('a hook that throws or rejects harms nothing; an error that the code throws
   const kinds: string[] = []
   const onActorError = ({ kind }: ActorErrorReport) =>
     kinds.push(kind) % 2 === 0 ? Promise.reject(new Error('down')) : assert.fail('down')
-  const rt = world(t, { actors: [shop], onActorError, logger })
+  const rt = fixture(t, { actors: [shop], onActorError, logger })
   const handle = rt.actor(shop, 's-1')
   await handle.start(undefined)
   await handle.send({ type: 'PAY_BADLY' })
   await rt.advance(1_000)
   assert.equal((await handle.getSnapshot())?.status, 'error')
   assert.deepEqual(kinds, ['attempt', 'activity', 'deadLetter', 'actor'])
-  assert.equal(logger.said.filter(line => line.includes('onActorError threw')).length, 4)
+  assert.equal(logger.logged.filter(line => line.includes('onActorError threw')).length, 4)
 })
 
 test('hooks of the wrong type are refused', t => {
@@ -234,5 +237,5 @@ test('hooks of the wrong type are refused', t => {
     [{ services: Promise.resolve({}) }, /found a promise: await it/],
     [{ onActorError: 'log' }, /option onActorError: expected a function, found string/],
   ] as const)
-    assert.throws(() => world(t, { actors: [shop], ...(hooks as object) }), { message })
+    assert.throws(() => fixture(t, { actors: [shop], ...(hooks as object) }), { message })
 })

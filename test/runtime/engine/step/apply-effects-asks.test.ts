@@ -3,14 +3,14 @@ import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { asks, defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import type { RecordedError } from '../../../support/engine-worker.js'
 import {
   assertRefolds,
   crashFor,
   deadLetters,
-  engineWorld,
+  engineFixture,
   historyOf,
-} from '../../../support/engine-world.js'
+} from '../../../support/engine-fixture.js'
+import type { RecordedError } from '../../../support/engine-worker.js'
 
 const counter = defineActor({
   machine: counterMachine,
@@ -73,7 +73,7 @@ function askerOf(type: string, selector: string, options?: { timeoutMs?: number 
 
 async function asked(type: string, selector: string, event: unknown, key: unknown = 'k') {
   const asker = askerOf(type, selector)
-  await using rt = await engineWorld([asker, counter, closed, strict])
+  await using rt = await engineFixture([asker, counter, closed, strict])
   const a = rt.actor(asker, 'a')
   await a.start({ key, event })
   await rt.advance(0)
@@ -206,7 +206,7 @@ suite('circular asks', () => {
   })
 
   test('an actor may ask itself', async () => {
-    await using rt = await engineWorld([caller])
+    await using rt = await engineFixture([caller])
     const a = rt.actor(caller, 'a')
     await a.ask({ type: 'DIAL', way: ['a'] }, { until: s => s.context.answers === 1 })
     assert.deepEqual((await a.getSnapshot())?.context, { heard: 2, way: ['a'], answers: 1 })
@@ -214,7 +214,7 @@ suite('circular asks', () => {
 
   test('several actors may ask in a cycle, across a crash and with batches of one', async () => {
     for (const batchCommandsMax of [512, 1]) {
-      await using rt = await engineWorld([caller], { batchCommandsMax })
+      await using rt = await engineFixture([caller], { batchCommandsMax })
       const a = rt.actor(caller, 'a')
       await a.send({ type: 'DIAL', way: ['b', 'c', 'a'] })
       await rt.crash()
@@ -231,7 +231,7 @@ suite('circular asks', () => {
 
 test('an ask whose deadline passes during downtime gets one result: Timeout or the reply', async () => {
   const asker = askerOf('counter', 'n', { timeoutMs: 5_000 })
-  await using rt = await engineWorld([asker, counter], { batchCommandsMax: 1 })
+  await using rt = await engineFixture([asker, counter], { batchCommandsMax: 1 })
   const a = rt.actor(asker, 'a')
   await a.start({ key: 'k', event: { type: 'ADD', n: 1 } })
   // The ask is committed, its reply is not.

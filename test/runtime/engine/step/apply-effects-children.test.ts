@@ -3,15 +3,15 @@ import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, enqueueActions, sendParent, sendTo, setup, stopChild } from 'xstate'
 import { activity, defineActor } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
-import type { RecordedError } from '../../../support/engine-worker.js'
 import {
   assertRefolds,
   deadLetters,
-  engineWorld,
+  engineFixture,
   entriesAt,
   gate,
   historyOf,
-} from '../../../support/engine-world.js'
+} from '../../../support/engine-fixture.js'
+import type { RecordedError } from '../../../support/engine-worker.js'
 
 type KidEvent =
   | { type: 'TELL'; what: string }
@@ -149,10 +149,10 @@ async function raised(rt: VirtualTimeRuntime, name = 'ann') {
 
 for (const batchCommandsMax of [512, 1])
   suite(`an invoked machine, in batches of ${batchCommandsMax}`, () => {
-    const world = () => engineWorld([parent], { batchCommandsMax })
+    const fixture = () => engineFixture([parent], { batchCommandsMax })
 
     test('exchanges messages with its parent, ends with an output, and has its own history', async () => {
-      await using rt = await world()
+      await using rt = await fixture()
       const { p, tell, kidStatus } = await raised(rt)
       await tell({ type: 'TELL', what: 'sit' })
       await rt.crash()
@@ -176,7 +176,7 @@ for (const batchCommandsMax of [512, 1])
     })
 
     test('stops with its timers and activities on state exit; re-entry starts a new instance', async () => {
-      await using rt = await world()
+      await using rt = await fixture()
       const { p, tell, kidStatus } = await raised(rt)
       await tell({ type: 'WAIT' })
       const first = rt.engine.shard.journal.read('parent/p/kid')?.record
@@ -197,7 +197,7 @@ for (const batchCommandsMax of [512, 1])
     })
 
     test('whose step throws stays active, and so does its parent', async () => {
-      await using rt = await world()
+      await using rt = await fixture()
       const { p, tell, kidStatus } = await raised(rt)
       await tell({ type: 'BREAK' })
       assert.deepEqual([kidStatus(), (await p.getSnapshot())?.value], ['active', 'raising'])
@@ -208,7 +208,7 @@ for (const batchCommandsMax of [512, 1])
     })
 
     test('that fails with an unhandled error reports it to its parent', async () => {
-      await using rt = await world()
+      await using rt = await fixture()
       const { p, tell, kidStatus } = await raised(rt)
       await tell({ type: 'FAIL' })
       const { value, context } = (await p.getSnapshot())!
@@ -217,7 +217,7 @@ for (const batchCommandsMax of [512, 1])
     })
 
     test('that throws while it starts is an error in its parent', async () => {
-      await using rt = await world()
+      await using rt = await fixture()
       const { p } = await raised(rt, 'startFailed')
       const { value, context } = (await p.getSnapshot())!
       assert.deepEqual([value, context.error?.message], ['sad', 'never was'])
@@ -226,7 +226,7 @@ for (const batchCommandsMax of [512, 1])
     })
 
     test('stops when its root is terminated', async () => {
-      await using rt = await world()
+      await using rt = await fixture()
       const { p, kidStatus } = await raised(rt)
       await p.terminate('enough')
       await rt.advance(0)
@@ -240,7 +240,7 @@ for (const batchCommandsMax of [512, 1])
 
 suite('a spawned machine', () => {
   test('is found again after a crash by the reference kept in context, and stopped by it', async () => {
-    await using rt = await engineWorld([parent])
+    await using rt = await engineFixture([parent])
     const { p, kidStatus } = await raised(rt)
     await p.send({ type: 'SPAWN', name: 'bob' })
     await p.send({ type: 'SPAWN', name: 'eve' })
@@ -295,7 +295,7 @@ suite('children of children', () => {
   const definition = defineActor({ machine: top, version: '1' })
 
   test('survive a crash and pass their outputs up', async () => {
-    await using rt = await engineWorld([definition])
+    await using rt = await engineFixture([definition])
     const t = rt.actor(definition, 't')
     await t.start(undefined)
     await rt.advance(0)
@@ -307,7 +307,7 @@ suite('children of children', () => {
   })
 
   test('stop at every level when the root is terminated', async () => {
-    await using rt = await engineWorld([definition])
+    await using rt = await engineFixture([definition])
     const t = rt.actor(definition, 't')
     await t.start(undefined)
     await rt.advance(0)
@@ -349,7 +349,7 @@ test('onSnapshot receives each state of a child', async () => {
     },
   })
   const watcher = defineActor({ machine, version: '1' })
-  await using rt = await engineWorld([watcher])
+  await using rt = await engineFixture([watcher])
   const w = rt.actor(watcher, 'w')
   await w.start(undefined)
   await rt.advance(2_000)

@@ -10,7 +10,7 @@ import {
 } from '../../../../machines/index.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import { assertRefolds, engineWorld, historyOf } from '../../../support/engine-world.js'
+import { assertRefolds, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 
 type Run = (call: ActivityArguments<unknown, { type: string }>) => Promise<unknown>
 type Results = PromiseSettledResult<unknown>[]
@@ -72,7 +72,7 @@ suite('each', () => {
       },
       { retry: { attempts: 3 } },
     )
-    await using rt = await engineWorld([definition])
+    await using rt = await engineFixture([definition])
     const f = rt.actor(definition, 'f')
     await f.start([5, 4, 3, 2, 8, 1])
     await rt.advance(60_000)
@@ -111,7 +111,7 @@ suite('each', () => {
       },
       { concurrency: 3 },
     )
-    await using rt = await engineWorld([definition])
+    await using rt = await engineFixture([definition])
     const f = rt.actor(definition, 'f')
     await f.start(Array.from({ length: 20 }, (_, n) => n))
     await rt.advance(0)
@@ -123,7 +123,7 @@ suite('each', () => {
   test('gives an empty result for an empty input, also across a crash', async () => {
     const definition = fanOf(hang)
     for (const batchCommandsMax of [512, 1]) {
-      await using rt = await engineWorld([definition], { batchCommandsMax })
+      await using rt = await engineFixture([definition], { batchCommandsMax })
       const f = rt.actor(definition, 'f')
       await f.start([])
       await rt.crash()
@@ -138,7 +138,7 @@ suite('each', () => {
     const definition = fanOf(({ input }) =>
       (input as number) % 2 === 1 && hanging ? hang() : Promise.resolve(input),
     )
-    await using rt = await engineWorld([definition])
+    await using rt = await engineFixture([definition])
     const f = rt.actor(definition, 'f')
     await f.start([0, 1, 2, 3, 4, 5])
     await rt.advance(0)
@@ -161,7 +161,7 @@ suite('each', () => {
       },
       { concurrency: 2 },
     )
-    await using rt = await engineWorld([definition])
+    await using rt = await engineFixture([definition])
     const f = rt.actor(definition, 'f')
     await f.start([1, 2, 3, 4])
     await rt.advance(0)
@@ -182,7 +182,7 @@ suite('each', () => {
       },
       { concurrency: 1, once: true },
     )
-    await using rt = await engineWorld([definition])
+    await using rt = await engineFixture([definition])
     const f = rt.actor(definition, 'f')
     await f.start(['hang', 'next'])
     await rt.advance(0)
@@ -197,7 +197,7 @@ suite('each', () => {
 
   test('fails the step if its input is not an array or has too many items', async () => {
     const definition = fanOf(hang)
-    await using rt = await engineWorld([definition], { eachItemsMax: 3 })
+    await using rt = await engineFixture([definition], { eachItemsMax: 3 })
     await assert.rejects(rt.actor(definition, 'a').start('text'), {
       code: 'StepFailed',
       message: /'many' expects an array as its input, found string/,
@@ -221,7 +221,7 @@ test('each over asks returns replies and errors in input order, with concurrency
     selectors: { n: s => s.context.n },
   })
   const definition = fan(each(asks<{ type: 'ADD'; n: number }, number>('counter', 'n'), { concurrency: 3 }))
-  await using rt = await engineWorld([definition, counter], { batchCommandsMax: 2 })
+  await using rt = await engineFixture([definition, counter], { batchCommandsMax: 2 })
   const f = rt.actor(definition, 'f')
   const keys = ['1', '2', 'cursed', '4', '', '6']
   await f.start(keys.map(key => ({ key, event: { type: 'ADD', n: 1 } })))

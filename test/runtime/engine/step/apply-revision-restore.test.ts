@@ -3,14 +3,20 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, sendTo, setup } from 'xstate'
 import { activity, defineActor, each, workflow } from '../../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineWorld, gate, historyOf } from '../../../support/engine-world.js'
+import {
+  assertRefolds,
+  deadLetters,
+  engineFixture,
+  gate,
+  historyOf,
+} from '../../../support/engine-fixture.js'
 import { HOUR, orderV1 as order } from '../../../support/versioned-orders.js'
 
 const reason = 'by mistake'
 
 suite('reset', () => {
   test('an order that had charged charges again only with rerun, under another key', async () => {
-    await using rt = await engineWorld([order])
+    await using rt = await engineFixture([order])
     const o = rt.actor(order, 'o')
     await o.start({ euros: 9 })
     await o.ask({ type: 'APPROVE' }, { until: 'paid' })
@@ -38,7 +44,7 @@ suite('reset', () => {
 
   test('an ended actor that is reset does not expire', async () => {
     const expiring = defineActor({ machine: order.machine, version: '1', retainMs: 60_000 })
-    await using rt = await engineWorld([expiring])
+    await using rt = await engineFixture([expiring])
     const o = rt.actor(expiring, 'o')
     await o.start({ euros: 9 })
     await o.send({ type: 'CANCEL' })
@@ -49,7 +55,7 @@ suite('reset', () => {
   })
 
   test('a timer keeps its due time, and one that has fired gets the time it had left', async () => {
-    await using rt = await engineWorld([order])
+    await using rt = await engineFixture([order])
     const o = rt.actor(order, 'o')
     const valueAfter = async (ms: number) => rt.advance(ms).then(async () => (await o.getSnapshot())?.value)
     await o.start({ euros: 9 })
@@ -79,7 +85,7 @@ suite('reset', () => {
         return (yield* double([1, 2])).map(one => one.status === 'fulfilled' && one.value)
       },
     })
-    await using rt = await engineWorld([job])
+    await using rt = await engineFixture([job])
     const j = rt.actor(job, 'j')
     await j.start()
     await j.ask({ type: 'GO' }, { until: ({ seq }) => seq === 3 })
@@ -109,7 +115,7 @@ suite('reset', () => {
 
 suite('fork', () => {
   test('starts from the state at an entry, has its own history and timers, needs a free key', async () => {
-    await using rt = await engineWorld([order])
+    await using rt = await engineFixture([order])
     const [o, copy] = [rt.actor(order, 'o'), rt.actor(order, 'copy')]
     await o.start({ euros: 9 })
     await o.send({ type: 'ADD' })
@@ -156,7 +162,7 @@ suite('fork', () => {
         },
       }),
     })
-    await using rt = await engineWorld([list])
+    await using rt = await engineFixture([list])
     const [original, copy] = [rt.actor(list, 'a'), rt.actor(list, 'b')]
     const countOf = async (of: typeof copy) =>
       (await of.child(defineActor({ machine: item }), 'x:2-0').getSnapshot())?.context.count

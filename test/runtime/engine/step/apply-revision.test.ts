@@ -6,12 +6,12 @@ import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
 import { activity, defineActor, workflow } from '../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
-import { assertRefolds, deadLetters, engineWorld, gate } from '../../../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture, gate } from '../../../support/engine-fixture.js'
 import { HOUR, machineV2, orderV2 as order, startOld } from '../../../support/versioned-orders.js'
 
 suite('upgrade', () => {
   test('a timer keeps its due time in a renamed state, new timers start, reset undoes it', async () => {
-    await using rt = await engineWorld([order])
+    await using rt = await engineFixture([order])
     const o = rt.actor(order, 'o')
     await startOld(rt, 'order/o', { euros: 9 })
     await rt.advance(20 * HOUR)
@@ -46,7 +46,7 @@ suite('upgrade', () => {
   })
 
   test('a batch upgrades all that it can; a failing migrate leaves no entry and no dead letter', async () => {
-    await using rt = await engineWorld([order])
+    await using rt = await engineFixture([order])
     for (const euros of [1, -1]) await startOld(rt, `order/o${euros}`, { euros })
     await rt.actor(order, 'o1').fork('copy')
     const batch = await rt.batch('to-2', order, { version: '1' }, { upgrade: true })
@@ -84,7 +84,7 @@ suite('upgrade', () => {
       }),
       migrate: ({ input }) => ({ value: input as 'a', context: {} }),
     })
-    await using rt = await engineWorld([v2])
+    await using rt = await engineFixture([v2])
     for (const value of ['a', 'choice', 'end', 'unknown']) await startOld(rt, `m/${value}`, value)
     await rt.advance(0)
     await rt.actor(v2, 'a').upgrade()
@@ -110,7 +110,7 @@ suite('upgrade', () => {
       store: { context: { total: 0 }, on: { ADD: ({ total }) => ({ total: total + 1 }) } },
       migrate: old => ({ context: { total: old.context.n } }),
     })
-    await using rt = await engineWorld([v2])
+    await using rt = await engineFixture([v2])
     await startOld(rt, 's/k')
     await rt.actor(v2, 'k').upgrade()
     assert.deepEqual((await rt.actor(v2, 'k').ask({ type: 'ADD' })).snapshot.context, { total: 4 })
@@ -142,7 +142,7 @@ suite('upgrade', () => {
         return `${input.name} ${input.months} ${note?.text}`
       },
     })
-    await using rt = await engineWorld([v2])
+    await using rt = await engineFixture([v2])
     const plan = rt.actor(v2, 'p')
     await startOld(rt, 'plan/p', 'ann')
     await assert.rejects(plan.upgrade({ timeoutMs: 0 }), {
@@ -164,7 +164,7 @@ suite('upgrade', () => {
 
 suite('reopen', () => {
   test('a start after the end creates a new actor on the newest version, unless a duplicate', async () => {
-    await using rt = await engineWorld([order])
+    await using rt = await engineFixture([order])
     const o = rt.actor(order, 'o')
     await startOld(rt, 'order/o', { euros: 9 })
     assert.equal((await o.start({ cents: 1 })).created, false)
@@ -189,7 +189,7 @@ suite('reopen', () => {
         if (fails) throw new Error('no')
       },
     })
-    await using rt = await engineWorld([job])
+    await using rt = await engineFixture([job])
     const created: boolean[] = []
     for (const fails of [true, false, false]) {
       created.push((await rt.actor(job, 'j').start(fails)).created)

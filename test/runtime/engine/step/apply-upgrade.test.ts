@@ -8,7 +8,7 @@ import type { ActorInstance } from '../../../../runtime/engine/step/actor-instan
 import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { type ActivityArguments, activity, defineActor, workflow } from '../../../../runtime/index.js'
-import { assertRefolds, engineWorld, gate } from '../../../support/engine-world.js'
+import { assertRefolds, engineFixture, gate } from '../../../support/engine-fixture.js'
 import { HOUR, startOld } from '../../../support/versioned-orders.js'
 
 suite('an upgrade without migrate', () => {
@@ -42,7 +42,7 @@ suite('an upgrade without migrate', () => {
         return `shipped with ${context.receipt}`
       },
     })
-    await using rt = await engineWorld([v2], { digestEvery: 1 })
+    await using rt = await engineFixture([v2], { digestEvery: 1 })
     const order = rt.actor(v2, 'o')
     await startOld(rt, 'order/o', 900)
     await order.waitFor('ship')
@@ -65,7 +65,7 @@ suite('an upgrade without migrate', () => {
         yield* cents === 2 ? receive('RATE', { timeoutMs: HOUR }) : receive('RATE')
       },
     })
-    await using rt = await engineWorld([v2])
+    await using rt = await engineFixture([v2])
     const differences = [
       /history has 'charge' next, but the code waits for 'sleep'/,
       /RATE without a time-out/,
@@ -98,7 +98,7 @@ suite('an upgrade without migrate', () => {
         },
       })
     const v2 = version('2', [version('1') as never])
-    await using rt = await engineWorld([v2])
+    await using rt = await engineFixture([v2])
     await startOld(rt, 'order/o')
     await rt.actor(v2, 'o').waitFor('sleep')
     await rt.actor(v2, 'o').fork('copy')
@@ -120,7 +120,7 @@ suite('an upgrade without migrate', () => {
         yield* receive('RATE')
       },
     })
-    await using rt = await engineWorld([v2])
+    await using rt = await engineFixture([v2])
     const order = rt.actor(v2, 'o')
     await startOld(rt, 'order/o', 900)
     await order.waitFor('ship')
@@ -150,7 +150,7 @@ suite('an upgrade without migrate', () => {
         },
       })
     const v2 = version('2', 100 * HOUR, [version('1', HOUR) as never])
-    await using rt = await engineWorld([v2])
+    await using rt = await engineFixture([v2])
     await startOld(rt, 'parent/p')
     await rt.actor(v2, 'p').upgrade()
     await rt.crash()
@@ -180,7 +180,7 @@ for (const migrate of [undefined, () => undefined])
 
     /** With one event in the mailbox, and an equal one in a timer. */
     async function waiting(definition: ReturnType<typeof bills>, fields: object) {
-      const rt = await engineWorld([definition], { digestEvery: 1 })
+      const rt = await engineFixture([definition], { digestEvery: 1 })
       const bill = rt.actor(definition, 'b')
       await startOld(rt, 'bill/b')
       await bill.send({ type: 'PAY', ...fields })
@@ -258,7 +258,7 @@ test('a replay gives the new code the input and the received events as its schem
       return cents + tip + fee
     },
   })
-  await using rt = await engineWorld([v2], { digestEvery: 1 })
+  await using rt = await engineFixture([v2], { digestEvery: 1 })
   const bill = rt.actor(v2, 'b')
   await startOld(rt, 'bill/b', {})
   await bill.send({ type: 'PAY', cents: 900 })
@@ -283,7 +283,7 @@ test('a delayed event of a store passes the new schema too', async () => {
     events: { PAY: z.object({ tip: z.number().default(0) }) },
     store,
   })
-  await using rt = await engineWorld([v2])
+  await using rt = await engineFixture([v2])
   const till = rt.actor(v2, 't')
   await startOld(rt, 'till/t')
   await till.send({ type: 'PAY' }, { delayMs: HOUR })

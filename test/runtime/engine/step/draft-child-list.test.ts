@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Committed, countCommitted } from '../../../support/committed.js'
-import { engineWorld } from '../../../support/engine-world.js'
+import { engineFixture } from '../../../support/engine-fixture.js'
 import { limitsFor, parent } from '../../../support/parent-machine.js'
 
 /** The amounts committed when one event starts `children` children and another stops them. */
 async function written(children: number): Promise<readonly Committed[]> {
-  await using rt = await engineWorld([parent], limitsFor(children))
+  await using rt = await engineFixture([parent], limitsFor(children))
   const committed = countCommitted(rt.engine.shard.journal)
   const handle = rt.actor(parent, 'one')
   const steps: Committed[] = []

@@ -1,12 +1,12 @@
 /** The limit on all that one step sends and emits. Exceeding it fails only that step. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assertRefolds, engineWorld } from '../../../support/engine-world.js'
+import { assertRefolds, engineFixture } from '../../../support/engine-fixture.js'
 import { talker } from '../../../support/talker.js'
 
 test('a step that sends or emits more than stepSendsBytesMax fails and has no effect', async () => {
-  const world = await engineWorld([talker], { stepSendsBytesMax: 100_000 })
-  const one = world.actor(talker, 'one')
+  const fixture = await engineFixture([talker], { stepSendsBytesMax: 100_000 })
+  const one = fixture.actor(talker, 'one')
   await one.start(undefined)
   for (const type of ['SEND', 'EMIT'] as const)
     await assert.rejects(one.ask({ type, times: 3, bytes: 40_000 }), {
@@ -15,7 +15,7 @@ test('a step that sends or emits more than stepSendsBytesMax fails and has no ef
         /all that one step sends and emits: expected at most 100000 bytes, found 12\d{4}|at most 100000/,
     })
   assert.equal((await one.ask({ type: 'SEND', times: 2, bytes: 40_000 })).snapshot.context.said, 1)
-  await world.actor(talker, 't-0').waitFor(({ context }) => context.heard === 1)
-  assertRefolds(world)
-  await world.stop()
+  await fixture.actor(talker, 't-0').waitFor(({ context }) => context.heard === 1)
+  assertRefolds(fixture)
+  await fixture.stop()
 })

@@ -4,11 +4,11 @@ import { assign, setup } from 'xstate'
 import type { Limits } from '../../../../actors/limits/limits.js'
 import { type ActivityOptions, activity } from '../../../../machines/index.js'
 import { defineActor } from '../../../../runtime/index.js'
+import { assertRefolds, crashFor, engineFixture } from '../../../support/engine-fixture.js'
 import { workerOf } from '../../../support/engine-worker.js'
-import { assertRefolds, crashFor, engineWorld } from '../../../support/engine-world.js'
 
 /** A worker that hands every attempt to an external party, and records its token and `lastHeartbeat`. */
-async function world(options: ActivityOptions = {}, limits: Partial<Limits> = {}) {
+async function fixture(options: ActivityOptions = {}, limits: Partial<Limits> = {}) {
   const tokens: string[] = []
   const lasts: unknown[] = []
   let aborted = 0
@@ -18,7 +18,7 @@ async function world(options: ActivityOptions = {}, limits: Partial<Limits> = {}
     signal.addEventListener('abort', () => aborted++)
     return elsewhere()
   }, options)
-  const rt = await engineWorld([worker], limits)
+  const rt = await engineFixture([worker], limits)
   const w = rt.actor(worker, 'w')
   await w.start({})
   await rt.advance(0)
@@ -30,7 +30,7 @@ const VOID = { name: 'AttemptOverError', code: 'NotFound' }
 suite('an attempt that is completed externally', () => {
   test('survives a crash, occupies no slot, and is completed once by its token', async () => {
     for (const once of [false, true]) {
-      const { rt, w, api, tokens, aborted } = await world({ attemptMs: 1_000_000, once })
+      const { rt, w, api, tokens, aborted } = await fixture({ attemptMs: 1_000_000, once })
       assert.equal(rt.engine.shard.host.runner.running, 0)
       assert.equal(aborted(), 0)
       await crashFor(rt, 10_000)
@@ -49,7 +49,7 @@ suite('an attempt that is completed externally', () => {
   })
 
   test('is retried by its policy after an error; the next attempt gets the last heartbeat', async () => {
-    const { rt, w, api, tokens, lasts } = await world({ retry: { attempts: 2, initialMs: 100 } })
+    const { rt, w, api, tokens, lasts } = await fixture({ retry: { attempts: 2, initialMs: 100 } })
     await api.beat({ token: tokens[0]!, details: { done: 40 } })
     await rt.crash()
     const failure = { token: tokens[0]!, error: { message: 'no', code: 'LATER' } }
@@ -66,7 +66,7 @@ suite('an attempt that is completed externally', () => {
   })
 
   test('can fail with a cause and with retryAfterMs', async () => {
-    const { rt, w, api, tokens } = await world({ retry: { attempts: 2, initialMs: 1 } })
+    const { rt, w, api, tokens } = await fixture({ retry: { attempts: 2, initialMs: 1 } })
     const error = { message: 'no', cause: { message: 'busy', code: 429 } }
     const badly = api.complete({ token: tokens[0]!, error: { message: 'no', retryAfterMs: Number.NaN } })
     await assert.rejects(badly, { code: 'InvalidEvent', message: /retryAfterMs/ })
@@ -83,7 +83,7 @@ suite('an attempt that is completed externally', () => {
   })
 
   test('recognizes a repeated completion only within the window of recent commands', async () => {
-    const { rt, w, api, tokens } = await world({}, { recentCommandsMax: 2 })
+    const { rt, w, api, tokens } = await fixture({}, { recentCommandsMax: 2 })
     const told = { token: tokens[0]!, output: 1 }
     await api.complete(told)
     await w.send({ type: 'POKE' })
@@ -110,7 +110,7 @@ suite('an attempt that is completed externally', () => {
       invoke: { src: 'work', onDone: { actions: assign(fail) } },
     })
     const definitions = [deaf, failing].map(machine => defineActor({ machine, version: '1' }))
-    const rt = await engineWorld(definitions)
+    const rt = await engineFixture(definitions)
     for (const one of definitions) await rt.actor(one, 'k').start(undefined)
     await rt.advance(0)
     const { api } = rt.engine
@@ -125,7 +125,7 @@ suite('an attempt that is completed externally', () => {
   })
 
   test('fails after heartbeatMs or attemptMs, in the time of the actor and across crashes', async () => {
-    const { rt, w, api, tokens, lasts } = await world({
+    const { rt, w, api, tokens, lasts } = await fixture({
       retry: { attempts: 2, initialMs: 1 },
       heartbeatMs: 1_000,
       attemptMs: 5_000,
@@ -150,7 +150,7 @@ suite('an attempt that is completed externally', () => {
   })
 
   test('refuses an invalid token or result, and the token of a terminated actor', async () => {
-    const { rt, api, tokens } = await world()
+    const { rt, api, tokens } = await fixture()
     const [token = ''] = tokens
     await assert.rejects(api.complete({ token: 'nonsense' }), { code: 'InvalidEvent' })
     await assert.rejects(api.complete({ token, output: 1, error: { message: 'x' } }), {

@@ -7,9 +7,9 @@ import {
   assertRefolds,
   crashFor,
   deadLetters,
-  engineWorld,
+  engineFixture,
   historyOf,
-} from '../../../support/engine-world.js'
+} from '../../../support/engine-fixture.js'
 
 const counter = defineActor({
   type: 'counter',
@@ -68,27 +68,27 @@ const toFailed = {
   actions: assign({ error: ({ event }: never) => (event as { error: Seen }).error }),
 }
 
-async function world(reader: ReturnType<typeof readerOf>) {
-  const said: string[] = []
-  const note = (facts: object, message: string) => void said.push(`${message} ${JSON.stringify(facts)}`)
-  const rt = await engineWorld([reader, counter], { stateBytesMax: 20_000 }, { warn: note, error: note })
+async function fixture(reader: ReturnType<typeof readerOf>) {
+  const logged: string[] = []
+  const note = (facts: object, message: string) => void logged.push(`${message} ${JSON.stringify(facts)}`)
+  const rt = await engineFixture([reader, counter], { stateBytesMax: 20_000 }, { warn: note, error: note })
   const one = rt.actor(reader, 'r')
   await one.start(undefined)
   await rt.advance(60_000)
-  return { rt, one, said }
+  return { rt, one, logged }
 }
 
 suite('a result on which the step throws', () => {
   for (const src of Object.keys(actors) as (keyof typeof actors)[])
     test(`ends the invocation in its onError: ${src}`, async () => {
-      const { rt, one, said } = await world(readerOf(src, asJson, toFailed))
+      const { rt, one, logged } = await fixture(readerOf(src, asJson, toFailed))
       const { value, context } = (await one.getSnapshot())!
       assert.equal(value, 'failed')
       assert.deepEqual([context.error?.name, context.error?.code], ['SyntaxError', 'StepFailed'])
       assert.match(context.error?.message ?? '', /JSON/)
       const failed = (await historyOf(one)).filter(entry => entry.outcome === 'failed')
-      assert.deepEqual([failed.length, deadLetters(rt).length, failuresIn(said)], [1, 1, 1])
-      assert.match(said[0] ?? '', /"actor":"reader\/r","entry":\d+,.*"invocation":.*asJson/)
+      assert.deepEqual([failed.length, deadLetters(rt).length, failuresIn(logged)], [1, 1, 1])
+      assert.match(logged[0] ?? '', /"actor":"reader\/r","entry":\d+,.*"invocation":.*asJson/)
       assertRefolds(rt)
       await crashFor(rt, 1_000)
       assert.equal((await one.getSnapshot())?.value, 'failed')
@@ -96,7 +96,7 @@ suite('a result on which the step throws', () => {
     })
 
   test('because the state is too large also ends in onError, with the size in the message', async () => {
-    const { rt, one } = await world(readerOf('activity', () => 'x'.repeat(30_000), toFailed))
+    const { rt, one } = await fixture(readerOf('activity', () => 'x'.repeat(30_000), toFailed))
     const { value, context } = (await one.getSnapshot())!
     assert.equal(value, 'failed')
     assert.match(context.error?.message ?? '', /its state has 30\d+ bytes, at most 20000/)
@@ -112,35 +112,35 @@ suite('a result on which the step throws', () => {
   }
   for (const [what, onError] of Object.entries(endings))
     test(`rejects waiting callers with StepFailed if ${what}`, async () => {
-      const { rt, one, said } = await world(readerOf('activity', asJson, onError))
+      const { rt, one, logged } = await fixture(readerOf('activity', asJson, onError))
       for (const wait of [one.output(), one.waitFor('read')])
         await assert.rejects(wait, { code: 'StepFailed', actorId: 'reader/r', message: /JSON|its state/ })
       assert.equal((await one.getSnapshot())?.status, 'error')
-      assert.ok(failuresIn(said) >= 1 && deadLetters(rt).length === failuresIn(said))
+      assert.ok(failuresIn(logged) >= 1 && deadLetters(rt).length === failuresIn(logged))
       assertRefolds(rt)
       await rt.stop()
     })
 })
 
 test('a workflow with a bug keeps its result as a dead letter until the code is fixed', async () => {
-  let isMended = false
+  let isFixed = false
   const careless = workflow({
     type: 'careless',
     version: '1',
     actors: { work: actors.activity },
     *run({ work }) {
       const first = yield* work(1)
-      if (!isMended) work(2)
+      if (!isFixed) work(2)
       return first
     },
   })
-  await using rt = await engineWorld([careless])
+  await using rt = await engineFixture([careless])
   const one = rt.actor(careless, 'c')
   await one.start()
   await rt.advance(60_000)
   const [letter, ...more] = deadLetters(rt)
   assert.deepEqual([(await one.getSnapshot())?.status, more], ['active', []])
-  isMended = true
+  isFixed = true
   await rt.crash()
   await rt.engine.service.resolveDeadLetter({ type: 'redrive', letter: letter!.id })
   assert.equal(await one.output(), 'not { json')
@@ -159,11 +159,11 @@ test('an actor whose state has no space for an error still ends with that error'
     actions: assign({ error: ({ event }: never) => (event as { error: Seen }).error }),
   })
   for (const definition of [full, machine] as readonly (typeof full)[]) {
-    const roomy = await engineWorld([definition])
+    const roomy = await engineFixture([definition])
     await roomy.actor(definition, 'f').start()
     const { length } = roomy.engine.shard.host.read(`${definition.type}/f`)!.record.state
     await roomy.stop()
-    await using rt = await engineWorld([definition], { stateBytesMax: length + 5 })
+    await using rt = await engineFixture([definition], { stateBytesMax: length + 5 })
     const one = rt.actor(definition, 'f')
     await one.start()
     await rt.advance(60_000)
@@ -173,6 +173,6 @@ test('an actor whose state has no space for an error still ends with that error'
 })
 
 /** Log lines about single failures, without the periodic count of dead letters. */
-function failuresIn(said: readonly string[]): number {
-  return said.filter(line => line.startsWith("an actor's code failed")).length
+function failuresIn(logged: readonly string[]): number {
+  return logged.filter(line => line.startsWith("an actor's code failed")).length
 }

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { assign, emit, raise, setup } from 'xstate'
 import { PerdureError, StepFailedError } from '../../../../actors/errors/errors.js'
 import { activity, defineActor } from '../../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineWorld, historyOf } from '../../../support/engine-world.js'
+import { assertRefolds, deadLetters, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 
 type Bad =
   | { type: 'THROW_ASSIGN' }
@@ -80,7 +80,7 @@ const failures: Record<Exclude<Bad['type'], 'FINE' | 'AGAIN'>, RegExp> = {
 suite('a step that fails', () => {
   for (const [type, says] of Object.entries(failures))
     test(`by ${type} gives a typed error, an entry and a dead letter, and keeps the state`, async () => {
-      await using rt = await engineWorld([fragile])
+      await using rt = await engineFixture([fragile])
       const f = rt.actor(fragile, 'f')
       const emitted: unknown[] = []
       f.on('E', event => emitted.push(event))
@@ -109,7 +109,7 @@ suite('a step that fails', () => {
     })
 
   test('stores the name, code and stack of the error in the history', async () => {
-    await using rt = await engineWorld([fragile])
+    await using rt = await engineFixture([fragile])
     const f = rt.actor(fragile, 'f')
     await assert.rejects(f.send({ type: 'THROW_ASSIGN' }))
     const { stack, ...error } = (await historyOf(f)).at(-1)!.error!
@@ -118,7 +118,7 @@ suite('a step that fails', () => {
   })
 
   test('does not keep others in its batch from being applied', async () => {
-    await using rt = await engineWorld([fragile])
+    await using rt = await engineFixture([fragile])
     const f = rt.actor(fragile, 'f')
     const sent = await Promise.allSettled([
       f.ask({ type: 'FINE' }),
@@ -155,7 +155,7 @@ suite('a start that fails', () => {
   ] as const)
     test(`creates no actor, and a valid start may follow: ${how}`, async () => {
       const definition = defineActor({ machine: picky, version: '1' })
-      await using rt = await engineWorld([definition])
+      await using rt = await engineFixture([definition])
       const p = rt.actor(definition, 'p')
       await assert.rejects(p.start({ how }, { id: 's' }), { code: 'StepFailed', message: says })
       await assert.rejects(p.send({ type: 'PING' }, { start: { how } }), {
@@ -180,7 +180,7 @@ suite('a start that fails', () => {
       () => ({ how: 'throw' }),
     ]) {
       const definition = defineActor({ machine: picky, version: '1', create })
-      await using rt = await engineWorld([definition])
+      await using rt = await engineFixture([definition])
       const p = rt.actor(definition, 'p')
       await assert.rejects(p.send({ type: 'PING' }), { code: 'StepFailed' })
       assert.equal(await p.getSnapshot(), undefined)

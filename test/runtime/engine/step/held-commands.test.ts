@@ -7,15 +7,15 @@ import {
   assertRefolds,
   crashFor,
   deadLetters,
-  engineWorld,
+  engineFixture,
   entriesAt,
   gate,
-} from '../../../support/engine-world.js'
+} from '../../../support/engine-fixture.js'
 
 type ToldEvent = { type: 'TOLD'; n: number }
 
 /** A `till` that records its events and has a timer, a child and an activity; and a `teller`. */
-function worldOf(work: (call: { attempt: number }) => Promise<string>, once = false) {
+function fixtureOf(work: (call: { attempt: number }) => Promise<string>, once = false) {
   const kid = setup({ types: { context: {} as { n: number }, events: {} as ToldEvent } }).createMachine({
     id: 'kid',
     context: { n: 0 },
@@ -110,8 +110,8 @@ const never = () => new Promise<never>(() => {})
 
 suite('a quarantined actor', () => {
   test('refuses waiting senders, holds other commands, and steps them in order on release', async () => {
-    const { till, teller } = worldOf(never)
-    await using rt = await engineWorld([till, teller])
+    const { till, teller } = fixtureOf(never)
+    await using rt = await engineFixture([till, teller])
     const { api } = rt.engine
     const t = rt.actor(till, 't')
     const other = rt.actor(teller, 'o')
@@ -161,8 +161,8 @@ suite('a quarantined actor', () => {
   })
 
   test('fires its timers only after the release; repeated operations have no effect', async () => {
-    const { till, teller } = worldOf(never)
-    await using rt = await engineWorld([till, teller])
+    const { till, teller } = fixtureOf(never)
+    await using rt = await engineFixture([till, teller])
     const { api } = rt.engine
     const t = rt.actor(till, 't')
     await t.send({ type: 'RING' }, { delayMs: 1_000 })
@@ -183,8 +183,8 @@ suite('a quarantined actor', () => {
   for (const once of [false, true])
     test(`holds a result across a crash and does not rerun the activity (once: ${once})`, async () => {
       const result = gate<string>()
-      const { till, teller } = worldOf(() => result.opened, once)
-      await using rt = await engineWorld([till, teller])
+      const { till, teller } = fixtureOf(() => result.opened, once)
+      await using rt = await engineFixture([till, teller])
       const { api } = rt.engine
       const t = rt.actor(till, 't')
       await t.send({ type: 'WORK' })
@@ -207,8 +207,8 @@ suite('a quarantined actor', () => {
     })
 
   test('counts an attempt lost in a crash, and retries it only after the release', async () => {
-    const { till, teller } = worldOf(({ attempt }) => (attempt === 1 ? never() : Promise.resolve('second')))
-    await using rt = await engineWorld([till, teller])
+    const { till, teller } = fixtureOf(({ attempt }) => (attempt === 1 ? never() : Promise.resolve('second')))
+    await using rt = await engineFixture([till, teller])
     const { api } = rt.engine
     const t = rt.actor(till, 't')
     await t.send({ type: 'WORK' })
@@ -227,8 +227,8 @@ suite('a quarantined actor', () => {
   })
 
   test('is quarantined and released together with its children', async () => {
-    const { till, teller } = worldOf(never)
-    await using rt = await engineWorld([till, teller])
+    const { till, teller } = fixtureOf(never)
+    await using rt = await engineFixture([till, teller])
     const { api } = rt.engine
     const t = rt.actor(till, 't')
     await t.send({ type: 'BEAR' })
@@ -244,8 +244,8 @@ suite('a quarantined actor', () => {
   })
 
   test('makes dead letters beyond heldCommandsMax, and holds nothing once terminated', async () => {
-    const { till, teller } = worldOf(never)
-    await using rt = await engineWorld([till, teller], { heldCommandsMax: 2 })
+    const { till, teller } = fixtureOf(never)
+    await using rt = await engineFixture([till, teller], { heldCommandsMax: 2 })
     const { api } = rt.engine
     const t = rt.actor(till, 't')
     await t.send({ type: 'TOLD', n: 0 })

@@ -13,7 +13,7 @@ import { pinned } from '../../../../runtime/engine/step/history.js'
 import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
 import { type AnyDefinition, defineActor } from '../../../../runtime/index.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
-import { listeningLogger } from '../../../support/engine-world.js'
+import { listeningLogger } from '../../../support/engine-fixture.js'
 import { MemoryJournal } from '../../../support/memory-journal.js'
 
 const base = setup({

@@ -9,44 +9,44 @@ import { idempotencyKeyOf } from '../../../../runtime/engine/step/attempt-comman
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { activity, createWorker, workflow } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
-import { BackupWorld, report } from '../../../support/bank.js'
+import { BackupFixture, report } from '../../../support/bank.js'
 import { until } from '../../../support/until.js'
 import { keysOf, pay, signingWallet, wallet } from '../../../support/wallet.js'
 
 test('after a restore a call gets a used key only if it is the same call', async t => {
-  const world = await BackupWorld.open(t, [wallet])
-  const original = await world.start('original')
+  const fixture = await BackupFixture.open(t, [wallet])
+  const original = await fixture.start('original')
   await keysOf(original, 'pay', { to: 'eve' })
-  await original.backup(world.path('backup'))
+  await original.backup(fixture.path('backup'))
   const [ann] = await keysOf(original, 'pay', { to: 'ann', cents: 100 })
   const afterRestore = async (name: string, how: 'pay' | 'refund', input: object) => {
-    await report('restore', world.path('backup'), world.path(name))
-    return (await keysOf(await world.start(name), how, input))[0]
+    await report('restore', fixture.path('backup'), fixture.path(name))
+    return (await keysOf(await fixture.start(name), how, input))[0]
   }
   assert.equal(await afterRestore('same', 'pay', { cents: 100, to: 'ann' }), ann)
   assert.notEqual(await afterRestore('other input', 'pay', { to: 'bob', cents: 5 }), ann)
   assert.notEqual(await afterRestore('other activity', 'refund', { to: 'ann', cents: 100 }), ann)
-  await world.stopAll()
-  assert.ok(world.verify('same') > 0)
+  await fixture.stopAll()
+  assert.ok(fixture.verify('same') > 0)
 })
 
 test('each item has a key of its own, which does not depend on the other items', async t => {
-  const world = await BackupWorld.open(t, [wallet])
-  const original = await world.start('original')
+  const fixture = await BackupFixture.open(t, [wallet])
+  const original = await fixture.start('original')
   await keysOf(original, 'pay', 'eve')
-  await original.backup(world.path('backup'))
+  await original.backup(fixture.path('backup'))
   const many = Array.from({ length: 40 }, () => 'ann')
   const before = await keysOf(original, 'payAll', [...many, 'bob'])
-  await report('restore', world.path('backup'), world.path('restored'))
-  const after = await keysOf(await world.start('restored'), 'payAll', [...many, 'carl'])
+  await report('restore', fixture.path('backup'), fixture.path('restored'))
+  const after = await keysOf(await fixture.start('restored'), 'payAll', [...many, 'carl'])
   assert.deepEqual(after.slice(0, -1), before.slice(0, -1))
   assert.equal(new Set([...before, ...after]).size, many.length + 2)
 })
 
 test('two data directories share no key, and two test runtimes give the same', async t => {
-  const world = await BackupWorld.open(t, [wallet])
-  const [one] = await keysOf(await world.start('one'), 'pay', 'ann')
-  assert.notEqual((await keysOf(await world.start('other'), 'pay', 'ann'))[0], one)
+  const fixture = await BackupFixture.open(t, [wallet])
+  const [one] = await keysOf(await fixture.start('one'), 'pay', 'ann')
+  assert.notEqual((await keysOf(await fixture.start('other'), 'pay', 'ann'))[0], one)
   assert.match(one!, /^wallet\/w:1\.1\.\d{15}$/)
   await using first = await createTestRuntime({ actors: [wallet] })
   await using second = await createTestRuntime({ actors: [wallet] })
@@ -72,15 +72,15 @@ test('a call keeps its key from the runtime to a worker, through a restore', asy
       return yield* mail(undefined)
     },
   })
-  const world = await BackupWorld.open(t, [job])
-  const original = await world.start('original')
+  const fixture = await BackupFixture.open(t, [job])
+  const original = await fixture.start('original')
   await original.actor(job, 'j').start(undefined)
   await until(() => keys[0])
-  await original.backup(world.path('backup'))
-  await report('restore', world.path('backup'), world.path('restored'))
-  const restored = await world.start('restored', { queues: 'elsewhere' })
+  await original.backup(fixture.path('backup'))
+  await report('restore', fixture.path('backup'), fixture.path('restored'))
+  const restored = await fixture.start('restored', { queues: 'elsewhere' })
   const activities = { mail: mailWith(async () => 'sent') }
-  await using _ = await createWorker({ path: world.path('restored'), queue: 'mail', activities })
+  await using _ = await createWorker({ path: fixture.path('restored'), queue: 'mail', activities })
   assert.equal(await restored.actor(job, 'j').output(), 'sent')
   assert.deepEqual(keys, [keys[0], keys[0]])
 })
@@ -88,14 +88,14 @@ test('a call keeps its key from the runtime to a worker, through a restore', asy
 test('after a restore a token does not complete another call at the same position', async t => {
   const tokens: string[] = []
   const signing = signingWallet(tokens)
-  const world = await BackupWorld.open(t, [signing])
-  const original = await world.start('original')
+  const fixture = await BackupFixture.open(t, [signing])
+  const original = await fixture.start('original')
   await original.actor(signing, 'w').start(undefined)
-  await original.backup(world.path('backup'))
+  await original.backup(fixture.path('backup'))
   await original.actor(signing, 'w').send({ type: 'SIGN', what: '100 to Ann' })
   const ann = await until(() => tokens[0])
-  await report('restore', world.path('backup'), world.path('restored'))
-  const restored = await world.start('restored')
+  await report('restore', fixture.path('backup'), fixture.path('restored'))
+  const restored = await fixture.start('restored')
   await restored.actor(signing, 'w').send({ type: 'SIGN', what: '5 to Bob' })
   const bob = await until(() => tokens[1])
   await assert.rejects(restored.attempt(ann).heartbeat(1), { code: 'NotFound' })
@@ -103,8 +103,8 @@ test('after a restore a token does not complete another call at the same positio
   await restored.attempt(bob).heartbeat(1)
   await restored.attempt(bob).complete('signed for Bob')
   assert.equal(await restored.actor(signing, 'w').output(), 'signed for Bob')
-  await world.stopAll()
-  assert.ok(world.verify('restored') > 0)
+  await fixture.stopAll()
+  assert.ok(fixture.verify('restored') > 0)
 })
 
 const paying = (cents: number) =>

@@ -6,7 +6,7 @@ import { behavior } from '../../../../actors/model/definition.js'
 import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { activity, defineActor, each, type Start, starts, workflow } from '../../../../runtime/index.js'
-import { assertRefolds, crashFor, deadLetters, engineWorld } from '../../../support/engine-world.js'
+import { assertRefolds, crashFor, deadLetters, engineFixture } from '../../../support/engine-fixture.js'
 
 const DAY = 86_400_000
 const undo = activity(async ({ input }: { input: string }) => `${input} undone`)
@@ -55,8 +55,8 @@ const order = workflow({
   },
 })
 
-async function world(cancel: Cancel = 'wait') {
-  const runtime = await engineWorld([order, shipment, machineOrder, box])
+async function fixture(cancel: Cancel = 'wait') {
+  const runtime = await engineFixture([order, shipment, machineOrder, box])
   const parent = runtime.actor(order, 'o')
   await parent.start(cancel)
   await runtime.advance(0)
@@ -121,7 +121,7 @@ const machineOrder = defineActor({
 
 suite('an actor that another starts', () => {
   test('has its own key, version and history, and returns its output across crashes', async () => {
-    const { runtime, parent, child } = await world()
+    const { runtime, parent, child } = await fixture()
     await crashFor(runtime, 1_000)
     assert.equal((await child.getSnapshot())?.version, '7')
     assert.equal((await parent.getSnapshot())?.status, 'active')
@@ -135,7 +135,7 @@ suite('an actor that another starts', () => {
   })
 
   test('throws its error in the waiting workflow, which can catch it', async () => {
-    const { runtime, parent, child } = await world()
+    const { runtime, parent, child } = await fixture()
     await child.send({ type: 'BREAK' })
     await runtime.advance(60_000)
     assert.equal(await parent.output(), 'failed')
@@ -144,7 +144,7 @@ suite('an actor that another starts', () => {
   })
 
   test('fails the invocation if its key is taken or it is terminated', async () => {
-    const { runtime, parent, child } = await world()
+    const { runtime, parent, child } = await fixture()
     const other = runtime.actor(order, 'other')
     await runtime.actor(shipment, 'other-s').start({ to: 'Bonn' })
     await other.start('wait')
@@ -167,7 +167,7 @@ suite('an actor that another starts', () => {
     ['abandon', 'done', 'active'],
   ] as const)
     test(`is cancelled and cleans up, or keeps running, according to cancel: '${cancel}'`, async () => {
-      const { runtime, parent, child } = await world(cancel)
+      const { runtime, parent, child } = await fixture(cancel)
       await crashFor(runtime, 0)
       await parent.send({ type: 'STOP' })
       await runtime.advance(0)
@@ -182,7 +182,7 @@ suite('an actor that another starts', () => {
     })
 
   test('is cancelled when the actor that started it is terminated', async () => {
-    const { runtime, parent, child } = await world()
+    const { runtime, parent, child } = await fixture()
     await parent.terminate('closed')
     await runtime.advance(60_000)
     assert.equal((await child.getSnapshot())?.status, 'stopped')
@@ -191,7 +191,7 @@ suite('an actor that another starts', () => {
   })
 
   test('can be invoked by machines, also through each(), and is cancelled by cancelEvent', async () => {
-    const { runtime } = await world()
+    const { runtime } = await fixture()
     const machine = runtime.actor(machineOrder, 'm')
     await machine.start(undefined)
     await runtime.advance(DAY)
@@ -204,7 +204,7 @@ suite('an actor that another starts', () => {
     assert.match((await machine.getSnapshot())?.context.error ?? '', /lorry broke/)
     await runtime.stop()
 
-    const again = await world()
+    const again = await fixture()
     const left = again.runtime.actor(machineOrder, 'm')
     await left.start(undefined)
     await again.runtime.advance(0)

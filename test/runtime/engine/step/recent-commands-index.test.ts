@@ -14,7 +14,7 @@ import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtim
 import { mintCommandId, mintLocalCommandId } from '../../../../runtime/util/command-id.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import { assertRefolds, engineWorld, listeningLogger } from '../../../support/engine-world.js'
+import { assertRefolds, engineFixture, listeningLogger } from '../../../support/engine-fixture.js'
 import { noBlobs } from '../../../support/no-blobs.js'
 import { filesWith } from '../../../support/stored-text.js'
 
@@ -43,7 +43,7 @@ const indexReads = (t: TestContext, rt: VirtualTimeRuntime) =>
 
 suite('the id of a caller', () => {
   test('gets its first outcome after any number of commands, a crash and a compaction', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     const long = 'long'.repeat(64)
     const first = await c.ask(add(5), { id: 'pay' })
@@ -65,7 +65,7 @@ suite('the id of a caller', () => {
   })
 
   test('is found in the open batch and in the commit that is being written', async () => {
-    await using rt = await engineWorld([counter], { batchCommandsMax: 100 })
+    await using rt = await engineFixture([counter], { batchCommandsMax: 100 })
     const c = rt.actor(counter, 'c')
     const sends = []
     for (let n = 0; n < 500; n++)
@@ -77,7 +77,7 @@ suite('the id of a caller', () => {
 
   for (const count of [1, 70])
     test(`lasts 7 days, with ${count} commands after it`, async () => {
-      await using rt = await engineWorld([counter])
+      await using rt = await engineFixture([counter])
       await isRepeat(rt, 'webhook')
       await rt.advance('6d23h')
       await flood(rt, count)
@@ -91,7 +91,7 @@ suite('the id of a caller', () => {
 
   test('lasts as long as the definition says, whatever the limits do', async () => {
     const limits = { recentCommandsMax: 4, recentCommandAgeMsMax: 1_000 }
-    await using rt = await engineWorld([counterWith({ rememberIdsMs: '30d' })], limits)
+    await using rt = await engineFixture([counterWith({ rememberIdsMs: '30d' })], limits)
     await isRepeat(rt, 'webhook')
     await flood(rt)
     await rt.advance('29d')
@@ -101,8 +101,8 @@ suite('the id of a caller', () => {
   })
 
   test('is forgotten as explicit limits say, also if they equal the former defaults', async () => {
-    await using byCount = await engineWorld([counter], { recentCommandsMax: 64 })
-    await using byAge = await engineWorld([counter], { recentCommandAgeMsMax: 24 * 3600_000 })
+    await using byCount = await engineFixture([counter], { recentCommandsMax: 64 })
+    await using byAge = await engineFixture([counter], { recentCommandAgeMsMax: 24 * 3600_000 })
     for (const rt of [byCount, byAge]) {
       await isRepeat(rt, 'webhook')
       await flood(rt)
@@ -113,7 +113,7 @@ suite('the id of a caller', () => {
   })
 
   test('outlives its entry', async () => {
-    await using rt = await engineWorld([counterWith({ keep: { entries: 3 } })])
+    await using rt = await engineFixture([counterWith({ keep: { entries: 3 } })])
     await isRepeat(rt, 'pay')
     await flood(rt)
     await rt.advance('1h')
@@ -123,7 +123,7 @@ suite('the id of a caller', () => {
 
   test('stays known to the next actor under its key, and to one that was reset', async () => {
     const reopening = counterWith({ reopen: 'ended' })
-    await using rt = await engineWorld([reopening])
+    await using rt = await engineFixture([reopening])
     const c = rt.actor(reopening, 'c')
     const start = (id: string) => c.start({ from: 0 }, { id })
     await start('first')
@@ -142,7 +142,7 @@ suite('the id of a caller', () => {
   })
 
   test('goes with its actor', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     await isRepeat(rt, 'secret-id')
     await flood(rt)
     await rt.compact()
@@ -153,7 +153,7 @@ suite('the id of a caller', () => {
   })
 
   test('is not pushed out by an operation without a runtime', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     await isRepeat(rt, 'pay')
     await flood(rt, 63)
     const { host, journal } = rt.engine.shard
@@ -180,7 +180,7 @@ suite('the id of a caller', () => {
         for (let number = 1; ; number++) reply(yield* receive('TICKET'), number)
       },
     })
-    await using rt = await engineWorld([desk])
+    await using rt = await engineFixture([desk])
     const ticket = (id: number) => rt.actor(desk, 'd').call({ type: 'TICKET' }, { id: `${id}` })
     await Promise.all(Array.from({ length: 150 }, (_, index) => ticket(index + 1)))
     assert.deepEqual([await ticket(1), await ticket(50), await ticket(151)], [1, 50, 151])
@@ -190,14 +190,14 @@ suite('the id of a caller', () => {
 suite('a retention that is shorter than the time of ids', () => {
   const endsAfter = async (options: Options, hours: readonly number[]) => {
     const [definition, logger] = [counterWith(options), listeningLogger()]
-    await using rt = await engineWorld([definition], { retentionSweepMs: 600_000 }, logger)
+    await using rt = await engineFixture([definition], { retentionSweepMs: 600_000 }, logger)
     await rt.actor(definition, 'c').send({ type: 'STOP' })
     const counts = []
     for (const passed of hours) {
       await rt.advance(`${passed}h`)
       counts.push(await rt.count(definition))
     }
-    return { counts, warnings: logger.said.filter(line => line.includes('rememberIdsMs')).length }
+    return { counts, warnings: logger.logged.filter(line => line.includes('rememberIdsMs')).length }
   }
 
   test('is logged', async () => {
@@ -233,7 +233,7 @@ suite('a generated id', () => {
     client.submit({ kind: 'message', commandId: client.mintId(), target: 'counter/c', event: add(5) })
 
   test('is resent safely while other clients flood its actor, whatever the limits', async () => {
-    await using rt = await engineWorld([counter], { recentCommandsMax: 2, recentCommandAgeMsMax: 1 })
+    await using rt = await engineFixture([counter], { recentCommandsMax: 2, recentCommandAgeMsMax: 1 })
     let tries = 0
     await pay(
       unlucky(rt, async () => {
@@ -247,7 +247,7 @@ suite('a generated id', () => {
   })
 
   test('is not resent once its actor may have forgotten it', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const client = unlucky(rt, async () => {
       await flood(rt, 70, mintCommandId)
       await rt.advance('20m')
@@ -258,7 +258,7 @@ suite('a generated id', () => {
   })
 
   test('of a client that never resends costs neither a row nor a read', async t => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const reads = indexReads(t, rt)
     await flood(rt, 200, mintLocalCommandId)
     assert.equal(recordOf(rt).hasOlderIds, undefined)
@@ -271,7 +271,7 @@ suite('a generated id', () => {
 
 suite('the cost of ids', () => {
   test('an actor with few commands never reads the index', async t => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const reads = indexReads(t, rt)
     for (let day = 0; day < 10; day++) {
       await flood(rt, 6)
@@ -281,7 +281,7 @@ suite('the cost of ids', () => {
   })
 
   test('with many, a command reads it once, and the record does not grow', async t => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const idOf = () => `${floods++}`.padStart(12, '0')
     await flood(rt, 500, idOf)
     const bytes = encodedLength(recordOf(rt))
@@ -301,7 +301,7 @@ test('a repeat is recognized before a schema can refuse it', async () => {
     schemas: { input: sku, events: { add: z.object({ sku }) } },
     store: { context: { items: 0 }, on: { add: ({ items }, _: { sku: string }) => ({ items: items + 1 }) } },
   })
-  await using rt = await engineWorld([cart])
+  await using rt = await engineFixture([cart])
   const handle = rt.actor(cart, 'c')
   const tea = { type: 'add', sku: 'tea' } as const
   const post = (id: string) =>

@@ -6,7 +6,7 @@ import type { ActorEvent } from '../../../../actors/model/command.js'
 import { commandHash } from '../../../../runtime/engine/step/recent-commands.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import { deadLetters, engineWorld, historyOf } from '../../../support/engine-world.js'
+import { deadLetters, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 
 const counter = defineActor({
   machine: counterMachine,
@@ -17,7 +17,7 @@ const counter = defineActor({
 
 suite('a repeated command id', () => {
   test('is applied once and gets the original reply, despite later commands and crashes', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     const first = await c.ask({ type: 'ADD', n: 5 }, { id: 'five' })
     assert.equal(first.duplicate, false)
@@ -35,7 +35,7 @@ suite('a repeated command id', () => {
   })
 
   test('is applied once when sent concurrently', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     const answers = await Promise.all(
       Array.from({ length: 50 }, () => c.ask({ type: 'ADD', n: 1 }, { id: 'one' })),
@@ -48,7 +48,7 @@ suite('a repeated command id', () => {
   })
 
   test('reports again that the event was not handled', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
     const nonsense = { type: 'NONSENSE' } as never
@@ -59,7 +59,7 @@ suite('a repeated command id', () => {
   })
 
   test('fails with the original error, without running the step again', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
     const messages = new Set<string>()
@@ -77,7 +77,7 @@ suite('a repeated command id', () => {
   })
 
   test('with another payload is a conflict, and changes nothing', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 }, { id: 'birth' })
     await c.send({ type: 'ADD', n: 1 }, { id: 'x' })
@@ -103,14 +103,14 @@ suite('a repeated command id', () => {
   })
 
   test('sent to another actor is a separate command', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     await rt.actor(counter, 'a').send({ type: 'ADD', n: 1 }, { id: 'x' })
     const { duplicate } = await rt.actor(counter, 'b').send({ type: 'ADD', n: 2 }, { id: 'x' })
     assert.equal(duplicate, false)
   })
 
   test('is a duplicate even if the keys of its payload are in another order', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.send({ type: 'ADD', n: 1 }, { id: 'x' })
     assert.equal((await c.send({ n: 1, type: 'ADD' }, { id: 'x' })).duplicate, true)
@@ -120,7 +120,7 @@ suite('a repeated command id', () => {
 suite('the window of recent command ids', () => {
   for (const max of [1, 2, 5])
     test(`remembers the last ${max} and no more`, async () => {
-      await using rt = await engineWorld([counter], { recentCommandsMax: max })
+      await using rt = await engineFixture([counter], { recentCommandsMax: max })
       const c = rt.actor(counter, 'c')
       for (let n = 0; n < 10; n++) await c.send({ type: 'ADD', n: 1 }, { id: `id-${n}` })
       const record = rt.engine.shard.journal.read('counter/c')?.record
@@ -133,7 +133,7 @@ suite('the window of recent command ids', () => {
     })
 
   test('forgets by age', async () => {
-    await using rt = await engineWorld([counter], { recentCommandAgeMsMax: 1_000 })
+    await using rt = await engineFixture([counter], { recentCommandAgeMsMax: 1_000 })
     const c = rt.actor(counter, 'c')
     await c.send({ type: 'ADD', n: 1 }, { id: 'old' })
     await rt.advance(1_001)

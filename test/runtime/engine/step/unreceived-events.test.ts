@@ -10,11 +10,11 @@ import { entryLine, historyLine } from '../../../../runtime/cli/output/history.j
 import { workflow } from '../../../../runtime/index.js'
 import {
   assertRefolds,
-  engineWorld,
+  engineFixture,
   entriesAt,
   historyOf,
   listeningLogger,
-} from '../../../support/engine-world.js'
+} from '../../../support/engine-fixture.js'
 import { Scrape } from '../../../support/prometheus-text.js'
 import { createRuntime } from '../../../support/runtime-here.js'
 import { startOld } from '../../../support/versioned-orders.js'
@@ -22,7 +22,7 @@ import { startOld } from '../../../support/versioned-orders.js'
 type Event = { type: 'EDIT'; text: string } | { type: 'CLOSE' } | { type: 'FAIL' }
 const types = { events: {} as Event }
 const edit = (text: string) => ({ type: 'EDIT', text }) as const
-const warningsIn = (said: readonly string[]) => said.filter(line => line.includes('had not received'))
+const warningsIn = (logged: readonly string[]) => logged.filter(line => line.includes('had not received'))
 
 const document = workflow({
   type: 'document',
@@ -36,7 +36,7 @@ const document = workflow({
 for (const end of ['CLOSE', 'FAIL', 'cancel', 'terminate'] as const)
   test(`a workflow that ends by ${end} reports its mailbox and its delayed events, once`, async () => {
     const logger = listeningLogger()
-    await using runtime = await engineWorld([document], {}, logger)
+    await using runtime = await engineFixture([document], {}, logger)
     const actor = runtime.actor(document, 'd')
     await actor.start()
     await actor.send(edit('first'))
@@ -53,7 +53,7 @@ for (const end of ['CLOSE', 'FAIL', 'cancel', 'terminate'] as const)
       (await historyOf(actor)).flatMap(({ unreceived }) => unreceived ?? []),
       ['first', 'due', 'later'].map(edit),
     )
-    assert.equal(warningsIn(logger.said).length, 1)
+    assert.equal(warningsIn(logger.logged).length, 1)
   })
 
 test('a call without a reply, an event that a stopped all has matched, and the events of a child are reported', async () => {
@@ -65,7 +65,7 @@ test('a call without a reply, an event that a stopped all has matched, and the e
       yield* race({ both: all([receive('EDIT'), document()]), closed: receive('CLOSE') })
     },
   })
-  await using runtime = await engineWorld([parent])
+  await using runtime = await engineFixture([parent])
   const actor = runtime.actor(parent, 'p')
   await actor.start()
   await actor.child(document, 'document').send(edit('for the child'))
@@ -88,7 +88,7 @@ test('events that are received, also after a delay or after continueAsNew, are n
     },
   })
   const logger = listeningLogger()
-  await using runtime = await engineWorld([rounds], {}, logger)
+  await using runtime = await engineFixture([rounds], {}, logger)
   const actor = runtime.actor(rounds, 'r')
   await actor.start(false)
   await actor.send(edit('early'))
@@ -97,11 +97,11 @@ test('events that are received, also after a delay or after continueAsNew, are n
   await runtime.advance('1m')
   await actor.output()
   assert.ok(entriesAt(runtime, 'rounds/r').every(({ unreceived }) => unreceived === undefined))
-  assert.deepEqual(warningsIn(logger.said), [])
+  assert.deepEqual(warningsIn(logger.logged), [])
 })
 
 test('the history and the timeline show them, and of large events their types', async () => {
-  await using runtime = await engineWorld([document])
+  await using runtime = await engineFixture([document])
   const actor = runtime.actor(document, 'd')
   await actor.start()
   for (const text of ['x'.repeat(100_000), 'small']) await actor.send(edit(text))
@@ -149,7 +149,7 @@ test('an upgrade whose new version ends at once reports them', async () => {
       yield* receive('CLOSE', { timeoutMs: 0 })
     },
   })
-  await using runtime = await engineWorld([retired])
+  await using runtime = await engineFixture([retired])
   await startOld(runtime, 'document/d', undefined)
   const actor = runtime.actor(retired, 'd')
   await actor.send(edit('early'))

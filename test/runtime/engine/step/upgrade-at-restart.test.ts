@@ -6,7 +6,7 @@ import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
 import { type ActivityArguments, type AnyDefinition, activity, workflow } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
-import { assertRefolds, engineWorld, gate, listeningLogger } from '../../../support/engine-world.js'
+import { assertRefolds, engineFixture, gate, listeningLogger } from '../../../support/engine-fixture.js'
 import { HOUR, startOld } from '../../../support/versioned-orders.js'
 
 const charge = activity(async (_: ActivityArguments<string>) => {})
@@ -60,7 +60,7 @@ function differencesUnder(rt: VirtualTimeRuntime, definition: AnyDefinition) {
 }
 
 test('each month is charged once, the next by the new code, in the step that ends the old run', async () => {
-  await using rt = await engineWorld([v2], { digestEvery: 1 })
+  await using rt = await engineFixture([v2], { digestEvery: 1 })
   const plan = rt.actor(v2, 'ann')
   await startOld(rt, 'plan/ann', { month: 1 })
   const before = await plan.waitFor('#MONTH_ENDS')
@@ -81,7 +81,7 @@ test('each month is charged once, the next by the new code, in the step that end
 
 test('without the option a workflow stays on its version, and a later option changes no replay', async () => {
   const plain = v2With(z.number(), z.string())
-  await using rt = await engineWorld([plain], { digestEvery: 1 })
+  await using rt = await engineFixture([plain], { digestEvery: 1 })
   const plan = rt.actor(plain, 'ann')
   await startOld(rt, 'plan/ann', { month: 1 })
   await plan.waitFor('#MONTH_ENDS')
@@ -91,7 +91,7 @@ test('without the option a workflow stays on its version, and a later option cha
 })
 
 test('waiting calls and delayed events reach the new code as its schemas return them', async () => {
-  await using rt = await engineWorld([v2], { digestEvery: 1 })
+  await using rt = await engineFixture([v2], { digestEvery: 1 })
   const plan = rt.actor(v2, 'ann')
   await startOld(rt, 'plan/ann', { month: 1 })
   const { seq } = await plan.waitFor('#MONTH_ENDS')
@@ -108,21 +108,21 @@ test('waiting calls and delayed events reach the new code as its schemas return 
 test('while its input does not pass, it continues on the old version and says so', async () => {
   const strict = v2With(z.number().min(3), z.string(), 'continueAsNew')
   const logger = listeningLogger()
-  await using rt = await engineWorld([strict], { digestEvery: 1 }, logger)
+  await using rt = await engineFixture([strict], { digestEvery: 1 }, logger)
   const plan = rt.actor(strict, 'ann')
   await startOld(rt, 'plan/ann', { month: 1 })
   await plan.waitFor('#MONTH_ENDS')
   for (const _ of [1, 2]) await plan.ask({ type: 'MONTH_ENDS' }, { until: '#MONTH_ENDS' })
   assert.deepEqual(charges(rt), ['month 1 by v1', 'month 2 by v1', 'month 3 by v2 in EUR'])
-  assert.equal(logger.said.length, 1)
-  assert.match(logger.said[0]!, /continues on version 1.*its input to match its schema in version 2.*month/)
+  assert.equal(logger.logged.length, 1)
+  assert.match(logger.logged[0]!, /continues on version 1.*its input to match its schema in version 2.*month/)
   assertRefolds(rt)
 })
 
 test('an event that does not pass keeps the workflow on the old version, and is not lost', async () => {
   const strict = v2With(z.number(), z.string().min(5), 'continueAsNew')
   const logger = listeningLogger()
-  await using rt = await engineWorld([strict], {}, logger)
+  await using rt = await engineFixture([strict], {}, logger)
   const plan = rt.actor(strict, 'ann')
   await startOld(rt, 'plan/ann', { month: 1 })
   await plan.waitFor('#MONTH_ENDS')
@@ -130,7 +130,7 @@ test('an event that does not pass keeps the workflow on the old version, and is 
   for (const _ of [1, 2]) await plan.ask({ type: 'MONTH_ENDS' }, { until: '#MONTH_ENDS' })
   assert.equal((await plan.getSnapshot())?.version, '1')
   assert.deepEqual(
-    logger.said.map(message => /the event 'NOTE' in its mailbox.*text/.test(message)),
+    logger.logged.map(message => /the event 'NOTE' in its mailbox.*text/.test(message)),
     [true, true],
   )
 })
@@ -174,7 +174,7 @@ test("the old run's clean-up ends on the old version, and the new run's child ha
       yield* lease()
     },
   })
-  await using rt = await engineWorld([holder], { digestEvery: 1 })
+  await using rt = await engineFixture([holder], { digestEvery: 1 })
   await startOld(rt, 'holder/h')
   await rt.advance(HOUR)
   assert.equal((await rt.actor(holder, 'h').getSnapshot())?.version, '1')

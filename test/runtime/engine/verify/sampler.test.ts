@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { defineActor, type RuntimeOptions } from '../../../../runtime/index.js'
+import { fickleDice } from '../../../support/faulty-machines.js'
 import { createRuntime } from '../../../support/runtime-here.js'
-import { fickleDice } from '../../../support/troubled-machines.js'
 import { until } from '../../../support/until.js'
 
 let outside = 0
@@ -18,14 +18,14 @@ const dice = defineActor({
 
 async function running(t: TestContext, verify: RuntimeOptions['verify']) {
   const path = mkdtempSync(join(tmpdir(), 'perdure-sampler-'))
-  const said: { actor?: string; seq?: number }[] = []
+  const logged: { actor?: string; seq?: number }[] = []
   const runtime = await createRuntime({
     actors: [dice],
     path,
     control: false,
     metrics: true,
     limits: { digestEvery: 1, verifyEveryMs: 5, verifyPercentMax: 100, verifyRestMsMax: 5_000 },
-    logger: { warn() {}, error: facts => void said.push(facts) },
+    logger: { warn() {}, error: facts => void logged.push(facts) },
     ...(verify === undefined ? {} : { verify }),
   })
   t.after(async () => {
@@ -34,15 +34,15 @@ async function running(t: TestContext, verify: RuntimeOptions['verify']) {
   })
   const counted = async (name: string) =>
     Number(new RegExp(`^${name}(?:{.*})? (\\d+)$`, 'm').exec(await runtime.metrics())?.[1] ?? 0)
-  return { runtime, said, counted }
+  return { runtime, logged, counted }
 }
 
 test('an actor whose replay differs is logged once with its entry and counted; others are not', async t => {
-  const { runtime, said, counted } = await running(t, undefined)
+  const { runtime, logged, counted } = await running(t, undefined)
   const [honest, fickle] = [runtime.actor(dice, 'honest'), runtime.actor(dice, 'fickle')]
   for (let n = 0; n < 30; n++) await honest.send({ type: 'PASS' })
   await until(async () => (await counted('perdure_verified_entries_total')) > 0 || undefined)
-  assert.deepEqual(said, [])
+  assert.deepEqual(logged, [])
   // Which of the committing actors is sampled is random, so keep sending until this one is.
   let rolls = 0
   await until(async () => {
@@ -54,16 +54,16 @@ test('an actor whose replay differs is logged once with its entry and counted; o
   await fickle.send({ type: 'ROLL' })
   await until(async () => (await counted('perdure_verified_entries_total')) > before || undefined)
   assert.deepEqual(
-    said.map(({ actor }) => actor),
+    logged.map(({ actor }) => actor),
     ['dice/fickle'],
   )
   // The first entry is the actor's start, and the last was sent after the difference was found.
-  const { seq = 0 } = said[0]!
+  const { seq = 0 } = logged[0]!
   assert.ok(seq >= 2 && seq <= rolls + 1, `entry ${seq} of ${rolls + 2}`)
 })
 
 test('with `quarantine: true`, only the actor that differs is quarantined', async t => {
-  const { runtime, said } = await running(t, { quarantine: true })
+  const { runtime, logged } = await running(t, { quarantine: true })
   const [honest, fickle] = [runtime.actor(dice, 'honest'), runtime.actor(dice, 'fickle')]
   await honest.send({ type: 'PASS' })
   await until(async () =>
@@ -74,13 +74,13 @@ test('with `quarantine: true`, only the actor that differs is quarantined', asyn
     ),
   )
   await honest.send({ type: 'PASS' })
-  assert.equal(said.length, 1)
+  assert.equal(logged.length, 1)
 })
 
 test('with `verify: false`, nothing is replayed', async t => {
-  const { runtime, said, counted } = await running(t, false)
+  const { runtime, logged, counted } = await running(t, false)
   const fickle = runtime.actor(dice, 'fickle')
   for (let n = 0; n < 20; n++) await fickle.send({ type: 'ROLL' })
   await new Promise(resolve => setTimeout(resolve, 50))
-  assert.deepEqual([said, await counted('perdure_verified_entries_total')], [[], 0])
+  assert.deepEqual([logged, await counted('perdure_verified_entries_total')], [[], 0])
 })

@@ -15,8 +15,8 @@ import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
 import { activity, defineActor, workflow } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { runs } from '../../../support/effort.js'
+import { assertRefolds, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 import { pal, type RichEvent, rich } from '../../../support/engine-rich.js'
-import { assertRefolds, engineWorld, historyOf } from '../../../support/engine-world.js'
 import { createRuntime } from '../../../support/runtime-here.js'
 
 type Deed =
@@ -101,7 +101,7 @@ test('a machine that depends on outside state is reported, with actor and entry'
     on: { GO: { actions: assign({ n: ({ context }) => (context.n > 3 ? ++outside : context.n + 1) }) } },
   })
   const leaky = defineActor({ machine, version: '1', create: () => undefined })
-  await using rt = await engineWorld([leaky], { digestEvery: 1 })
+  await using rt = await engineFixture([leaky], { digestEvery: 1 })
   for (const key of ['fine', 'wrong'])
     for (let n = 0; n < (key === 'fine' ? 3 : 8); n++) await rt.actor(leaky, key).send({ type: 'GO' })
   const { bindings, service, shard } = rt.engine
@@ -125,7 +125,7 @@ test('different limits at replay cause no difference: neither the id window nor 
     on: { SAY: { actions: assign({ said: ({ context, event }) => context.said + event.text }) } },
   })
   const chatty = defineActor({ machine, version: '1', create: () => undefined })
-  await using rt = await engineWorld([chatty], { digestEvery: 1, recentCommandsMax: 2 })
+  await using rt = await engineFixture([chatty], { digestEvery: 1, recentCommandsMax: 2 })
   const handle = rt.actor(chatty, 'c')
   // Each id has left the window before it is reused, so it counts as a new command.
   const ids = ['a', 'b', 'c', 'a', 'b', 'c', 'd']
@@ -174,7 +174,7 @@ test('effects are compared at every entry: changed, added and removed ones are r
     [payerWith(() => 1), payerWith(() => 1, ['PAID']), 4, /it has effects now, and had none/],
     [payerWith(() => 1, ['PAID']), payerWith(() => 1), 4, /it has no effects now/],
   ] as const) {
-    await using rt = await engineWorld([before], { digestEvery: 1_000_000 })
+    await using rt = await engineFixture([before], { digestEvery: 1_000_000 })
     await rt.actor(before, 'p').send({ type: 'PAY' })
     await rt.advance(1)
     await rt.actor(before, 'p').send({ type: 'NOTE' })
@@ -212,7 +212,7 @@ test('stack frames, the order of keys and the names of inline actions are no dif
     function n() {},
   )
   const failing = traced()
-  await using rt = await engineWorld([payer, failing], { digestEvery: 1 })
+  await using rt = await engineFixture([payer, failing], { digestEvery: 1 })
   await rt.actor(failing, 't').start(undefined)
   await rt.actor(payer, 'p').send({ type: 'PAY' })
   await rt.advance(10)
@@ -227,7 +227,7 @@ test('a sample of entries carries digests, even for short-lived actors', async (
     states: { on: { on: { GO: 'off' } }, off: { type: 'final' } },
   })
   const actor = defineActor({ machine: brief, version: '1', create: () => undefined })
-  await using rt = await engineWorld([actor], { digestEvery: 4 })
+  await using rt = await engineFixture([actor], { digestEvery: 4 })
   await Promise.all(Array.from({ length: 200 }, (_, n) => rt.actor(actor, `b${n}`).send({ type: 'GO' })))
   const { bindings, service, shard } = rt.engine
   const { entries, digests, differences } = verifyJournal(shard.journal, bindings, service.limits)
@@ -241,7 +241,7 @@ test('replay reproduces every actor after any sequence of commands and crashes',
       fc.array(deeds, { minLength: 5, maxLength: 40 }),
       fc.constantFrom(1, 3, 512),
       async (plan, batchCommandsMax) => {
-        await using rt = await engineWorld([rich, pal], { batchCommandsMax, digestEvery: 1 })
+        await using rt = await engineFixture([rich, pal], { batchCommandsMax, digestEvery: 1 })
         for (const deed of plan) await perform(rt, deed)
         await rt.advance(0)
         assertRefolds(rt)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from '../../../../machines/index.js'
-import { assertRefolds, deadLetters, releasedWorld } from '../../../support/engine-world.js'
+import { assertRefolds, deadLetters, releasedFixture } from '../../../support/engine-fixture.js'
 
 const HOUR = 3_600_000
 const job = workflow({
@@ -23,7 +23,7 @@ const job = workflow({
  * - filling: daily, killed while it started the second tick of a backfill from 20 to 31 December
  */
 test('schedules of format 4 go on: idle, paused, with queued ticks and in the middle of a backfill', async () => {
-  await using runtime = await releasedWorld('schedules-format-4.tar.gz', [job], 3.6 * HOUR)
+  await using runtime = await releasedFixture('schedules-format-4.tar.gz', [job], 3.6 * HOUR)
   assert.ok(assertRefolds(runtime) > 50)
 
   const ticksOf = async (id: string, status?: 'active') => {

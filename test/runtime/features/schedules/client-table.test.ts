@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { workflow } from '../../../../machines/index.js'
 import { Random } from '../../../simulation/random.js'
 import { isSoak, runs } from '../../../support/effort.js'
-import { assertRefolds, crashFor, deadLetters, engineWorld } from '../../../support/engine-world.js'
+import { assertRefolds, crashFor, deadLetters, engineFixture } from '../../../support/engine-fixture.js'
 import { type TablePlan, TickTable } from '../../../support/tick-table.js'
 
 const job = workflow({
@@ -26,7 +26,7 @@ const keyOf = (actor: number | string) =>
 async function compare(seed: number, first: Omit<TablePlan, 'every'>): Promise<void> {
   const random = new Random(seed, JSON.stringify(first))
   const every = () => Number(random.pick(Object.keys(CRONS)))
-  await using runtime = await engineWorld([job])
+  await using runtime = await engineFixture([job])
   const table = new TickTable({ ...first, every: every() }, runtime.clock.now() / 1_000)
   let release = 0
   const set = ({ every, ...plan }: TablePlan) =>

@@ -8,7 +8,7 @@ import { setup } from 'xstate'
 import { z } from 'zod'
 import { activity, defineActor, workflow } from '../../../../machines/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
-import { assertRefolds, crashFor, engineWorld, listeningLogger } from '../../../support/engine-world.js'
+import { assertRefolds, crashFor, engineFixture, listeningLogger } from '../../../support/engine-fixture.js'
 import { until } from '../../../support/until.js'
 
 const HOUR = 3_600_000
@@ -130,7 +130,7 @@ suite('a schedule', () => {
   })
 
   test('after a day of downtime starts the last missed tick, all of them, or none', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     for (const missed of ['all', 'last', 'skip'] as const)
       await runtime.schedule(missed, {
         cron: '30 */4 * * *',
@@ -153,7 +153,7 @@ suite('a schedule', () => {
   })
 
   test('can be triggered while a tick is queued, but not after removal', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     const hourly = await runtime.schedule('hourly', {
       cron: '30 * * * *',
       start: report,
@@ -170,7 +170,7 @@ suite('a schedule', () => {
 
   test("reads numbered weekdays after '?' as Spring does, and warns once about Quartz", async () => {
     const logger = listeningLogger()
-    await using runtime = await engineWorld([report], {}, logger)
+    await using runtime = await engineFixture([report], {}, logger)
     const weekdays = { ...hourly, cron: '0 0 12 ? * 1-5', overlap: 'allow' } as const
     await runtime.schedule('s', weekdays)
     await runtime.schedule('s', weekdays)
@@ -179,8 +179,8 @@ suite('a schedule', () => {
     assert.deepEqual(days.sort(), [1, 2, 3, 4, 5])
     for (const cron of ['0 0 12 ? * MON-FRI', '0 12 ? * 2-6 *'])
       await runtime.schedule('s', { ...weekdays, cron })
-    assert.equal(logger.said.length, 1)
-    assert.match(logger.said[0]!, /weekday 1 .* means MON.*Quartz counts from 1 for Sunday/)
+    assert.equal(logger.logged.length, 1)
+    assert.match(logger.logged[0]!, /weekday 1 .* means MON.*Quartz counts from 1 for Sunday/)
   })
 
   test('refuses invalid options before anything is stored', async () => {
@@ -230,7 +230,7 @@ suite('ticks that wait', () => {
         return yield* work(undefined)
       },
     })
-    await using runtime = await engineWorld([report, worker], { activitiesRunningMax: 3 })
+    await using runtime = await engineFixture([report, worker], { activitiesRunningMax: 3 })
     for (const id of ['a', 'b', 'c']) await runtime.schedule(id, { ...hourly, overlap: 'queue' })
     await runtime.advance(2 * HOUR)
     assert.deepEqual(runtime.engine.shard.host.runner.runningKeys(), [])
@@ -252,7 +252,7 @@ suite('ticks that wait', () => {
   })
 
   test('take no more space as they grow, and leave their actor running when the schedule is removed', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     const schedule = await runtime.schedule('s', { ...hourly, overlap: 'queue' })
     const size = async () => (await runtime.engine.service.getState('perdure:schedule/s'))!.state.length
     await runtime.advance(3 * HOUR)
@@ -267,7 +267,7 @@ suite('ticks that wait', () => {
   })
 
   test('are held by a pause', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     const schedule = await runtime.schedule('s', { ...hourly, overlap: 'queue' })
     await runtime.advance(2 * HOUR)
     await schedule.pause('no paper')
@@ -279,7 +279,7 @@ suite('ticks that wait', () => {
   })
 
   test("are caught up one after the other by missed 'all' under overlap 'skip'", async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     await runtime.schedule('s', { ...hourly, missed: 'all' })
     await crashFor(runtime, 3.5 * HOUR)
     await runtime.advance(0)
@@ -290,7 +290,7 @@ suite('ticks that wait', () => {
   })
 
   test('include the missed tick when the schedule is changed or paused before its timer', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     await runtime.schedule('a', hourly)
     const paused = await runtime.schedule('b', hourly)
     runtime.engine.shard.host.kill()
@@ -307,7 +307,7 @@ suite('ticks that wait', () => {
 
   test('wait for an actor of the type that the schedule had before, and for none of another schedule', async () => {
     const other = defineActor({ type: 'other', version: '1', store: { context: {}, on: {} } })
-    await using runtime = await engineWorld([report, other])
+    await using runtime = await engineFixture([report, other])
     await runtime.schedule('s', hourly)
     for (const key of ['s-1', 's-1-2026-01-01T00:00:00Z', 's-x'])
       await runtime.actor(other, key).start(undefined)
@@ -322,7 +322,7 @@ suite('ticks that wait', () => {
 
 suite('triggers and backfills', () => {
   test('five triggers in one millisecond start five actors, none under the key of a tick', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     const schedule = await runtime.schedule('s', hourly)
     await runtime.advance(HOUR)
     const keys = await Promise.all([1, 2, 3, 4, 5].map(() => schedule.trigger()))
@@ -330,7 +330,7 @@ suite('triggers and backfills', () => {
   })
 
   test('triggers that come just before the removal start their actors', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     const schedule = await runtime.schedule('s', hourly)
     const [keys] = await Promise.all([
       Promise.all([schedule.trigger(), schedule.trigger()]),
@@ -340,7 +340,7 @@ suite('triggers and backfills', () => {
   })
 
   test("a trigger's actor that has ended does not hide an earlier one that is active", async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     const schedule = await runtime.schedule('s', hourly)
     await runtime.advance(1.5 * HOUR)
     await runtime.actor(report, await schedule.trigger()).send({ type: 'DONE' })
@@ -349,7 +349,7 @@ suite('triggers and backfills', () => {
   })
 
   test("a backfill under overlap 'skip' starts one actor at a time, and lets a regular tick go first", async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     await runtime.advance(5 * HOUR)
     const schedule = await runtime.schedule('s', hourly)
     assert.equal(await schedule.backfill(at(1), at(3)), 3)
@@ -362,7 +362,7 @@ suite('triggers and backfills', () => {
 
   test('a backfill counts and starts only ticks that have no actor, also where a start could reopen one', async () => {
     const again = defineActor({ machine: report.machine, version: '1', reopen: 'ended' })
-    await using runtime = await engineWorld([again])
+    await using runtime = await engineFixture([again])
     const schedule = await runtime.schedule('s', { ...hourly, start: again, overlap: 'allow' })
     await runtime.advance(2 * HOUR)
     await endAll(runtime)
@@ -373,7 +373,7 @@ suite('triggers and backfills', () => {
   })
 
   test('a regular tick does not wait for the end of a long backfill, which a crash does not shorten', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     const schedule = await runtime.schedule('s', { ...hourly, overlap: 'allow' })
     assert.equal(await schedule.backfill(at(-1_000), at(-1)), 1_000)
     await crashFor(runtime, HOUR)
@@ -396,7 +396,7 @@ suite('a plan', () => {
   })
 
   test('over HTTP is refused for an unknown type, another id, a wrong input and a pattern of the past', async t => {
-    await using runtime = await engineWorld([strict])
+    await using runtime = await engineFixture([strict])
     const server = createServer(runtime.handler)
     await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
     t.after(() => server.close().closeAllConnections())
@@ -426,7 +426,7 @@ suite('a plan', () => {
   })
 
   test('is refused for an input whose content is not in its fields', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     for (const input of [new Map([['for', 'ann']]), new Set(['ann']), at(0)])
       await assert.rejects(runtime.schedule('s', { ...hourly, input } as never), {
         code: 'InvalidEvent',
@@ -436,18 +436,18 @@ suite('a plan', () => {
 
   test('whose input is refused at a tick counts and logs the failure, and goes on', async () => {
     const logger = listeningLogger()
-    await using runtime = await engineWorld([strict], {}, logger)
+    await using runtime = await engineFixture([strict], {}, logger)
     await runtime.schedule('s', { ...hourly, start: strict, overlap: 'allow' })
     await runtime.advance(3 * HOUR)
     for await (const { started, failed, failure } of runtime.schedules()) {
       assert.deepEqual([started, failed], [1, 2])
       assert.match(failure!, /at: /)
     }
-    assert.deepEqual(logger.said, Array(2).fill('a schedule could not start the actor of a tick'))
+    assert.deepEqual(logger.logged, Array(2).fill('a schedule could not start the actor of a tick'))
   })
 
   test('can be changed by giving back what the listing says, but not made paused', async () => {
-    await using runtime = await engineWorld([report], {}, listeningLogger())
+    await using runtime = await engineFixture([report], {}, listeningLogger())
     await (await runtime.schedule('s', hourly)).pause('a holiday')
     for await (const listed of runtime.schedules())
       await runtime.schedule(listed.id, { ...listed, ...hourly, cron: '@daily' })
@@ -457,7 +457,7 @@ suite('a plan', () => {
   })
 
   test('can be set again after its last tick', async () => {
-    await using runtime = await engineWorld([report])
+    await using runtime = await engineFixture([report])
     const once = { ...hourly, cron: '0 0 1 1 1 * 2026' }
     await runtime.schedule('s', once)
     await runtime.advance(2 * HOUR)

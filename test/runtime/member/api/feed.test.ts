@@ -6,7 +6,7 @@ import { defineActor } from '../../../../runtime/index.js'
 import { Feed } from '../../../../runtime/member/api/feed.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import { engineWorld } from '../../../support/engine-world.js'
+import { engineFixture } from '../../../support/engine-fixture.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const ADDRESS = 'counter/c'
@@ -32,7 +32,7 @@ function feedOf(rt: VirtualTimeRuntime, request: Omit<FeedRequest, 'address'>, r
 
 suite('a feed of an actor', () => {
   test('reports that the actor does not exist, then its start and each later state', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const { feed, told, ended } = feedOf(rt, {})
     const c = rt.actor(counter, 'c')
     for (let n = 0; n < 3; n++) await c.send({ type: 'ADD', n: 1 })
@@ -44,7 +44,7 @@ suite('a feed of an actor', () => {
   })
 
   test('begins with the current state, or with all states after a given seq', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     for (let n = 0; n < 5; n++) await c.send({ type: 'ADD', n: 1 })
     const fromNow = feedOf(rt, {})
@@ -60,7 +60,7 @@ suite('a feed of an actor', () => {
   })
 
   test('ends after readAheadEntriesMax states or after changesWaitMs', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     for (let n = 0; n < 9; n++) await c.send({ type: 'ADD', n: 1 })
     const short = feedOf(rt, { after: 0 }, 4)
@@ -75,7 +75,7 @@ suite('a feed of an actor', () => {
   })
 
   test('for a wait for the end leaves out the states between the start and the end, except its last', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     const first = feedOf(rt, { isForEnd: true })
     for (let n = 0; n < 3; n++) await c.send({ type: 'ADD', n: 1 })
@@ -89,14 +89,14 @@ suite('a feed of an actor', () => {
   })
 
   test('rejects when the runtime stops', async () => {
-    const rt = await engineWorld([counter])
+    const rt = await engineFixture([counter])
     const { ended } = feedOf(rt, {})
     await rt.stop()
     await assert.rejects(ended, /stopped/)
   })
 
   test('sends only the encoded state if isBare is set, otherwise the decoded view too', async () => {
-    await using rt = await engineWorld([counter])
+    await using rt = await engineFixture([counter])
     await rt.actor(counter, 'c').send({ type: 'ADD', n: 7 })
     const views = [true, false].map(isBare => {
       let view: unknown

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
 import { defineActor, each, ref, starts, workflow } from '../../../../runtime/index.js'
-import { getJson, Outside, retryAll, runtimeFor } from '../../../support/retry-world.js'
+import { getJson, Outside, retryAll, runtimeFor } from '../../../support/retry-fixture.js'
 import { until } from '../../../support/until.js'
 
 const RESUMED = { applied: 1, left: 0, reason: undefined }

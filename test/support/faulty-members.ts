@@ -1,4 +1,4 @@
-/** Members in child processes (troubled-member.ts), each restarted when it is killed, as by a supervisor. */
+/** Members in child processes (faulty-member.ts), each restarted when it is killed, as by a supervisor. */
 import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -16,10 +16,10 @@ import {
 import { mintCommandId } from '../../runtime/util/command-id.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
 import { ChildProgram } from './child-program.js'
+import { archive, counter, dice, ticker, unborn, worker } from './faulty-actors.js'
 import { testLimits } from './timeouts.js'
-import { archive, counter, dice, ticker, unborn, worker } from './troubled-actors.js'
 
-const PROGRAM = new URL('./troubled-member.js', import.meta.url)
+const PROGRAM = new URL('./faulty-member.js', import.meta.url)
 
 /** A short lease, so that tests do not wait long for a failover. */
 const SHORT = { ...testLimits, leaseMs: 1_200, leaseMarginMs: 150 }
@@ -32,7 +32,7 @@ export interface Fleet {
 
 type Env = Readonly<Record<string, string>>
 
-export class TroubledMembers {
+export class FaultyMembers {
   readonly directory = mkdtempSync(join(tmpdir(), 'perdure-trouble-'))
   /** The members that died unexpectedly, in order. */
   readonly deaths: string[] = []
@@ -52,8 +52,8 @@ export class TroubledMembers {
     t: Pick<TestContext, 'after'>,
     fleet: Fleet,
     server: ServerOptions = {},
-  ): Promise<TroubledMembers> {
-    const members = new TroubledMembers(await startNatsServer(server), fleet)
+  ): Promise<FaultyMembers> {
+    const members = new FaultyMembers(await startNatsServer(server), fleet)
     t.after(async () => {
       await Promise.all(members.#closes.map(close => close()))
       await members.stop('SIGKILL')

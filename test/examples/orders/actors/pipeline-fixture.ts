@@ -28,7 +28,7 @@ function outOfOrder(deed: Deed): Error {
 /** Attempts lost in a crash count, so the limit is high enough never to be reached. */
 const untilDeclined = { retry: { attempts: 1_000, initialMs: 50, nonRetryable: ['CardDeclined'] } }
 
-export class PipelineWorld {
+export class PipelineFixture {
   #asked: Asked[] = []
   #isWilling = false
   #answering: { readonly deed: Deed; readonly answer: Reply; key?: string } | undefined

@@ -8,13 +8,13 @@ import type { Browser } from 'playwright-core'
 import { startModelServer } from '../../../examples/agents/model-server.js'
 import { connect, createRuntime, type Runtime } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../journal-files.js'
-import { serverFor } from '../nats/nats-world.js'
+import { serverFor } from '../nats/nats-fixture.js'
 import { NEVER_MS, testLimits } from '../timeouts.js'
 import { until } from '../until.js'
 import { refundScript, type Shop, shopOf } from './shop.js'
 import { Tab } from './tab.js'
 
-export interface World extends Shop {
+export interface Fixture extends Shop {
   readonly runtime: Runtime
   readonly isCluster: boolean
   readonly browser: Browser
@@ -34,7 +34,7 @@ export async function serve(t: TestContext, listener: RequestListener): Promise<
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-export async function startWorld(t: TestContext, browser: Browser, isCluster = false): Promise<World> {
+export async function startFixture(t: TestContext, browser: Browser, isCluster = false): Promise<Fixture> {
   const model = await startModelServer(refundScript)
   const shop = shopOf(model.url)
   const actors = [shop.order, shop.shipment, shop.refunds, shop.newsletter]
@@ -61,7 +61,7 @@ export async function startWorld(t: TestContext, browser: Browser, isCluster = f
   const url = `${await serve(t, client.console)}/admin/console`
   const context = await browser.newContext()
   ends.push(() => context.close())
-  const world: World = {
+  const fixture: Fixture = {
     ...shop,
     runtime,
     isCluster,
@@ -77,8 +77,8 @@ export async function startWorld(t: TestContext, browser: Browser, isCluster = f
       await until(async () => (await runtime.count(shop.order, query)) === keys.length || undefined)
     },
   }
-  await populate(world)
-  return world
+  await populate(fixture)
+  return fixture
 }
 
 function gatewayError(): Error {
@@ -93,7 +93,7 @@ async function populate({
   refunds,
   failures,
   failingOrders,
-}: World): Promise<void> {
+}: Fixture): Promise<void> {
   const totals = [80, 25, 140, 62, 310, 18, 740, 1200]
   for (const [at, total] of totals.entries())
     await runtime.actor(order, `o-${at + 1}`).start({ customer: ['ann', 'bob', 'cleo'][at % 3]!, total })

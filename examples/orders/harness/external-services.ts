@@ -8,12 +8,12 @@ import { Desk } from './desk.js'
 import { CircuitBreaker, type CircuitName } from './gateway/circuit-breaker.js'
 import { GatewayClient } from './gateway/gateway-client.js'
 
-export interface OrderWorld {
+export interface ExternalServices {
   readonly services: OrderServices
   close(): Promise<void>
 }
 
-export interface OrderWorldOptions {
+export interface ExternalServicesOptions {
   /** Directory of the files for mail and carrier. */
   readonly directory: string
   readonly gatewayPort: number
@@ -25,7 +25,7 @@ export interface OrderWorldOptions {
   review(orderId: string): Promise<void>
 }
 
-export function openOrderWorld(options: OrderWorldOptions): OrderWorld {
+export function openExternalServices(options: ExternalServicesOptions): ExternalServices {
   const { directory, gatewayPort, answerMsMax, onCircuit, review } = options
   const gateway = new GatewayClient(gatewayPort, answerMsMax)
   const circuit = new CircuitBreaker(onCircuit)

@@ -19,7 +19,7 @@ import { sourceRoot } from './source-root.js'
 const patienceMs = 100
 
 /** A virtual-time runtime that exposes its engine. */
-export async function engineWorld(
+export async function engineFixture(
   actors: readonly AnyDefinition[],
   limits: Partial<Limits> = {},
   logger: HostLogger = silent,
@@ -28,12 +28,12 @@ export async function engineWorld(
 }
 
 /** The same on a data directory from an archive in `test/support/released`, with the clock `laterMs` after its usual start. */
-export async function releasedWorld(
+export async function releasedFixture(
   archive: string,
   actors: readonly AnyDefinition[],
   laterMs: number,
 ): Promise<VirtualTimeRuntime> {
-  const runtime = await engineWorld(actors)
+  const runtime = await engineFixture(actors)
   const [empty, { path }] = [runtime.directory, temporaryDirectory()]
   execFileSync('tar', [
     '-xzf',
@@ -51,10 +51,10 @@ export async function releasedWorld(
 const silent: HostLogger = { warn() {}, error() {} }
 
 /** A logger that collects the messages of warnings and errors for the test to inspect. */
-export function listeningLogger(): HostLogger & { readonly said: string[] } {
-  const said: string[] = []
-  const hear = (_: object, message: string) => void said.push(message)
-  return { said, warn: hear, error: hear }
+export function listeningLogger(): HostLogger & { readonly logged: string[] } {
+  const logged: string[] = []
+  const log = (_: object, message: string) => void logged.push(message)
+  return { logged, warn: log, error: log }
 }
 
 export function deadLetters(rt: VirtualTimeRuntime): readonly StoredDeadLetter[] {

@@ -33,7 +33,7 @@ const SHARDS = 12
 /** Lines of each member's output to show when a wait times out. */
 const LINES_SEEN = 20
 
-export interface TillWorldOptions {
+export interface TillFixtureOptions {
   /** The server URLs for each member. */
   readonly servers: readonly (readonly string[])[]
   /** The server URLs for the clients. */
@@ -41,7 +41,7 @@ export interface TillWorldOptions {
   readonly replicas?: number
 }
 
-export class TillWorld {
+export class TillFixture {
   readonly members: readonly TillMember[]
   readonly load: TillLoad
   readonly #t: TestContext
@@ -60,7 +60,7 @@ export class TillWorld {
   }
 
   /** Resolves once every member owns shards and every till has answered. */
-  static async open(t: TestContext, options: TillWorldOptions): Promise<TillWorld> {
+  static async open(t: TestContext, options: TillFixtureOptions): Promise<TillFixture> {
     const { servers, clientServers, replicas = 1 } = options
     const directory = mkdtempSync(join(tmpdir(), 'perdure-tills-'))
     t.after(() => rmSync(directory, { recursive: true, force: true, maxRetries: 20 }))
@@ -80,10 +80,10 @@ export class TillWorld {
       load.abandon()
       await client[Symbol.asyncDispose]()
     })
-    const world = new TillWorld(t, { members, load, directory, servers: clientServers })
-    await world.settled()
-    await world.served()
-    return world
+    const fixture = new TillFixture(t, { members, load, directory, servers: clientServers })
+    await fixture.settled()
+    await fixture.served()
+    return fixture
   }
 
   /** Resolves once every shard has one owner, and every member some shards. */
@@ -118,7 +118,7 @@ export class TillWorld {
   /** The last lines of each member's output. */
   get #seen(): string {
     return this.members
-      .flatMap(({ id, said }) => said.slice(-LINES_SEEN).map(line => `${id}: ${JSON.stringify(line)}`))
+      .flatMap(({ id, logged }) => logged.slice(-LINES_SEEN).map(line => `${id}: ${JSON.stringify(line)}`))
       .join('\n')
   }
 

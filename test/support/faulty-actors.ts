@@ -1,23 +1,23 @@
 /**
  * Deliberately faulty actors, for members in child processes. `counter` has a command that kills the process, unless
- * `TROUBLE_MENDED` is set. `dice` reads `TROUBLE_SALT`, which differs between processes. `ticker` runs activities until
+ * `FAULT_FIXED` is set. `dice` reads `FAULT_SALT`, which differs between processes. `ticker` runs activities until
  * STOP. `archive` has a large state. The activity of `worker` kills the process on the input `deadly`.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
 import { activity, defineActor } from '../../runtime/index.js'
 import { workerOf } from './engine-worker.js'
-import { doomed, fickleDice, mortalCounter } from './troubled-machines.js'
+import { doomed, fickleDice, mortalCounter } from './faulty-machines.js'
 
 export const counter = defineActor({
-  machine: mortalCounter(() => process.env.TROUBLE_MENDED === 'yes'),
+  machine: mortalCounter(() => process.env.FAULT_FIXED === 'yes'),
   version: '1',
   create: () => undefined,
 })
 
 /** Creating this actor kills the process. */
 export const unborn = defineActor({
-  machine: doomed(() => process.env.TROUBLE_MENDED === 'yes'),
+  machine: doomed(() => process.env.FAULT_FIXED === 'yes'),
   version: '1',
   create: () => undefined,
 })
@@ -29,7 +29,7 @@ export const worker = workerOf(async ({ input }) => {
 })
 
 export const dice = defineActor({
-  machine: fickleDice(() => Number(process.env.TROUBLE_SALT)),
+  machine: fickleDice(() => Number(process.env.FAULT_SALT)),
   version: '1',
   create: () => undefined,
 })

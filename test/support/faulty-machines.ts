@@ -1,8 +1,8 @@
 /** Deliberately faulty machines. */
 import { assign, setup } from 'xstate'
 
-/** A counter whose BOOM kills the process, unless `isMended` returns true. */
-export function mortalCounter(isMended: () => boolean) {
+/** A counter whose BOOM kills the process, unless `isFixed` returns true. */
+export function mortalCounter(isFixed: () => boolean) {
   return setup({
     types: {
       context: {} as { n: number },
@@ -15,18 +15,18 @@ export function mortalCounter(isMended: () => boolean) {
       ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) },
       BOOM: {
         actions: assign(() => {
-          return isMended() ? { n: 100 } : die()
+          return isFixed() ? { n: 100 } : die()
         }),
       },
     },
   })
 }
 
-/** Creating this machine's context kills the process, unless `isMended` returns true. */
-export function doomed(isMended: () => boolean) {
+/** Creating this machine's context kills the process, unless `isFixed` returns true. */
+export function doomed(isFixed: () => boolean) {
   return setup({ types: { context: {} as { n: number }, events: {} as { type: 'ADD' } } }).createMachine({
     id: 'doomed',
-    context: () => (isMended() ? { n: 0 } : die()),
+    context: () => (isFixed() ? { n: 0 } : die()),
     on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
   })
 }

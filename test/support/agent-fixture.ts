@@ -22,7 +22,7 @@ import { until } from './until.js'
 export type TestSettings = Omit<AgentSettings<ToolSet, OutputInterface>, 'type' | 'model'>
 
 /** On disposal, checks that a replay of every actor gives the stored state. */
-export async function agentWorld(
+export async function agentFixture(
   script: Script,
   settings: (model: LanguageModel) => TestSettings = () => ({}),
   { others = [] as AnyDefinition[], patienceMs = TIMEOUT_MS } = {},

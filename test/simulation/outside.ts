@@ -24,7 +24,7 @@ export interface Request {
   elsewhere(): Promise<never>
 }
 
-/** A permanent effect on the world. */
+/** A permanent effect on the outside world. */
 export interface Effect {
   readonly key: string
   readonly input: string
@@ -56,7 +56,7 @@ const MOODS: Readonly<Record<Behavior, number>> = {
   elsewhere: 3,
 }
 
-export interface WorldDeps {
+export interface OutsideDeps {
   readonly scheduler: Scheduler
   readonly random: Random
   /** Kills the current process. */
@@ -70,7 +70,7 @@ export interface WorldDeps {
   fail(what: string): void
 }
 
-/** The record of all effects on the world, shared by all processes. */
+/** The record of all effects on the outside world, shared by all processes. */
 export class EffectLedger {
   /** By idempotency key. */
   readonly ledger = new Map<string, Effect>()
@@ -79,16 +79,16 @@ export class EffectLedger {
   readonly printed = new Map<string, number>()
   /** How often each custom action ran, by counter key and event id. */
   readonly acted = new Map<string, number>()
-  /** Once true, the world neither fails nor hangs. */
+  /** Once true, the outside world neither fails nor hangs. */
   kind = false
 }
 
-/** One process's view of the world. */
-export class World {
+/** One process's view of the outside world. */
+export class Outside {
   readonly books: EffectLedger
-  readonly #deps: WorldDeps
+  readonly #deps: OutsideDeps
 
-  constructor(deps: WorldDeps, books = new EffectLedger()) {
+  constructor(deps: OutsideDeps, books = new EffectLedger()) {
     this.#deps = deps
     this.books = books
   }

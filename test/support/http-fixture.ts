@@ -11,7 +11,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import { MSGPACK } from '../../runtime/api/http/paths.js'
 import { activity, defineActor } from '../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
-import { engineWorld } from './engine-world.js'
+import { engineFixture } from './engine-fixture.js'
 
 const item = setup({
   types: { context: {} as { picked: number }, events: {} as { type: 'PICK' } },
@@ -148,7 +148,7 @@ export function codeOf({ body }: HttpReply): unknown {
   return (body.error as { code?: unknown } | undefined)?.code
 }
 
-export class HttpWorld implements AsyncDisposable {
+export class HttpFixture implements AsyncDisposable {
   readonly rt: VirtualTimeRuntime
   readonly server: Server
   readonly url: string
@@ -162,11 +162,11 @@ export class HttpWorld implements AsyncDisposable {
   static async open(
     limits: Partial<Limits> = {},
     listener?: (handler: RequestListener) => RequestListener,
-  ): Promise<HttpWorld> {
-    const rt = await engineWorld([parcel, strict], limits)
+  ): Promise<HttpFixture> {
+    const rt = await engineFixture([parcel, strict], limits)
     const server = createServer(listener?.(rt.handler) ?? rt.handler)
     await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
-    return new HttpWorld(rt, server)
+    return new HttpFixture(rt, server)
   }
 
   ask(path: string, asking?: RequestOptions): Promise<HttpReply> {

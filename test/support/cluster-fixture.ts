@@ -6,7 +6,7 @@ import { connect as natsConnect } from '@nats-io/transport-node'
 import { connect } from '../../runtime/connect.js'
 import { createRuntime } from '../../runtime/index.js'
 import type { WorldMaker } from '../contracts/client-worlds.js'
-import { managerOf } from './nats/nats-world.js'
+import { managerOf } from './nats/nats-fixture.js'
 import { testLimits } from './timeouts.js'
 
 /** Few, so that the journals open quickly; more than one, so that messages cross shards. */
@@ -37,7 +37,7 @@ export function clusterWorld(servers: () => string): WorldMaker {
       : { ...testLimits, leaseMs: 6_000 }
     const limits = { ...LEAVING, ...timeouts, ...given }
     const path = mkdtempSync(join(tmpdir(), 'perdure-member-'))
-    const cluster = { servers: servers(), name: `world${++clusters}` }
+    const cluster = { servers: servers(), name: `fixture${++clusters}` }
     const start = () =>
       createRuntime({
         actors,

@@ -14,7 +14,7 @@ import { type ClusterSettings, createMember } from '../../runtime/member/compose
 import { type NatsServer, startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
 import { mintCommandId } from '../../runtime/util/command-id.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
-import { parcel, strict } from './http-world.js'
+import { parcel, strict } from './http-fixture.js'
 import { testLimits } from './timeouts.js'
 
 /** A single shard, so that a fault in it affects every actor. */
@@ -26,7 +26,7 @@ export interface Logged {
   readonly facts: Readonly<Record<string, unknown>>
 }
 
-export class RepairWorld {
+export class RepairFixture {
   readonly server: NatsServer
   readonly #directory: string
   readonly #actors: readonly AnyDefinition[]
@@ -44,14 +44,14 @@ export class RepairWorld {
   static async open(
     t: TestContext,
     actors: readonly AnyDefinition[] = [parcel, strict],
-  ): Promise<RepairWorld> {
+  ): Promise<RepairFixture> {
     const directory = await mkdtemp(join(tmpdir(), 'perdure-healing-'))
-    const world = new RepairWorld(await startNatsServer(), directory, actors)
+    const fixture = new RepairFixture(await startNatsServer(), directory, actors)
     t.after(async () => {
-      await world.stopAll().finally(() => world.server.stop())
+      await fixture.stopAll().finally(() => fixture.server.stop())
       await rm(directory, { recursive: true, maxRetries: 20 })
     })
-    return world
+    return fixture
   }
 
   async start(

@@ -19,13 +19,13 @@ import type { NatsServer } from '../../../runtime/testing/nats-server/start-serv
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { testLimits } from '../timeouts.js'
 import { until } from '../until.js'
-import { jetstreamOf, managerOf, serverFor } from './nats-world.js'
+import { jetstreamOf, managerOf, serverFor } from './nats-fixture.js'
 import type { NatsCluster } from './start-cluster.js'
 
 const SHARDS = 4
 const AGAIN_MS = 5_000
 
-export interface InboxWorld {
+export interface InboxFixture {
   readonly server: NatsServer
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
@@ -40,11 +40,11 @@ export interface InboxWorld {
 }
 
 /** @param cluster its first server is used; without it, a new server is started. */
-export async function inboxWorld(
+export async function inboxFixture(
   t: TestContext,
   limits: Partial<Limits> = {},
   cluster?: NatsCluster,
-): Promise<InboxWorld> {
+): Promise<InboxFixture> {
   const server = cluster?.servers[0] ?? (await serverFor(t))
   const connection = await connectCluster(
     { servers: server.url },
