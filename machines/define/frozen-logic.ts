@@ -37,6 +37,7 @@ class FrozenLogic implements ActorLogic {
   readonly isCancelled?: ActorLogic['isCancelled'] & {}
   readonly refusal?: ActorLogic['refusal'] & {}
   readonly items: ActorLogic['items']
+  readonly reader: ActorLogic['reader']
   readonly calls: ActorLogic['calls']
 
   constructor(logic: ActorLogic) {
@@ -48,6 +49,7 @@ class FrozenLogic implements ActorLogic {
     this.source = src => logic.source(src)
     this.canonical = (state, formats) => logic.canonical(state, formats)
     this.items = logic.items
+    this.reader = logic.reader
     this.calls = logic.calls
     if (logic.cancel !== undefined) this.cancel = (state, context) => logic.cancel!(state, context)
     if (logic.isCancelled !== undefined) this.isCancelled = state => logic.isCancelled!(state)
