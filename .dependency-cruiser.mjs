@@ -34,7 +34,7 @@ const LAYERS = {
   runtime: [
     'util',
     // The engine
-    'engine/step', 'engine/shared', 'engine/inbox', 'engine/commit', 'engine/verify', 'engine/recovery',
+    'engine/step', 'engine/ports', 'engine/inbox', 'engine/commit', 'engine/verify', 'engine/recovery',
     'engine/dispatch', 'engine/maintenance', 'engine', 'observe',
     // A shard, and the features built on it
     'client/handle', 'api/common', 'shard/retry', 'shard', 'features/queues', 'features/schedules', 'features/batches',

@@ -44,8 +44,8 @@ export type { AttemptHandle, Backup, DeadLetter, DeadLetters } from './client/op
 export type { Client, EventTimeRuntime, Runtime } from './client/types.js'
 export { createRuntime, type RuntimeOptions } from './compose.js'
 export { type ConnectOptions, connect } from './connect.js'
-export type { StopOptions } from './engine/shared/grace.js'
-export type { ActivityInterceptor, ActorErrorReport } from './engine/shared/hooks.js'
+export type { StopOptions } from './engine/dispatch/grace.js'
+export type { ActivityInterceptor, ActorErrorReport } from './engine/ports/hooks.js'
 export type { BatchHandle } from './features/batches/client.js'
 export type {
   Consumer,

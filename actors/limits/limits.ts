@@ -50,8 +50,8 @@ export const documentedLimits = {
   inboxCommandsMax: 20_000,
   /** Bytes of those commands. */
   inboxBytesMax: 64 * 1024 * 1024,
-  /** Commands in one commit. */
-  batchCommandsMax: 512,
+  /** Commands in one commit. Its former name `batchCommandsMax` still works. */
+  commitCommandsMax: 512,
   /** How long an ask waits for its reply, from outside and from a machine. */
   askTimeoutMs: 30_000,
   /** Command ids that an actor remembers; by default any number. If it is set, older ids are forgotten unless the definition has `rememberIdsMs`. */
@@ -186,7 +186,16 @@ export interface Limits
     FixedLimits {}
 
 /** Limits to replace. Those whose names end with `Ms` or `MsMax` take any duration. */
-export type LimitOptions = WithDurations<Partial<Limits>>
+export type LimitOptions = WithDurations<Partial<Limits>> & RenamedLimits
+
+interface RenamedLimits {
+  /** @deprecated Use `commitCommandsMax`. */
+  readonly batchCommandsMax?: number
+}
+
+const NEW_NAMES: Readonly<Record<keyof RenamedLimits, keyof Limits>> = {
+  batchCommandsMax: 'commitCommandsMax',
+}
 
 export const limits: Limits = { ...documentedLimits, ...internalLimits }
 
@@ -237,7 +246,7 @@ const SET_ELSEWHERE: { readonly [Name in keyof Limits]?: string } = {
 export function limitsWith(options: LimitOptions = {}, logger?: WarningLogger): Limits {
   const given = withMs(options)
   for (const [name, value] of Object.entries(given)) {
-    if (!Object.hasOwn(limits, name) && !FIXED_NAMES.has(name))
+    if (!Object.hasOwn(limits, newNameOf(name)) && !FIXED_NAMES.has(name))
       throw new SetupError(
         'InvalidDefinition',
         `unknown limit '${name}'${suggestion(name, Object.keys(limits))}`,
@@ -259,10 +268,15 @@ export function limitsWith(options: LimitOptions = {}, logger?: WarningLogger): 
       : SET_ELSEWHERE[name as keyof Limits]
     if (advice !== undefined) warnOnce(`limits.${name}`, `limits.${name} ${advice}`, { limit: name }, logger)
   }
+  const effective = Object.entries(given).filter(([name]) => !FIXED_NAMES.has(name))
   return {
     ...limits,
-    ...Object.fromEntries(Object.entries(given).filter(([name]) => !FIXED_NAMES.has(name))),
+    ...Object.fromEntries(effective.map(([name, value]) => [newNameOf(name), value])),
   }
+}
+
+function newNameOf(name: string): string {
+  return Object.hasOwn(NEW_NAMES, name) ? NEW_NAMES[name as keyof RenamedLimits] : name
 }
 
 /** Durations may be 0; a count or size of 0 would block everything. */

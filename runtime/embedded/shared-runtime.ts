@@ -16,7 +16,7 @@ import { assertCompatibleDefinitions, RemoteClient } from '../client/remote/remo
 import { type RemoteDeps, RemoteService } from '../client/remote/remote-service.js'
 import type { RemoteApi } from '../client/remote/watching.js'
 import type { Runtime } from '../client/types.js'
-import { graceMsOf, type StopOptions } from '../engine/shared/grace.js'
+import { graceMsOf, type StopOptions } from '../engine/dispatch/grace.js'
 import { within } from '../util/within.js'
 import { EmbeddedRuntime } from './embedded-runtime.js'
 import { Ownership, type OwnershipDeps } from './ownership.js'

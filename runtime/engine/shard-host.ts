@@ -32,6 +32,7 @@ import {
   prepareCommit,
 } from './commit/batch-builder.js'
 import { CommitOverlap } from './commit/commit-overlap.js'
+import type { CommitScheduler, CommitSlot } from './commit/commit-scheduler.js'
 import { HeldForCode } from './commit/held-for-code.js'
 import { partitionPending } from './commit/pending-commands.js'
 import {
@@ -47,28 +48,38 @@ import {
 import { outsideActions } from './dispatch/action-sends.js'
 import type { ActivityRunner } from './dispatch/activity-runner.js'
 import { createDispatch, type Dispatcher } from './dispatch/dispatcher.js'
+import type { Followers } from './dispatch/followers.js'
 import { CommandSources } from './inbox/command-sources.js'
 import { LoopTimer } from './loop-timer.js'
 import { AttributeBackfill } from './maintenance/attribute-backfill.js'
 import { DeadLetterLimiter } from './maintenance/dead-letter-limits.js'
+import { LoadHistory } from './maintenance/load-history.js'
 import { Retention } from './maintenance/retention.js'
 import { MaterializationPace } from './materialization-pace.js'
+import type { BatchObserver } from './ports/observer.js'
+import type { Queues } from './ports/queues.js'
+import type { ShardOptions } from './ports/shard-options.js'
 import { LostAttempts } from './recovery/lost-attempts.js'
 import { abandon, abandonSent, assertOwned, rollBack } from './recovery/lost-batches.js'
 import type { PendingWorkScan } from './recovery/pending-work-scan.js'
 import { PoisonDetector } from './recovery/poison-detector.js'
-import type { CommitSlot } from './shared/commit-scheduler.js'
-import type { Followers } from './shared/followers.js'
-import { LoadHistory } from './shared/load-history.js'
-import type { BatchObserver } from './shared/observer.js'
-import type { Queues } from './shared/queues.js'
-import type { ShardHostOptions } from './shared/shard-host-options.js'
+import type { PoisonLock } from './recovery/poison-lock.js'
 import type { ActorInstance } from './step/actor-instance.js'
 import { memberGoneCommand } from './step/attempt-commands.js'
 import { type Sampler, samplerFor } from './verify/sampler.js'
 
 /** Commands stepped in one turn of the event loop while a commit is in flight. */
 const SLICE_COMMANDS_MAX = 128
+
+export interface ShardHostOptions extends ShardOptions {
+  readonly followers: Followers
+  /** Serializes poison detection among the shards of a process. Absent for a single shard. */
+  readonly poisonLock?: PoisonLock
+  /** Serializes, among shards, the restart of activities suspected of crashes. Absent for a single shard. */
+  readonly suspectsLock?: PoisonLock
+  /** Groups the commits of a member's shards under load. If absent, each commit is sent immediately. */
+  readonly commitScheduler?: CommitScheduler
+}
 
 export class ShardHost {
   readonly followers: Followers

@@ -6,7 +6,7 @@ import { type Address, rootOf } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorStatus } from '../../actors/model/logic.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import type { FollowedStep } from '../engine/shared/followers.js'
+import type { FollowedStep } from '../engine/dispatch/followers.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Shard } from '../shard/shard-service.js'
 

@@ -7,7 +7,7 @@
  */
 import { type Address, idOf, rootOf } from '../../actors/model/address.js'
 import { statePaths } from '../../journal/common/query.js'
-import type { FollowedStep } from '../engine/shared/followers.js'
+import type { FollowedStep } from '../engine/dispatch/followers.js'
 import { type ActorInstance, snapshotOf } from '../engine/step/actor-instance.js'
 import { childrenOf } from './messages.js'
 import type { Inspection, InspectQuery } from './options.js'

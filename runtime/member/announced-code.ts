@@ -8,7 +8,7 @@ import { typeOf } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Membership } from '../../cluster/index.js'
-import type { Deploy } from '../engine/shared/shard-host-options.js'
+import type { Deploy } from '../engine/ports/shard-options.js'
 import type { Bindings } from '../engine/step/bindings.js'
 
 interface AnnouncedDeps extends Pick<Deploy, 'validate'> {

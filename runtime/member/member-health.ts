@@ -3,7 +3,7 @@
  */
 import type { ClusterConnection, Membership } from '../../cluster/index.js'
 import type { Health } from '../api/http/handler.js'
-import type { StorageHealth } from '../engine/shared/storage-health.js'
+import type { StorageHealth } from '../util/storage-health.js'
 import type { MemberShard } from './shards/member-shard.js'
 
 export interface WatchedMember {

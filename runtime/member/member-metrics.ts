@@ -1,9 +1,9 @@
 /** A member's metrics as text: those of the engine, over all its shards, and those of its part in the cluster. */
 import type { ClusterCommitLog } from '../../cluster/index.js'
-import type { StorageHealth } from '../engine/shared/storage-health.js'
 import type { ClusterMetrics, MemberState } from '../observe/cluster-metrics.js'
 import type { EngineMetrics } from '../observe/engine-metrics.js'
 import type { Load } from '../observe/load.js'
+import type { StorageHealth } from '../util/storage-health.js'
 import type { MemberCounts, WatchedMember } from './member-health.js'
 import type { MemberShard } from './shards/member-shard.js'
 

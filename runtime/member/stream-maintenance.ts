@@ -18,8 +18,8 @@ import {
   type Membership,
   missingStreamsMessage,
 } from '../../cluster/index.js'
-import type { StorageHealth, StorageLocation } from '../engine/shared/storage-health.js'
 import type { HostLogger } from '../util/default-logger.js'
+import type { StorageHealth, StorageLocation } from '../util/storage-health.js'
 import type { MemberShard } from './shards/member-shard.js'
 
 interface WatchDeps {

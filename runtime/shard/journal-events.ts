@@ -14,7 +14,7 @@ import {
 import type { Journal } from '../../actors/ports/journal.js'
 import { onAbort } from '../../actors/util/on-abort.js'
 import { Wakeup } from '../../actors/util/wakeup.js'
-import type { Followers } from '../engine/shared/followers.js'
+import type { Followers } from '../engine/dispatch/followers.js'
 
 /** Bounds of what is read before other work may run. */
 const PAGE_COMMITS_MAX = 32

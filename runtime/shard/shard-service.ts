@@ -41,9 +41,9 @@ import {
   type SubmitUntil,
   type Watch,
 } from '../client/handle/service.js'
+import type { FollowedStep } from '../engine/dispatch/followers.js'
+import { BlobGate } from '../engine/inbox/blobs.js'
 import type { ShardHost } from '../engine/shard-host.js'
-import { BlobGate } from '../engine/shared/blobs.js'
-import type { FollowedStep } from '../engine/shared/followers.js'
 import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { isHeartbeat } from '../engine/step/external-attempts.js'

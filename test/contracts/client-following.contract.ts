@@ -190,7 +190,7 @@ function waitsContract(world: WorldMaker): void {
   })
 
   test('skips no state under load', async () => {
-    await using w = await world([counter], { batchCommandsMax: 16 })
+    await using w = await world([counter], { commitCommandsMax: 16 })
     const c = w.client.actor(counter, 'c')
     await c.start({ from: 0 })
     const seen: number[] = []
@@ -241,7 +241,7 @@ async function seqs(changes: Changes, until: number, between = async () => {}): 
 
 function changesContract(world: WorldMaker): void {
   test('include past and live states without gaps, under load, for fast and slow readers', async () => {
-    await using w = await world([counter], { batchCommandsMax: 8, readAheadEntriesMax: 16 })
+    await using w = await world([counter], { commitCommandsMax: 8, readAheadEntriesMax: 16 })
     const c = w.client.actor(counter, 'c')
     for (let n = 0; n < 20; n++) await c.send(add(1))
     const slow = () => new Promise<void>(setImmediate)

@@ -28,7 +28,7 @@ const DIRECTORY_EVERY = 30
 const LOW_LIMITS: Setup['limits'] = {
   activeActorsMax: 2,
   activitiesRunningMax: 2,
-  batchCommandsMax: 1,
+  commitCommandsMax: 1,
   heldCommandsMax: 1,
   actorChildrenMax: 1,
   actorInvocationsMax: 2,

@@ -46,8 +46,8 @@ const job = workflow({
   },
 })
 
-async function runtimeIn(t: TestContext, path: string, batchCommandsMax = 8): Promise<EmbeddedRuntime> {
-  const runtime = await createRuntime({ actors: [job], path, limits: { batchCommandsMax }, logger: SILENT })
+async function runtimeIn(t: TestContext, path: string, commitCommandsMax = 8): Promise<EmbeddedRuntime> {
+  const runtime = await createRuntime({ actors: [job], path, limits: { commitCommandsMax }, logger: SILENT })
   t.after(() => runtime.stop())
   return runtime as EmbeddedRuntime
 }

@@ -34,7 +34,7 @@ const runtime = await createRuntime({
   path: journalDirectory(directory),
   limits: {
     // After a kill, the commands of a batch are stepped one by one. This limits them to those that can be in flight.
-    batchCommandsMax: inFlightMax,
+    commitCommandsMax: inFlightMax,
   },
   onFailed: fail,
 })

@@ -3,7 +3,7 @@
  */
 import { Command } from 'commander'
 import { type Address, rootOf } from '../../../actors/model/address.js'
-import type { Difference } from '../../engine/shared/observer.js'
+import type { Difference } from '../../engine/ports/observer.js'
 import { type ClusterFlags, clusterNameOption } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'

@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
-import type { Hooks } from '../../engine/shared/hooks.js'
+import type { Hooks } from '../../engine/ports/hooks.js'
 
 const TYPESCRIPT = ['.ts', '.mts', '.cts', '.tsx']
 const JAVASCRIPT = ['.js', '.mjs', '.cjs']

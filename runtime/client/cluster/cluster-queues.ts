@@ -6,7 +6,7 @@ import type { LeasedTask, ReportResult } from '../../../actors/contract/queues.j
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { ClusterClient } from '../../../cluster/index.js'
 import { errorIn } from '../../api/control/wire-reply.js'
-import { COORDINATOR_SHARD, type QueueNetwork, type SyncReply } from '../../engine/shared/queues.js'
+import { COORDINATOR_SHARD, type QueueNetwork, type SyncReply } from '../../engine/ports/queues.js'
 import { admitPoll, admitReports, refusedReport, releaseAll } from '../../features/queues/worker-verbs.js'
 import type { ShardRequests, ShardWire } from './shard-requests.js'
 

@@ -9,7 +9,7 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
 import { foldOnto } from '../step/history.js'
@@ -42,7 +42,7 @@ export class ActorCache {
     journal: Journal,
     bindings: Bindings,
     limits: Limits,
-    { hosts = () => 1, time }: Pick<ShardHostOptions, 'hosts' | 'time'> = {},
+    { hosts = () => 1, time }: Pick<ShardOptions, 'hosts' | 'time'> = {},
   ) {
     this.#journal = journal
     this.#bindings = bindings
@@ -172,7 +172,7 @@ export class ActorCache {
 export function activated(
   cache: ActorCache,
   address: Address,
-  { clock, logger }: Pick<ShardHostOptions, 'clock' | 'logger'>,
+  { clock, logger }: Pick<ShardOptions, 'clock' | 'logger'>,
 ): ActorInstance | undefined {
   try {
     return cache.get(address, clock.now())

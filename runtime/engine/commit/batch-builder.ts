@@ -11,7 +11,7 @@ import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
-import type { BatchObserver } from '../shared/observer.js'
+import type { BatchObserver } from '../ports/observer.js'
 import type { ActorInstances, Batch, BatchDeps } from './batch.js'
 import { isOfAction } from './failure-report.js'
 

@@ -26,8 +26,8 @@ import { isResumption } from '../../../actors/model/resumption.js'
 import { isRevision } from '../../../actors/model/revision.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
-import type { BatchObserver } from '../shared/observer.js'
-import type { Deploy, ErasingBatch } from '../shared/shard-host-options.js'
+import type { BatchObserver } from '../ports/observer.js'
+import type { Deploy, ErasingBatch } from '../ports/shard-options.js'
 import { type ActorInstance, addedBytes, isSnapshotDue, revive } from '../step/actor-instance.js'
 import type { Application, Applied, OlderIds, StepDeps } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
@@ -128,7 +128,7 @@ export class Batch {
     this.#letters = new DeadLetterChanges(id => deps.letter(id))
     this.#olderId = olderIdsIn((of, id) => this.ids.get(of, id) ?? deps.indexedId?.(of, id), deps.now)
     this.pending = new PendingCommands(deps.pending)
-    this.sizeMax = Math.max(deps.limits.batchCommandsMax, Math.floor(this.pending.size / PENDING_RATIO))
+    this.sizeMax = Math.max(deps.limits.commitCommandsMax, Math.floor(this.pending.size / PENDING_RATIO))
   }
 
   /** Updates time and format for the following steps, since a batch is filled over several turns. */

@@ -5,7 +5,7 @@ import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
-import type { ActorErrorReport } from '../shared/hooks.js'
+import type { ActorErrorReport } from '../ports/hooks.js'
 import type { Application, Applied } from '../step/application.js'
 import type { CustomAction, FailedAttempt } from '../step/draft.js'
 import { policyOf } from '../step/lost-attempts.js'

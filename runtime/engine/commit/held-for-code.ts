@@ -25,7 +25,7 @@ import type { CommandOutcome, Delivery, Inbox } from '../../../actors/ports/inbo
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { Queue } from '../../util/queue.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import { mayReopen } from '../step/create-actor.js'
 import { commandHash } from '../step/recent-commands.js'
 import { isDeadLetterCommand } from './dead-letters.js'
@@ -70,7 +70,7 @@ const RELEASE_BYTES_MAX = 4 * 1024 * 1024
 const OUTCOMES_MAX = 10_000
 
 export class HeldForCode implements Inbox {
-  readonly #options: ShardHostOptions
+  readonly #options: ShardOptions
   /** By root, oldest first. */
   readonly #queues = new Map<Address, Set<Held>>()
   readonly #internalCounts = new Map<Address, number>()
@@ -93,7 +93,7 @@ export class HeldForCode implements Inbox {
   #wake = () => {}
   #isOver = false
 
-  constructor(options: ShardHostOptions) {
+  constructor(options: ShardOptions) {
     const { journal, bindings, deploy } = options
     this.#options = options
     this.#hasActorsWithoutCode =

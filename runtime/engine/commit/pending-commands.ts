@@ -11,7 +11,7 @@ import type { Command } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { Queue } from '../../util/queue.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import type { Bindings } from '../step/bindings.js'
 
 /** Encoded sizes of the commands in each array returned by `toArray`. */
@@ -82,7 +82,7 @@ export function partitionPending({
   logger,
   deploy,
   format,
-}: Pick<ShardHostOptions, 'journal' | 'bindings' | 'logger' | 'deploy' | 'format'>): PartitionedPending {
+}: Pick<ShardOptions, 'journal' | 'bindings' | 'logger' | 'deploy' | 'format'>): PartitionedPending {
   // A member holds them when they are stepped (held-for-code.ts).
   if (deploy !== undefined && (format?.() ?? CURRENT_FORMAT) >= FORMAT_OF.heldForCode)
     return { pending: journal.pending(), held: [] }

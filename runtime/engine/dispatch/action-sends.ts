@@ -23,7 +23,7 @@ import { defined } from '../../../actors/util/defined.js'
 import { isInWindow, isReservedType } from '../../../machines/index.js'
 import { actionCommandId, actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { Taken } from '../inbox/command-sources.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import type { Act, CustomAction } from '../step/draft.js'
 
 const running = new AsyncLocalStorage<Sender | undefined>()
@@ -35,7 +35,7 @@ export function outsideActions(work: () => void): void {
   else running.run(undefined, work)
 }
 
-interface ActionSendsDeps extends Pick<ShardHostOptions, 'clock' | 'limits' | 'time'> {
+interface ActionSendsDeps extends Pick<ShardOptions, 'clock' | 'limits' | 'time'> {
   submit(command: Command): void
   report(failure: FailureReport): void
 }

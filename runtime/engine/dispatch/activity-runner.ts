@@ -22,11 +22,10 @@ import { type InvocationChange, indexesIn, invocationChanges } from '../../../ac
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import { ByTask } from '../shared/by-task.js'
-import { NO_GRACE } from '../shared/grace.js'
-import type { Observer } from '../shared/observer.js'
-import type { PoisonLock } from '../shared/poison-lock.js'
-import type { Queues } from '../shared/queues.js'
+import { ByTask } from '../../util/by-task.js'
+import type { Observer } from '../ports/observer.js'
+import type { Queues } from '../ports/queues.js'
+import type { PoisonLock } from '../recovery/poison-lock.js'
 import {
   type AttemptReport,
   type AttemptRequest,
@@ -43,6 +42,7 @@ import {
 import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
 import { taskSource } from '../step/policies.js'
 import { Attempt, type AttemptDeps } from './attempt.js'
+import { NO_GRACE } from './grace.js'
 import { type SlotPool, SlotPools } from './slot-pools.js'
 import { Suspects } from './suspects.js'
 

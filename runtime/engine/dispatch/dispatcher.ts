@@ -22,12 +22,11 @@ import { childLogger } from '../../../actors/util/logger.js'
 import type { Batch, DueReply } from '../commit/batch.js'
 import { actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { CommandSources } from '../inbox/command-sources.js'
+import type { Hooks } from '../ports/hooks.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import type { LostAttempts } from '../recovery/lost-attempts.js'
 import { PendingWorkScan } from '../recovery/pending-work-scan.js'
-import type { FollowedStep, Followers } from '../shared/followers.js'
-import type { Hooks } from '../shared/hooks.js'
-import { PoisonLock } from '../shared/poison-lock.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import { PoisonLock } from '../recovery/poison-lock.js'
 import { snapshotOf, withState } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
 import type { Act } from '../step/draft.js'
@@ -35,6 +34,7 @@ import { instanceAt } from '../step/history.js'
 import { matchesUntil } from '../step/until.js'
 import { ActionSends } from './action-sends.js'
 import { ActivityRunner, type RunnerDeps } from './activity-runner.js'
+import type { FollowedStep, Followers } from './followers.js'
 
 /** Entries folded to give a duplicate command its original reply; with more, it gets the current state. */
 const DUPLICATE_FOLD_ENTRIES_MAX = 1_000
@@ -42,7 +42,7 @@ const DUPLICATE_FOLD_ENTRIES_MAX = 1_000
 /** Log lines with `isOnce` that are remembered. */
 const ONCE_LINES_MAX = 10_000
 
-export interface DispatcherDeps extends Pick<ShardHostOptions, 'time'> {
+export interface DispatcherDeps extends Pick<ShardOptions, 'time'> {
   readonly journal: Journal
   readonly bindings: Bindings
   readonly clock: Clock
@@ -234,7 +234,7 @@ interface Dispatch {
 
 /** Creates the parts through which a host has external effects. */
 export function createDispatch(
-  options: ShardHostOptions,
+  options: ShardOptions & { readonly followers: Followers; readonly suspectsLock?: PoisonLock },
   lostAttempts: LostAttempts,
   sources: Pick<CommandSources, 'internalSize'>,
   host: Pick<RunnerDeps, 'submit' | 'read' | 'queues'>,

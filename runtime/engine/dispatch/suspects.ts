@@ -13,7 +13,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { isBuiltIn } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, Outcome } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { PoisonLock } from '../shared/poison-lock.js'
+import type { PoisonLock } from '../recovery/poison-lock.js'
 import { nameOf, resultOf, type Suspect, trialCommand } from '../step/attempt-commands.js'
 import { SUSPECT_CRASHES } from '../step/lost-attempts.js'
 

@@ -10,7 +10,7 @@ import type { Command } from '../../../actors/model/command.js'
 import type { RecordIndex } from '../../../actors/model/commit.js'
 import type { Delivery, Inbox } from '../../../actors/ports/inbox.js'
 import { Queue } from '../../util/queue.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import { DueActors } from './due-actors.js'
 
@@ -22,7 +22,7 @@ export interface Taken {
 
 type Read = (address: Address) => ActorInstance | undefined
 
-type SourcesDeps = Pick<ShardHostOptions, 'journal' | 'inbox' | 'limits' | 'time'>
+type SourcesDeps = Pick<ShardOptions, 'journal' | 'inbox' | 'limits' | 'time'>
 
 export class CommandSources {
   readonly #inbox: Inbox

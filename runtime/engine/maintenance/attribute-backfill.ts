@@ -12,11 +12,11 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { AttributeIndexProgress, ListedActor } from '../../../actors/ports/journal.js'
 import { runDeterministically } from '../../../machines/index.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import { revive, snapshotOf } from '../step/actor-instance.js'
 
 type BackfillDeps = Pick<
-  ShardHostOptions,
+  ShardOptions,
   'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'format' | 'time'
 >
 

@@ -12,10 +12,10 @@ import { NO_LIMIT } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import { DeadLetterAges } from './dead-letter-ages.js'
 
-type LimiterDeps = Pick<ShardHostOptions, 'journal' | 'clock' | 'limits' | 'logger' | 'time'>
+type LimiterDeps = Pick<ShardOptions, 'journal' | 'clock' | 'limits' | 'logger' | 'time'>
 
 interface LimiterHost {
   submit(command: Command): void

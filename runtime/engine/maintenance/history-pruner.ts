@@ -12,7 +12,7 @@ import { type Address, parentOf } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ListedActor, TimeSliced } from '../../../actors/ports/journal.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import { revive } from '../step/actor-instance.js'
 import { entriesOf } from '../step/history.js'
 import { VerifyingReplay } from '../verify/verify.js'
@@ -26,7 +26,7 @@ const PAUSE_FACTOR = 20
 const PAGE_ACTORS = 256
 
 export class HistoryPruner {
-  readonly #deps: ShardHostOptions
+  readonly #deps: ShardOptions
   readonly #wake: () => void
   readonly #mayRemove: () => boolean
   /** With the incarnation that the actor had when its fold began. */
@@ -36,7 +36,7 @@ export class HistoryPruner {
   #isDue = false
   #hasWarned = false
 
-  constructor(deps: ShardHostOptions, wake: () => void, mayRemove: () => boolean) {
+  constructor(deps: ShardOptions, wake: () => void, mayRemove: () => boolean) {
     this.#deps = deps
     this.#wake = wake
     this.#mayRemove = mayRemove

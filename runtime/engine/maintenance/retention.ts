@@ -17,7 +17,7 @@ import type { EndedActor } from '../../../actors/ports/journal.js'
 import type { ActorCache } from '../commit/actor-cache.js'
 import { erasureRecord } from '../commit/audit-records.js'
 import type { Batch } from '../commit/batch.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import { HistoryPruner } from './history-pruner.js'
 
 /** Time between two batches of removals while more actors have expired, and between two sweeps while actors keep expiring. */
@@ -37,7 +37,7 @@ interface Erasure {
 
 export class Retention {
   readonly pruner: HistoryPruner
-  readonly #deps: ShardHostOptions
+  readonly #deps: ShardOptions
   readonly #wake: () => void
   readonly #cache: ActorCache
   /** Retention time in ms, by type. */
@@ -64,7 +64,7 @@ export class Retention {
   #groupBases: readonly ActorRecord[] = []
 
   /** The longest retention among a type's versions applies, and `rememberIdsMs` extends it. In event time nothing is deleted. */
-  constructor(deps: ShardHostOptions, cache: ActorCache, wake: () => void) {
+  constructor(deps: ShardOptions, cache: ActorCache, wake: () => void) {
     this.#deps = deps
     this.#cache = cache
     this.#wake = wake
@@ -238,7 +238,7 @@ export class Retention {
 }
 
 /** The senders of these commands got a receipt, and only a retry would have applied them. */
-function warnOfUndelivered({ address, status }: EndedActor, { journal, logger }: ShardHostOptions): void {
+function warnOfUndelivered({ address, status }: EndedActor, { journal, logger }: ShardOptions): void {
   if (status !== 'error') return
   const undelivered = journal.read(address)?.record.undelivered?.length ?? 0
   if (undelivered === 0) return
@@ -250,7 +250,7 @@ function warnOfUndelivered({ address, status }: EndedActor, { journal, logger }:
 function warnOfForgottenIds(
   type: string,
   retainMs: number,
-  { bindings, limits, logger }: ShardHostOptions,
+  { bindings, limits, logger }: ShardOptions,
 ): void {
   if (retainMs >= limits.recentCommandAgeMsMax || bindings.current(type).rememberIdsMs !== undefined) return
   const message =

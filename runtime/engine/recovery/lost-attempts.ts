@@ -19,11 +19,11 @@ import type { Commit, Loss } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
 import { firstPosition, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import { currentTask } from '../step/apply-result.js'
 import { type ActorWork, policyOf, withLosses } from '../step/lost-attempts.js'
 
-type LossesDeps = Pick<ShardHostOptions, 'journal' | 'limits' | 'wasStoppedCleanly' | 'format'>
+type LossesDeps = Pick<ShardOptions, 'journal' | 'limits' | 'wasStoppedCleanly' | 'format'>
 
 /** Greater than any address. */
 const LAST_ADDRESS: Address = '\uffff'

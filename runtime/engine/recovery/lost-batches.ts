@@ -15,7 +15,7 @@ import {
   refuseJournalFull,
 } from '../commit/refusals.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import type { LostAttempts } from './lost-attempts.js'
 import type { PoisonDetector } from './poison-detector.js'
 
@@ -49,7 +49,7 @@ export function abandonSent(sent: FilledBatch, reason: string, next?: FilledBatc
  */
 export function assertOwned(
   durable: FilledBatch,
-  { isStillOwned }: Pick<ShardHostOptions, 'isStillOwned'>,
+  { isStillOwned }: Pick<ShardOptions, 'isStillOwned'>,
 ): void {
   if (isStillOwned?.() !== false) return
   abandonSent(durable, ENDED)

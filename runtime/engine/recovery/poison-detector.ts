@@ -27,8 +27,8 @@ import { poisonError } from '../commit/dead-letters.js'
 import { isOfAction } from '../commit/failure-report.js'
 import { PendingCommands } from '../commit/pending-commands.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
-import { PoisonLock } from '../shared/poison-lock.js'
 import { type DeadLetterReader, PoisonLetters } from './poison-letters.js'
+import { PoisonLock } from './poison-lock.js'
 
 interface DetectorBatch {
   readonly batch: Batch
@@ -70,7 +70,7 @@ export class PoisonDetector {
     this.#poisonLock = poisonLock
     this.#suspects = pending.some(one => one.attempts !== undefined) ? pending.length : 0
     if (this.#suspects > 0) poisonLock.suspect(this)
-    this.#left = wasKilled || this.#suspects > 0 ? limits.batchCommandsMax : 0
+    this.#left = wasKilled || this.#suspects > 0 ? limits.commitCommandsMax : 0
   }
 
   get isActive(): boolean {
@@ -144,8 +144,8 @@ export class PoisonDetector {
   #admit(deps: BatchDeps, sources: CommandSources): DetectorBatch {
     const taken: Taken[] = []
     const pending = new PendingCommands(deps.pending)
-    const { batchCommandsMax, pendingBytesMax } = this.#limits
-    while (pending.size < batchCommandsMax && pending.bytes < pendingBytesMax / 2) {
+    const { commitCommandsMax, pendingBytesMax } = this.#limits
+    while (pending.size < commitCommandsMax && pending.bytes < pendingBytesMax / 2) {
       const one = sources.take()
       if (one === undefined) break
       taken.push(one)
@@ -188,7 +188,7 @@ export class PoisonDetector {
     this.#stepped = stepped
     const rest = left.toArray()
     this.#isMarked = rest.some(one => one.attempts !== undefined)
-    if (rest.length === 0) batch.cascade(this.#limits.batchCommandsMax)
+    if (rest.length === 0) batch.cascade(this.#limits.commitCommandsMax)
     else batch.pending.replace([...rest, ...batch.pending.toArray()])
     return batch
   }

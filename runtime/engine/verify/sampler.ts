@@ -12,8 +12,8 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
-import type { Difference } from '../shared/observer.js'
-import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import type { Difference } from '../ports/observer.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { VerifyingReplay } from './verify.js'
 
@@ -23,7 +23,7 @@ const SAMPLE_ENTRIES_MAX = 512
 const REPORTED_ACTORS_MAX = 1_000
 
 type SamplerDeps = Pick<
-  ShardHostOptions,
+  ShardOptions,
   'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'observer' | 'verify' | 'hosts'
 >
 
@@ -172,9 +172,6 @@ export class Sampler {
 }
 
 /** Undefined if verification is off. */
-export function samplerFor(
-  options: ShardHostOptions,
-  submit: (command: Command) => void,
-): Sampler | undefined {
+export function samplerFor(options: ShardOptions, submit: (command: Command) => void): Sampler | undefined {
   return options.verify === undefined ? undefined : new Sampler(options, submit)
 }

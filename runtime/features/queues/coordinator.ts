@@ -19,7 +19,7 @@ import type {
   QueuedActivity,
   SyncReply,
   SyncRequest,
-} from '../../engine/shared/queues.js'
+} from '../../engine/ports/queues.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { type Candidate, comparePrecedence, KeyTurns, type Precedence } from './key-turns.js'
 import { RateLimiter } from './rate-limiter.js'

@@ -6,7 +6,7 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import type { KeyBacklog } from '../../engine/shared/queues.js'
+import type { KeyBacklog } from '../../engine/ports/queues.js'
 
 /** How many priorities of a key are reported. If more are granted in one sync, they count with the last one. */
 const PRIORITIES_MAX = 32

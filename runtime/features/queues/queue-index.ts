@@ -17,11 +17,11 @@ import { type InvocationChange, indexesIn } from '../../../actors/model/list-cha
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
-import { ByTask } from '../../engine/shared/by-task.js'
-import type { Backlog, Grant, QueuedActivity, QueueHost } from '../../engine/shared/queues.js'
-import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
+import type { Backlog, Grant, QueuedActivity, QueueHost } from '../../engine/ports/queues.js'
+import type { ShardOptions } from '../../engine/ports/shard-options.js'
 import { resultOf } from '../../engine/step/attempt-commands.js'
 import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
+import { ByTask } from '../../util/by-task.js'
 import { Queue } from '../../util/queue.js'
 import { KeyedOffers, type Offer } from './keyed-offers.js'
 import { type Route, routeOf } from './route.js'
@@ -62,7 +62,7 @@ interface Group {
   cursor: WorkCursor | undefined
 }
 
-type IndexOptions = Pick<ShardHostOptions, 'journal' | 'bindings' | 'clock' | 'limits' | 'time' | 'queues'>
+type IndexOptions = Pick<ShardOptions, 'journal' | 'bindings' | 'clock' | 'limits' | 'time' | 'queues'>
 
 export class QueueIndex {
   readonly #options: IndexOptions

@@ -9,7 +9,7 @@ import {
 import type { QueueView } from '../../../actors/contract/system.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import { defined } from '../../../actors/util/defined.js'
-import type { Backlog } from '../../engine/shared/queues.js'
+import type { Backlog } from '../../engine/ports/queues.js'
 import { activitiesOf } from '../../engine/step/activity-names.js'
 
 interface ShardQueueState {

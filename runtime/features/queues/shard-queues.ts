@@ -17,7 +17,7 @@ import type { InvocationChange } from '../../../actors/model/list-changes.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
-import type { PollRequest, QueueHost, Queues, Steps } from '../../engine/shared/queues.js'
+import type { PollRequest, QueueHost, Queues, Steps } from '../../engine/ports/queues.js'
 import {
   type Backlog,
   COORDINATOR_SHARD,
@@ -25,8 +25,8 @@ import {
   type QueueMessage,
   type SyncReply,
   type SyncRequest,
-} from '../../engine/shared/queues.js'
-import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
+} from '../../engine/ports/queues.js'
+import type { ShardOptions } from '../../engine/ports/shard-options.js'
 import { currentTask } from '../../engine/step/apply-result.js'
 import { idempotencyKeyOf, reportCommand } from '../../engine/step/attempt-commands.js'
 import { heartbeatDueMs } from '../../engine/step/external-attempts.js'
@@ -37,7 +37,7 @@ import { queueViews } from './queue-views.js'
 import { routeOf } from './route.js'
 
 export class ShardQueues implements Queues {
-  readonly #options: ShardHostOptions
+  readonly #options: ShardOptions
   readonly #host: QueueHost
   #index: QueueIndex | undefined
   #coordinator: Coordinator | undefined
@@ -53,7 +53,7 @@ export class ShardQueues implements Queues {
   #wasPolled = false
   #cancelReminder: (() => void) | undefined
 
-  constructor(options: ShardHostOptions, host: QueueHost) {
+  constructor(options: ShardOptions, host: QueueHost) {
     this.#options = options
     this.#host = host
   }

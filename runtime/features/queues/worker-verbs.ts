@@ -11,7 +11,7 @@ import type { ActorEvent, InvocationToken, Operation } from '../../../actors/mod
 import { partsOf } from '../../../actors/model/large-record.js'
 import { admitPayload } from '../../client/handle/admission.js'
 import { completionCommand, heartbeatCommand } from '../../client/handle/completing.js'
-import type { PollRequest } from '../../engine/shared/queues.js'
+import type { PollRequest } from '../../engine/ports/queues.js'
 import { currentTask, isStopping } from '../../engine/step/apply-result.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { Shard, ShardService } from '../../shard/shard-service.js'

@@ -4,7 +4,7 @@
  */
 import type { Address } from '../../../actors/model/address.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import type { FollowedStep } from '../../engine/shared/followers.js'
+import type { FollowedStep } from '../../engine/dispatch/followers.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { type InspectQuery, type InspectSource, listIn } from '../../inspector/options.js'
 import type { Shard } from '../../shard/shard-service.js'

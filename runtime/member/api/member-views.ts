@@ -8,7 +8,7 @@ import { UnavailableError } from '../../../actors/errors/errors.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { Membership } from '../../../cluster/index.js'
 import type { HeldSummary } from '../../engine/commit/held-for-code.js'
-import type { StorageHealth } from '../../engine/shared/storage-health.js'
+import type { StorageHealth } from '../../util/storage-health.js'
 import { type CopyDigest, copyDigest, type DigestRequest } from '../shards/copy-digest.js'
 import type { MemberShard } from '../shards/member-shard.js'
 

@@ -25,7 +25,7 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { CommitLog, Journal } from '../../../actors/ports/journal.js'
 import { BLOBS_VERB, type BlobBucket, type BlobObject, type ClusterClient } from '../../../cluster/index.js'
 import { errorIn } from '../../api/control/wire-reply.js'
-import { assertSize, blobsIn } from '../../engine/shared/blobs.js'
+import { assertSize, blobsIn } from '../../engine/inbox/blobs.js'
 import type { HostLogger } from '../../util/default-logger.js'
 
 const BLOBS_AT_ONCE = 1_000

@@ -16,7 +16,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command, MemberSession } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { ActivityRunner } from '../../engine/dispatch/activity-runner.js'
-import { NO_GRACE } from '../../engine/shared/grace.js'
+import { NO_GRACE } from '../../engine/dispatch/grace.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { within } from '../../util/within.js'
 

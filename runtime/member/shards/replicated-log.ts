@@ -11,7 +11,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Commit, InboxPosition, StatesBefore } from '../../../actors/model/commit.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { CommitLog, Journal, LogPosition } from '../../../actors/ports/journal.js'
-import type { StorageHealth } from '../../engine/shared/storage-health.js'
+import type { StorageHealth } from '../../util/storage-health.js'
 
 /** The cluster's log, as the owner of one shard writes to it. */
 export interface SharedLog {

@@ -9,18 +9,23 @@ import { createRuntime } from '../../../runtime/index.js'
 
 test('given limits override their defaults and leave the others unchanged', () => {
   assert.deepEqual(limitsWith(), limits)
-  assert.deepEqual(limitsWith({ batchCommandsMax: 7, idleMsMax: 0 }), {
+  assert.deepEqual(limitsWith({ commitCommandsMax: 7, idleMsMax: 0 }), {
     ...limits,
-    batchCommandsMax: 7,
+    commitCommandsMax: 7,
     idleMsMax: 0,
   })
 })
 
+test('a limit can be set by its former name', () => {
+  assert.deepEqual(limitsWith({ batchCommandsMax: 7 }), { ...limits, commitCommandsMax: 7 })
+  assert.throws(() => limitsWith({ batchCommandsMax: 0 }), { message: /batchCommandsMax/ })
+})
+
 test('an invalid or unknown limit is refused, and the error names it', () => {
   for (const value of [0, -1, Number.NaN, Number.POSITIVE_INFINITY, '5' as unknown as number])
-    assert.throws(() => limitsWith({ batchCommandsMax: value }), {
+    assert.throws(() => limitsWith({ commitCommandsMax: value }), {
       code: 'InvalidDefinition',
-      message: /batchCommandsMax/,
+      message: /commitCommandsMax/,
     })
   assert.throws(() => limitsWith({ batchMax: 5 } as object), {
     code: 'InvalidDefinition',

@@ -211,7 +211,7 @@ suite('event time', () => {
       actors: [parent],
       clock: new SystemClock(),
       // One step per commit, so the child's start stays pending.
-      limits: { ...defaults, batchCommandsMax: 1 },
+      limits: { ...defaults, commitCommandsMax: 1 },
       logger,
       mintId: () => 'go',
       openJournal: () => openJournal({ path, holder: { pid: 1, host: 'here', program: 'test', since: 0 } }),

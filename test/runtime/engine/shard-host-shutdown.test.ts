@@ -8,9 +8,9 @@ import { suite, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command, MemberSession } from '../../../actors/model/command.js'
+import { Followers } from '../../../runtime/engine/dispatch/followers.js'
 import { MemoryInbox } from '../../../runtime/engine/inbox/memory-inbox.js'
 import { ShardHost } from '../../../runtime/engine/shard-host.js'
-import { Followers } from '../../../runtime/engine/shared/followers.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { shardFeatures } from '../../../runtime/features/built-in.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
@@ -86,7 +86,7 @@ suite('a host that hands over its shard', () => {
       ]),
       clock: new SystemClock(),
       // One command is in flight, one is stepped, and one waits.
-      limits: { ...limits, batchCommandsMax: 1 },
+      limits: { ...limits, commitCommandsMax: 1 },
       logger: { warn: () => {}, error: () => {} },
       followers: new Followers(error => assert.fail(String(error))),
       onLate: command => late.push(command),

@@ -15,8 +15,8 @@ import type { Command } from '../../../actors/model/command.js'
 import type { CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import { openJournal } from '../../../journal/index.js'
 import { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
+import { Followers } from '../../../runtime/engine/dispatch/followers.js'
 import { ShardHost } from '../../../runtime/engine/shard-host.js'
-import { Followers } from '../../../runtime/engine/shared/followers.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { shardFeatures } from '../../../runtime/features/built-in.js'
 import { defineActor, ref } from '../../../runtime/index.js'
@@ -104,7 +104,7 @@ suite('a shard host', () => {
       actors: [spread, note],
       path,
       logger,
-      limits: { batchCommandsMax: 2 },
+      limits: { commitCommandsMax: 2 },
     })
     // Both are admitted together, and are the only commands under poison detection.
     await Promise.all([
@@ -117,7 +117,7 @@ suite('a shard host', () => {
 
   for (const wasKilled of [false, true])
     test(`with a full journal loses no stream command${wasKilled ? ' after a kill' : ''}`, async () => {
-      const bounds = { ...limits, batchCommandsMax: 4, journalFullRetryMs: 1, soloCommandsMax: 2 }
+      const bounds = { ...limits, commitCommandsMax: 4, journalFullRetryMs: 1, soloCommandsMax: 2 }
       const journal = new MemoryJournal()
       const settled: string[] = []
       const brought = Array.from({ length: 20 }, (_, n): Delivery => {

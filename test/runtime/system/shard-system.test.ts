@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { limits } from '../../../actors/limits/limits.js'
 import { openJournal } from '../../../journal/index.js'
 import { offlineApi } from '../../../runtime/api/offline-api.js'
-import { LoadHistory, mergeLoads } from '../../../runtime/engine/shared/load-history.js'
+import { LoadHistory, mergeLoads } from '../../../runtime/engine/maintenance/load-history.js'
 import { activity, defineActor, workflow } from '../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
 

@@ -73,7 +73,7 @@ export function clusterPlanFor(random: Random): ClusterPlan {
 function limitsFor(random: Random, poisonous: boolean): Limits {
   return {
     ...defaults,
-    batchCommandsMax: poisonous ? random.pick([16, 512]) : random.pick([1, 4, 16, 512]),
+    commitCommandsMax: poisonous ? random.pick([16, 512]) : random.pick([1, 4, 16, 512]),
     // After a crash, suspected commands are stepped one by one if they are few, otherwise as one batch.
     soloCommandsMax: random.pick([1, 2, 64]),
     activeActorsMax: random.pick([1, 3, 20_000]),

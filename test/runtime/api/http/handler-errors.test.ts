@@ -86,7 +86,7 @@ suite('errors of the HTTP handler', () => {
   })
 
   test('a full inbox is 503 with Retry-After; a stopped runtime is 503 too', async () => {
-    await using full = await HttpFixture.open({ inboxCommandsMax: 1, batchCommandsMax: 1 })
+    await using full = await HttpFixture.open({ inboxCommandsMax: 1, commitCommandsMax: 1 })
     // A blocked disk: one command is being committed, the next is stepped, and a third fills the inbox.
     const { journal, inbox } = full.rt.engine.shard
     const [commit, disk] = [journal.append.bind(journal), gate()]

@@ -78,7 +78,7 @@ suite('an in-process actor handle', () => {
   })
 
   test('gets replies to all commands that were accepted before a stop', async () => {
-    const rt = await engineFixture([counter], { batchCommandsMax: 7 })
+    const rt = await engineFixture([counter], { commitCommandsMax: 7 })
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
     const sent = Array.from({ length: 50 }, () => c.ask(add(1)))

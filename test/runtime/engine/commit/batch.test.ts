@@ -59,9 +59,9 @@ const toClosed = defineActor({
 })
 
 suite('a message between actors', () => {
-  for (const batchCommandsMax of [1, 3, 512])
-    test(`arrives once and in order across crashes, in batches of ${batchCommandsMax}`, async () => {
-      await using rt = await engineFixture([writer, counter], { batchCommandsMax })
+  for (const commitCommandsMax of [1, 3, 512])
+    test(`arrives once and in order across crashes, in batches of ${commitCommandsMax}`, async () => {
+      await using rt = await engineFixture([writer, counter], { commitCommandsMax })
       const w = rt.actor(writer, 'w')
       for (let from = 0; from < 60; from += 20) {
         await w.send({ type: 'WRITE', from, to: from + 20, key: 'c' })
@@ -161,7 +161,7 @@ suite('actors that message each other endlessly', () => {
   })
 
   test('do not starve external commands, activities or timers', async () => {
-    await using rt = await engineFixture([player, counter, worker], { batchCommandsMax: 16 })
+    await using rt = await engineFixture([player, counter, worker], { commitCommandsMax: 16 })
     const serve = { type: 'BALL', to: 'b', back: 'a' } as const
     for (let pair = 0; pair < 20; pair++) await rt.actor(player, 'a').send(serve)
     const workers = Array.from({ length: 5 }, (_, n) => rt.actor(worker, `w-${n}`))
@@ -196,7 +196,7 @@ suite('actors that message each other endlessly', () => {
   // With the default batch size, a single slice is committed whenever no commit is in flight, so each slice
   // must reserve a share for external commands.
   for (const { bounds, busyOnes } of [
-    { bounds: { batchCommandsMax: 8 }, busyOnes: 20 },
+    { bounds: { commitCommandsMax: 8 }, busyOnes: 20 },
     { bounds: {}, busyOnes: 300 },
   ])
     test(`and ${busyOnes} endless activity loops do not starve external commands`, async () => {

@@ -38,7 +38,7 @@ test('a pending command survives a runtime that lacks the version of its actor',
     actors: [first],
     clock: new SystemClock(),
     // One step per commit, so the child's start stays pending.
-    limits: { ...limits, batchCommandsMax: 1 },
+    limits: { ...limits, commitCommandsMax: 1 },
     logger,
     mintId: () => 'go',
     openJournal: () => openJournal({ path, holder: { pid: 1, host: 'here', program: 'test', since: 0 } }),

@@ -63,8 +63,8 @@ suite('retries', () => {
 
   test('are exhausted by crashes too', async () => {
     const worker = workerOf(hang, { retry: { attempts: 3 } })
-    for (const batchCommandsMax of [512, 1]) {
-      await using rt = await engineFixture([worker], { batchCommandsMax })
+    for (const commitCommandsMax of [512, 1]) {
+      await using rt = await engineFixture([worker], { commitCommandsMax })
       const w = rt.actor(worker, 'w')
       await w.start({})
       for (let crash = 0; crash < 3; crash++) await rt.crash()
@@ -128,7 +128,7 @@ suite('an invocation whose state is exited', () => {
 
 suite('an activity with `once`', () => {
   test('fails with OutcomeUnknown after a crash while it runs, and is not called again', async () => {
-    for (const batchCommandsMax of [512, 1]) {
+    for (const commitCommandsMax of [512, 1]) {
       let called = 0
       const worker = workerOf(
         () => {
@@ -137,7 +137,7 @@ suite('an activity with `once`', () => {
         },
         { once: true },
       )
-      await using rt = await engineFixture([worker], { batchCommandsMax })
+      await using rt = await engineFixture([worker], { commitCommandsMax })
       const w = rt.actor(worker, 'w')
       await w.start({})
       await rt.advance(0)
@@ -146,7 +146,7 @@ suite('an activity with `once`', () => {
       await rt.advance(60_000)
       const { value, context } = (await w.getSnapshot())!
       assert.deepEqual([value, context.error?.code], ['failed', 'OutcomeUnknown'])
-      assert.equal(called, 1, `with batches of ${batchCommandsMax}`)
+      assert.equal(called, 1, `with batches of ${commitCommandsMax}`)
       assertRefolds(rt)
     }
   })
@@ -175,7 +175,7 @@ suite('an activity with `once`', () => {
 
   test('runs once after a crash that came before its start was durable', async () => {
     const worker = workerOf(async () => 'ran', { once: true })
-    await using rt = await engineFixture([worker], { batchCommandsMax: 1 })
+    await using rt = await engineFixture([worker], { commitCommandsMax: 1 })
     const w = rt.actor(worker, 'w')
     await w.start({})
     // The actor's start is durable; the order to start the attempt is not.

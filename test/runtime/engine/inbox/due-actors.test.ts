@@ -195,7 +195,7 @@ suite('timers', () => {
   })
 
   test('of many actors that are due together each fire once', async () => {
-    const { rt, rung } = await bellFixture({ dueActorsPageMax: 7, batchCommandsMax: 5 })
+    const { rt, rung } = await bellFixture({ dueActorsPageMax: 7, commitCommandsMax: 5 })
     await using _ = rt
     const keys = Array.from({ length: 40 }, (_, n) => `k-${n}`)
     await Promise.all(keys.map(key => rt.actor(bell, key).send({ type: 'SET', ms: 100, what: key })))

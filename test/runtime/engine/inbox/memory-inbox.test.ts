@@ -59,7 +59,7 @@ test('external commands wait while many actor messages are pending, so no step o
   const definition = defineActor({ machine: shouter, version: '1', create: () => undefined })
   await using rt = await engineFixture([definition, counter], {
     pendingCommandsMax: 100,
-    batchCommandsMax: 8,
+    commitCommandsMax: 8,
   })
   const s = rt.actor(definition, 's')
   await Promise.all(Array.from({ length: 40 }, () => s.send({ type: 'SHOUT', times: 20 })))
@@ -112,7 +112,7 @@ test('external commands wait while many bytes are pending, and a full inbox refu
   const definition = defineActor({ machine: heavy, version: '1', create: () => undefined })
   await using rt = await engineFixture([definition, counter], {
     pendingBytesMax: 40_000,
-    batchCommandsMax: 4,
+    commitCommandsMax: 4,
     inboxCommandsMax: 20,
   })
   const h = rt.actor(definition, 'h')

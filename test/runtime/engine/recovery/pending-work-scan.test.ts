@@ -102,7 +102,7 @@ suite('recovery', () => {
   test('finds all actors with pending work, page by page, while new actors start', async () => {
     let hanging = true
     const worker = workerOf(() => (hanging ? hang() : Promise.resolve('done')))
-    await using rt = await engineFixture([worker], { dueActorsPageMax: 3, batchCommandsMax: 4 })
+    await using rt = await engineFixture([worker], { dueActorsPageMax: 3, commitCommandsMax: 4 })
     const handles = Array.from({ length: 25 }, (_, n) => rt.actor(worker, `w-${n}`))
     await Promise.all(handles.map(handle => handle.start({})))
     hanging = false
@@ -215,7 +215,7 @@ suite('recovery', () => {
 
   test('after repeated crashes loses no work and records each result once', async () => {
     const worker = workerOf(async () => 'done')
-    await using rt = await engineFixture([worker], { batchCommandsMax: 2, dueActorsPageMax: 2 })
+    await using rt = await engineFixture([worker], { commitCommandsMax: 2, dueActorsPageMax: 2 })
     const handles = Array.from({ length: 10 }, (_, n) => rt.actor(worker, `w-${n}`))
     for (const handle of handles) {
       await handle.start({})

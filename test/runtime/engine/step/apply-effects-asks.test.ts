@@ -213,8 +213,8 @@ suite('circular asks', () => {
   })
 
   test('several actors may ask in a cycle, across a crash and with batches of one', async () => {
-    for (const batchCommandsMax of [512, 1]) {
-      await using rt = await engineFixture([caller], { batchCommandsMax })
+    for (const commitCommandsMax of [512, 1]) {
+      await using rt = await engineFixture([caller], { commitCommandsMax })
       const a = rt.actor(caller, 'a')
       await a.send({ type: 'DIAL', way: ['b', 'c', 'a'] })
       await rt.crash()
@@ -231,7 +231,7 @@ suite('circular asks', () => {
 
 test('an ask whose deadline passes during downtime gets one result: Timeout or the reply', async () => {
   const asker = askerOf('counter', 'n', { timeoutMs: 5_000 })
-  await using rt = await engineFixture([asker, counter], { batchCommandsMax: 1 })
+  await using rt = await engineFixture([asker, counter], { commitCommandsMax: 1 })
   const a = rt.actor(asker, 'a')
   await a.start({ key: 'k', event: { type: 'ADD', n: 1 } })
   // The ask is committed, its reply is not.

@@ -147,9 +147,9 @@ async function raised(rt: VirtualTimeRuntime, name = 'ann') {
   return { p, tell, kidStatus }
 }
 
-for (const batchCommandsMax of [512, 1])
-  suite(`an invoked machine, in batches of ${batchCommandsMax}`, () => {
-    const fixture = () => engineFixture([parent], { batchCommandsMax })
+for (const commitCommandsMax of [512, 1])
+  suite(`an invoked machine, in batches of ${commitCommandsMax}`, () => {
+    const fixture = () => engineFixture([parent], { commitCommandsMax })
 
     test('exchanges messages with its parent, ends with an output, and has its own history', async () => {
       await using rt = await fixture()

@@ -122,8 +122,8 @@ suite('each', () => {
 
   test('gives an empty result for an empty input, also across a crash', async () => {
     const definition = fanOf(hang)
-    for (const batchCommandsMax of [512, 1]) {
-      await using rt = await engineFixture([definition], { batchCommandsMax })
+    for (const commitCommandsMax of [512, 1]) {
+      await using rt = await engineFixture([definition], { commitCommandsMax })
       const f = rt.actor(definition, 'f')
       await f.start([])
       await rt.crash()
@@ -221,7 +221,7 @@ test('each over asks returns replies and errors in input order, with concurrency
     selectors: { n: s => s.context.n },
   })
   const definition = fan(each(asks<{ type: 'ADD'; n: number }, number>('counter', 'n'), { concurrency: 3 }))
-  await using rt = await engineFixture([definition, counter], { batchCommandsMax: 2 })
+  await using rt = await engineFixture([definition, counter], { commitCommandsMax: 2 })
   const f = rt.actor(definition, 'f')
   const keys = ['1', '2', 'cursed', '4', '', '6']
   await f.start(keys.map(key => ({ key, event: { type: 'ADD', n: 1 } })))

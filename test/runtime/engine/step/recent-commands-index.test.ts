@@ -65,7 +65,7 @@ suite('the id of a caller', () => {
   })
 
   test('is found in the open batch and in the commit that is being written', async () => {
-    await using rt = await engineFixture([counter], { batchCommandsMax: 100 })
+    await using rt = await engineFixture([counter], { commitCommandsMax: 100 })
     const c = rt.actor(counter, 'c')
     const sends = []
     for (let n = 0; n < 500; n++)

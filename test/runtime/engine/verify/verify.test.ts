@@ -240,8 +240,8 @@ test('replay reproduces every actor after any sequence of commands and crashes',
     fc.asyncProperty(
       fc.array(deeds, { minLength: 5, maxLength: 40 }),
       fc.constantFrom(1, 3, 512),
-      async (plan, batchCommandsMax) => {
-        await using rt = await engineFixture([rich, pal], { batchCommandsMax, digestEvery: 1 })
+      async (plan, commitCommandsMax) => {
+        await using rt = await engineFixture([rich, pal], { commitCommandsMax, digestEvery: 1 })
         for (const deed of plan) await perform(rt, deed)
         await rt.advance(0)
         assertRefolds(rt)

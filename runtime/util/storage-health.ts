@@ -3,7 +3,7 @@
  *
  * Invariant: each problem is logged once when it begins and once when it is over.
  */
-import type { HostLogger } from '../../util/default-logger.js'
+import type { HostLogger } from './default-logger.js'
 
 /** Where commits are stored: the data directory, and the streams of a cluster, which may be full (`cluster`) or missing (`streams`). */
 export const storageLocations = ['journal', 'cluster', 'streams'] as const

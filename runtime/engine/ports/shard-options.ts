@@ -1,4 +1,4 @@
-/** The dependencies and callbacks of a shard host. */
+/** What every part of a shard is given: its dependencies, settings and callbacks. */
 
 import type { QueueSettings } from '../../../actors/contract/queues.js'
 import type { PerdureError } from '../../../actors/errors/errors.js'
@@ -12,18 +12,15 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { Inbox } from '../../../actors/ports/inbox.js'
 import type { CommitLog, Journal, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { HostLogger } from '../../util/default-logger.js'
+import type { StorageHealth } from '../../util/storage-health.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { AttemptRequest } from '../step/attempt-commands.js'
 import type { Bindings } from '../step/bindings.js'
-import type { CommitScheduler } from './commit-scheduler.js'
-import type { Followers } from './followers.js'
 import type { Hooks } from './hooks.js'
 import type { Observer } from './observer.js'
-import type { PoisonLock } from './poison-lock.js'
 import type { QueueHost, QueueNetwork, Queues } from './queues.js'
-import type { StorageHealth } from './storage-health.js'
 
-export interface ShardHostOptions {
+export interface ShardOptions {
   readonly journal: Journal
   /** Makes commits durable and also appends them to the journal. Default: the journal itself. */
   readonly log?: CommitLog
@@ -40,7 +37,6 @@ export interface ShardHostOptions {
   readonly storeId?: string
   readonly logger: HostLogger
   readonly hooks?: Hooks | undefined
-  readonly followers: Followers
   /** `event`: commands carry their own time, and the caller decides when timers are due. */
   readonly time?: 'wall' | 'event'
   /** Called last after each commit, with the new instances of the actors it changed. */
@@ -61,12 +57,6 @@ export interface ShardHostOptions {
   readonly hosts?: () => number
   /** Whether the previous host was killed, which enables poison detection. Default: `journal.wasKilled`. */
   readonly wasKilled?: boolean
-  /** Serializes poison detection among the shards of a process. Absent for a single shard. */
-  readonly poisonLock?: PoisonLock
-  /** Serializes, among shards, the restart of activities suspected of crashes. Absent for a single shard. */
-  readonly suspectsLock?: PoisonLock
-  /** Groups the commits of a member's shards under load. If absent, each commit is sent immediately. */
-  readonly commitScheduler?: CommitScheduler
   /** Whether an actor belongs to this shard. Default: all do. */
   readonly isHere?: (address: Address) => boolean
   /** Whether this member still owns the shard; checked before each dispatch. Default: true. */
@@ -90,9 +80,9 @@ export interface ShardHostOptions {
 
 /** What the engine calls of the features that are built on it (runtime/features). */
 export interface ShardFeatures {
-  createQueues(options: ShardHostOptions, host: QueueHost): Queues
+  createQueues(options: ShardOptions, host: QueueHost): Queues
   /** By actor type, the position from which consumer groups still need entries. */
-  firstUnread(options: ShardHostOptions): ReadonlyMap<string, number>
+  firstUnread(options: ShardOptions): ReadonlyMap<string, number>
   /** Removes the events of these roots from consumer groups. */
   eraseEvents(roots: readonly Address[], batch: ErasingBatch, journal: Journal): void
 }
