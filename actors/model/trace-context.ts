@@ -3,6 +3,8 @@
  * `baggage`. Each part may be missing. Transports carry the parts as the headers of these names.
  */
 
+import type { Command } from './command.js'
+
 /** Baggage is stored with every entry, timer and invocation of its trace. */
 const BAGGAGE_CHARS_MAX = 2_048
 
@@ -48,4 +50,22 @@ function fitting(baggage: string): string {
     if (longer.length <= BAGGAGE_CHARS_MAX) kept = longer
   }
   return kept
+}
+
+const UNTRACED = {}
+
+/** The field by which a step passes its trace context on. Without one, nothing is stored or allocated. */
+export function carried(trace: string | undefined): { readonly trace?: string } {
+  return trace === undefined ? UNTRACED : { trace }
+}
+
+/** The command with its trace context replaced. */
+export function withTrace(command: Command, carried: string | undefined): Command {
+  const { trace: _, ...rest } = command
+  return carried === undefined ? rest : { ...rest, trace: carried }
+}
+
+export function droppingBaggage(command: Command): Command {
+  const { trace } = command
+  return trace?.includes('\n') === true ? withTrace(command, withoutBaggage(trace)) : command
 }

@@ -37,12 +37,12 @@ import {
   splitTrace,
   TRACESTATE_CHARS_MAX,
   withoutBaggage,
+  withTrace,
 } from '../../actors/model/trace-context.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
-import { withTrace } from '../engine/step/carried-trace.js'
 
 /** A span that has begun, and the context for whatever it causes. */
 export interface Traced {

@@ -24,6 +24,7 @@ import { areLong, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { isResumption } from '../../../actors/model/resumption.js'
 import { isRevision } from '../../../actors/model/revision.js'
+import { droppingBaggage } from '../../../actors/model/trace-context.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { BatchObserver } from '../ports/observer.js'
@@ -33,9 +34,9 @@ import type { Application, Applied, OlderIds, StepDeps } from '../step/applicati
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
 import type { Bindings } from '../step/bindings.js'
-import { droppingBaggage } from '../step/carried-trace.js'
 import { callerVersionFor, implicitStartFor, NotStarted } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
+import { holdInstead } from '../step/held-commands.js'
 import { indexedIdsOf, olderIdsIn, repetition } from '../step/recent-commands.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
 import { auditRecordOf, isSameRetry, withoutCaller } from './audit-records.js'
@@ -51,10 +52,9 @@ import { deadLetterFailure, type FailureReport, failuresIn } from './failure-rep
 import { type HeldForCode, type Target, withoutDeployFields } from './held-for-code.js'
 import {
   applyOrHold,
-  holdIfFailed,
-  holdIfQuarantined,
   isInRecord,
   isKept,
+  mayBeHeld,
   outcomeOf,
   refusal,
   refusedBy,
@@ -110,7 +110,6 @@ export class Batch {
   readonly #letters: DeadLetterChanges
   readonly #audit: AuditRecord[] = []
   readonly #snapshots = new Set<Address>()
-  readonly #stepAccess = { before: (of: Address) => this.#before(of), deps: () => this.#stepDeps() }
   #deps: BatchDeps
   /** Whether the pending commands must be committed although nothing was stepped. */
   changesPending = false
@@ -224,15 +223,17 @@ export class Batch {
     const command = this.#announce(withoutCondition(given))
     const { application, implicitStart } = this.#step(command, version)
     if (implicitStart !== undefined) this.#takeStart(implicitStart)
-    const expectsReply = delivery !== undefined && delivery.wantsNoReply !== true
-    // A held command keeps its condition, which is checked again at the release.
-    const taken = holdIfQuarantined(
-      holdIfFailed(application, command, delivery, this.#stepAccess),
-      given.onlyIf ? given : command,
-      expectsReply,
-      this.#stepAccess,
-    )
-    this.#take(taken, command, delivery, implicitStart !== undefined)
+    // A command that is held in quarantine keeps its condition, which is checked again at the release.
+    const toHold = application.kind === 'refused' && given.onlyIf ? given : command
+    this.#take(this.#orHeld(application, toHold, delivery), command, delivery, implicitStart !== undefined)
+  }
+
+  /** The entry that holds the command in its actor's record, if that is quarantined or has failed. */
+  #orHeld(application: Application, command: Command, delivery: Delivery | undefined): Application {
+    const before = mayBeHeld(application) ? this.#before(command.target) : undefined
+    if (before === undefined || (before.record.status !== 'error' && application.kind !== 'refused'))
+      return application
+    return holdInstead(application, before, command, delivery, this.#stepDeps())
   }
 
   #unmetCondition(command: Command): PerdureError | undefined {
@@ -364,7 +365,7 @@ export class Batch {
     }
     const command = this.#announce(redrivenCommand(letter))
     const { application: stepped, implicitStart } = this.#stepAgain(command)
-    const application = holdIfFailed(stepped, command, undefined, this.#stepAccess)
+    const application = stepped.kind === 'refused' ? stepped : this.#orHeld(stepped, command, undefined)
     if (application.kind === 'refused') {
       this.#deps.observer?.stepped(command, application)
       return reply({ ok: false, error: application.error })
@@ -396,7 +397,9 @@ export class Batch {
   #announce(given: Command): Command {
     const { observer, format } = this.#deps
     const command =
-      observer?.isTracing === true && format >= FORMAT_OF.baggage ? given : droppingBaggage(given)
+      given.trace === undefined || (observer?.isTracing === true && format >= FORMAT_OF.baggage)
+        ? given
+        : droppingBaggage(given)
     return observer === undefined ? command : observer.stepping(command, this.#before(command.target))
   }
 

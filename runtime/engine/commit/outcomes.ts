@@ -17,14 +17,13 @@ import type { Address } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, Operation, ResultCommand } from '../../../actors/model/command.js'
 import { implicitStartIdOf } from '../../../actors/model/command-id.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
+import { carried } from '../../../actors/model/trace-context.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import { type ActorInstance, NO_STATE, snapshotOf, withState } from '../step/actor-instance.js'
 import type { Application, Applied, OlderIds, StepDeps } from '../step/application.js'
-import { applyCommand, holdCommand } from '../step/apply-command.js'
-import { carried } from '../step/carried-trace.js'
-import { shouldHold } from '../step/held-commands.js'
+import { applyCommand } from '../step/apply-command.js'
+import { hold } from '../step/held-commands.js'
 import { findId } from '../step/recent-commands.js'
-import { isIgnored, noRoom, whenFailed } from '../step/undelivered.js'
 
 /** A refusal, not a failed step: the actor's definition or record is unavailable. */
 export function refusedBy(error: unknown, address: Address): Extract<Application, { kind: 'refused' }> {
@@ -158,58 +157,12 @@ export function refusal(token: InvocationToken, command: Command, error: ErrorVa
 
 type Refused = Extract<Application, { kind: 'refused' }>
 
-interface StepAccess {
-  before(of: Address): ActorInstance | undefined
-  deps(): StepDeps
-}
-
-/**
- * Replaces a quarantine refusal with an entry that holds the command in the actor's record, and returns other results
- * unchanged. A sender that waits gets the refusal. If the record is full, the command becomes a dead letter.
- *
- * @param expectsReply whether the sender waits for the result.
- */
-export function holdIfQuarantined(
-  application: Application,
-  command: Command,
-  expectsReply: boolean,
-  access: StepAccess,
-): Application {
-  if (application.kind !== 'refused' || !(application.error instanceof QuarantinedError)) return application
-  const before = access.before(command.target)
-  const deps = access.deps()
-  if (before === undefined || !shouldHold(before, command, expectsReply, deps.limits)) return application
-  try {
-    return holdCommand(before, command, deps)
-  } catch {
-    // The record would be too large.
-    return application
-  }
-}
-
-/**
- * Replaces the step of a command that a failed actor has ignored with an entry that holds the command, unless its sender is
- * told that it was not handled. Returns other results unchanged.
- */
-export function holdIfFailed(
-  application: Application,
-  command: Command,
-  delivery: Delivery | undefined,
-  access: StepAccess,
-): Application {
-  const before = isIgnored(application) ? access.before(command.target) : undefined
-  if (before?.record.status !== 'error') return application
-  const deps = access.deps()
-  const isOnlyStored =
-    delivery === undefined || delivery.wantsNoReply === true || delivery.holdIfFailed === true
-  const decided = whenFailed(before, command, isOnlyStored, deps)
-  if (decided !== 'hold') return decided ?? application
-  try {
-    return holdCommand(before, command, deps)
-  } catch {
-    // The record would be too large.
-    return noRoom(before.record)
-  }
+/** Whether the command has had no effect, as at a failed actor, or was refused because of a quarantine. */
+export function mayBeHeld(application: Application): boolean {
+  if (application.kind === 'applied') return application.entry.outcome === 'unhandled'
+  return application.kind === 'refused'
+    ? application.error instanceof QuarantinedError
+    : application.kind === 'dropped'
 }
 
 /**
@@ -223,11 +176,7 @@ export function isKept(command: Command, { isKept, error }: Refused): boolean {
 
 /** Makes an entry for a command of the engine, also while its actor is quarantined. @throws Error if it makes none */
 export function applyOrHold(before: ActorInstance, command: Command, deps: StepDeps): Applied {
-  const application = (before.record.quarantine === undefined ? applyCommand : holdCommand)(
-    before,
-    command,
-    deps,
-  )
+  const application = (before.record.quarantine === undefined ? applyCommand : hold)(before, command, deps)
   if (application.kind === 'applied') return application
   throw new Error(
     `internal error: ${command.target} did not take a command of the engine: ${application.kind}`,

@@ -31,20 +31,19 @@ import { isReservedType, runDeterministically } from '../../../machines/index.js
 import { type ActorInstance, copiedSnapshot } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, sendResult } from './apply-effects.js'
-import { affects, applyOperation, isExternalCancel } from './apply-operation.js'
+import { affects, applyOperation, duringQuarantine, isExternalCancel } from './apply-operation.js'
 import { applyResult, awaits } from './apply-result.js'
 import { resumed } from './apply-resume.js'
 import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
 import { childCreation, mayReopen, rootCreation } from './create-actor.js'
-import { type Creation, DELAYED, Draft, type Writable } from './draft.js'
+import { type Creation, DELAYED, Draft, timeOf, type Writable } from './draft.js'
 import { coversState, digestOf } from './entry-digest.js'
 import { failed } from './failed-step.js'
-import { duringQuarantine, hold, isForSuccessor } from './held-commands.js'
+import { hold, isForSuccessor, releaseUndelivered } from './held-commands.js'
 import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withoutId, withSentHash } from './recent-commands.js'
 import { isOwnTimer } from './timer-command.js'
-import { undeliveredAtStart } from './undelivered.js'
 import { reportUnreceived } from './unreceived-events.js'
 import { restartUpgrader } from './upgrade-at-restart.js'
 
@@ -58,10 +57,10 @@ export function applyCommand(
   if (isResumption(command)) return applyResumption(before, command, deps)
   if (isRevision(command)) return applyRevision(before, command, deps)
   if (before !== undefined && deps.format >= FORMAT_OF.successors && isForSuccessor(before.record, command))
-    return holdCommand(before, command, deps)
+    return hold(before, command, deps)
   const of = subject(before, command, deps)
   if ('kind' in of) return of
-  const at = stamp(of, command, deps)
+  const at = timeOf(of, command, deps)
   const { position, limits, format, patches, policies, capacity } = deps
   const draft = new Draft(of, {
     position,
@@ -91,9 +90,7 @@ export function applyCommand(
   if (refusal !== undefined) return { kind: 'refused', error: refusal }
   try {
     perform(draft, parsed)
-    if (before !== undefined && draft.isStartEntry)
-      draft.releaseUndelivered(undeliveredAtStart(before.record))
-    complete(draft, deps)
+    complete(before, draft, deps)
   } catch (error) {
     return failed(of, command, at, deps, toTracedError(error))
   }
@@ -143,7 +140,8 @@ function stimulusOf(command: MessageCommand): EventStimulus {
 }
 
 /** Computes the attributes and checks the limits. @throws what fails the step */
-function complete(draft: Draft, deps: StepDeps): void {
+function complete(before: ActorInstance | undefined, draft: Draft, deps: StepDeps): void {
+  if (before?.record.undelivered !== undefined) releaseUndelivered(draft, before.record.undelivered)
   draft.describe(deps.isReplay === true)
   draft.assertFits()
   if (draft.sends.length > deps.sendsMax)
@@ -169,7 +167,7 @@ function applyRevision(
     const revised = revise(before, command, deps)
     if (revised === undefined) return { kind: 'existing' }
     revised.draft.mayUse(FORMAT_OF.revisions)
-    complete(revised.draft, deps)
+    complete(before, revised.draft, deps)
     return applied(before, revised.draft, revised.recorded, true)
   } catch (error) {
     return { kind: 'refused', error: refusalOf(command, error) }
@@ -183,9 +181,9 @@ function applyResumption(
 ): Application {
   if (before === undefined) return { kind: 'refused', error: new NotStartedError(command.target) }
   try {
-    const step = { ...deps, at: stamp(before, command, deps), trace: command.trace, perform }
+    const step = { ...deps, at: timeOf(before, command, deps), trace: command.trace, perform }
     const draft = resumed(before, command.order, step)
-    complete(draft, deps)
+    complete(before, draft, deps)
     return applied(before, draft, command, true)
   } catch (error) {
     return { kind: 'refused', error: refusalOf(command, error) }
@@ -202,29 +200,10 @@ export function failCommand(
   const repeated = before === undefined ? undefined : repetition(before, command, deps.olderId)
   if (repeated !== undefined) return repeated
   const of = subject(before, command, deps)
-  if (!('kind' in of)) return failed(of, command, stamp(of, command, deps), deps, error)
+  if (!('kind' in of)) return failed(of, command, timeOf(of, command, deps), deps, error)
   if (before !== undefined || of.kind !== 'refused') return of
   const deadLetter = { position: deps.position, at: command.at ?? deps.now, command, error }
   return { kind: 'startFailed', error, deadLetter, sends: [] }
-}
-
-/** Holds a command until a quarantined actor is released, or a child has ended its clean-up. @throws TooLargeError */
-export function holdCommand(before: ActorInstance, command: Command, deps: StepDeps): Application {
-  return hold(before, command, stamp(before, command, deps), deps)
-}
-
-/**
- * The time of the step. Even if the clock was set back, an actor's time never decreases and a timer never fires
- * before its due time.
- */
-function stamp(of: ActorInstance | Creation, command: Command, deps: StepDeps): number {
-  const requestedAt = command.at ?? deps.now
-  if (!('record' in of)) return Math.max(of.atBefore, requestedAt)
-  const timer =
-    command.kind === 'timer' ? of.record.timers.find(one => one.number === command.timer) : undefined
-  // A timer whose step failed is parked with an infinite due time.
-  const dueAt = timer !== undefined && Number.isFinite(timer.dueAt) ? timer.dueAt : requestedAt
-  return Math.max(of.record.at, requestedAt, dueAt)
 }
 
 /**
@@ -257,7 +236,7 @@ export function replay(
   if (version !== undefined)
     bindings.assertCode({ address: entry.address, version, generation: entry.generation })
   // The held command is stored unchanged: adding a time to it would make the record differ.
-  if (entry.outcome === 'held' && before !== undefined) return holdCommand(before, entry.command, deps)
+  if (entry.outcome === 'held' && before !== undefined) return hold(before, entry.command, deps)
   const command = { ...entry.command, at: entry.at }
   const instance = before && withoutId(before, command)
   if (entry.outcome === 'failed' && instance !== undefined)

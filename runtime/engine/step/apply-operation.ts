@@ -1,6 +1,6 @@
 /** Applies an operation of an operator or of the engine to an actor. */
 
-import type { ErrorValue } from '../../../actors/errors/errors.js'
+import { type ErrorValue, QuarantinedError } from '../../../actors/errors/errors.js'
 import { childAddress } from '../../../actors/model/address.js'
 import type {
   Command,
@@ -12,14 +12,14 @@ import type {
 } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { invocationIn, itemsOf, partsOf, taskAt, withItem } from '../../../actors/model/large-record.js'
-import type { ActivityPolicy } from '../../../actors/model/logic.js'
+import { type ActivityPolicy, isCancellable } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
-import type { ActorInstance } from './actor-instance.js'
+import type { ActorInstance, Binding } from './actor-instance.js'
+import type { Application } from './application.js'
 import { applyEffects, release, reportTerminated, sendResult, startState } from './apply-effects.js'
 import { currentTask, isStopping } from './apply-result.js'
 import { type Draft, replaceTask } from './draft.js'
 import { applyClaim, applyExternalAttempt, isClaimable } from './external-attempts.js'
-import { successorToken } from './held-commands.js'
 import { addWatcher, startLinked } from './linked-actors.js'
 import { afterLosses, isSuspect, lostTask, markInTrial, OUTCOME_UNKNOWN } from './lost-attempts.js'
 import { taskSource } from './policies.js'
@@ -303,4 +303,48 @@ function attemptsExhausted(task: Task): ErrorValue {
       code: 'AttemptsExhausted',
     }
   )
+}
+
+/** Operations that are applied during quarantine: they end the actor, or only update its record. */
+const APPLIED_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
+  'release',
+  'terminate',
+  'stop',
+  'watch',
+  'recover',
+  'away',
+  'gone',
+  'handOff',
+  'beat',
+  'unclaim',
+])
+/** Operations that are dropped, since they are issued again after the release. */
+const DROPPED_OPERATIONS: ReadonlySet<Operation['type']> = new Set(['attempt', 'claim', 'quarantine'])
+
+/** The result of a command to a quarantined actor; undefined when the command is applied as usual. */
+export function duringQuarantine(
+  { record, binding }: ActorInstance,
+  command: Command,
+): Application | undefined {
+  if (record.quarantine === undefined) return undefined
+  if (command.kind === 'timer') return { kind: 'dropped' }
+  if (command.kind === 'operator') {
+    if (APPLIED_OPERATIONS.has(command.order.type) && !runsCleanUp(command.order, binding)) return undefined
+    if (DROPPED_OPERATIONS.has(command.order.type)) return { kind: 'dropped' }
+  }
+  return { kind: 'refused', error: new QuarantinedError(record.address, record.quarantine.reason) }
+}
+
+function runsCleanUp(order: Operation, binding: Binding): boolean {
+  return order.type === 'stop' && order.cleansUp === true && isCancellable(binding)
+}
+
+/** The invocation of the child that waits to be started. */
+function successorToken({
+  successor,
+}: {
+  readonly successor?: readonly Command[] | undefined
+}): InvocationToken | undefined {
+  const spawn = successor?.[0]
+  return spawn?.kind === 'operator' && spawn.order.type === 'spawn' ? spawn.order.token : undefined
 }

@@ -16,7 +16,6 @@ import type { StepDeps } from './application.js'
 import { applyEffects, resumeChild } from './apply-effects.js'
 import { Draft } from './draft.js'
 import { beginAgain, restoredTimer } from './restored-work.js'
-import { undeliveredAtReset } from './undelivered.js'
 
 interface ResumeStep extends StepDeps {
   readonly at: number
@@ -67,7 +66,6 @@ function resume(ended: ActorRecord, encoded: Uint8Array, step: ResumeStep): Draf
   else if (status !== 'active') applyEffects(draft, [])
   else continueWork(draft, point, step)
   draft.handled = true
-  draft.releaseUndelivered(undeliveredAtReset(ended))
   return draft
 }
 

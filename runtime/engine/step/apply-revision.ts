@@ -24,7 +24,6 @@ import { applyEffects, stop } from './apply-effects.js'
 import { upgrade } from './apply-upgrade.js'
 import { Draft } from './draft.js'
 import { beginAgain, restoredTimer } from './restored-work.js'
-import { undeliveredAtReset } from './undelivered.js'
 
 type DraftStep = ConstructorParameters<typeof Draft>[1]
 
@@ -72,7 +71,6 @@ export function revise(
   // The owner has looked for a cancellation in the history, but one may have been applied since.
   if (deps.isReplay !== true && isCleaningUp(before) && !binding.logic.isCancelled?.(draft.state))
     throw cancellationInProgress(record, order.toSeq)
-  draft.releaseUndelivered(undeliveredAtReset(record))
   return { draft, recorded: command }
 }
 

@@ -14,7 +14,7 @@ import type {
 import { taskAt } from '../../../actors/model/large-record.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
-import { carried } from './carried-trace.js'
+import { carried } from '../../../actors/model/trace-context.js'
 import { keyNumberOf } from './key-hashes.js'
 
 export interface Suspect {

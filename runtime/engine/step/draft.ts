@@ -350,13 +350,6 @@ export class Draft implements FormatGate {
     return this.#take(this.binding.logic.items!.resumeFailed(this.state, this.context))
   }
 
-  /** Steps these commands next, in place of those that were held since the actor failed. They stay if it still has failed. */
-  releaseUndelivered(commands: readonly Command[]): void {
-    if (this.status === 'error' && this.undelivered !== undefined) return
-    this.undelivered = undefined
-    if (commands.length > 0) this.released = [...commands, ...this.released]
-  }
-
   #take({
     state,
     effects,
@@ -559,6 +552,24 @@ export class Draft implements FormatGate {
     const fields = { address, incarnation, version, seq, position, at, status, timers, epoch, timer, recent }
     return largeRecord(fields, parts)
   }
+}
+
+/**
+ * The time of the step. Even if the clock was set back, an actor's time never decreases and a timer never fires
+ * before its due time.
+ */
+export function timeOf(
+  of: ActorInstance | Creation,
+  command: Command,
+  deps: { readonly now: number },
+): number {
+  const requestedAt = command.at ?? deps.now
+  if (!('record' in of)) return Math.max(of.atBefore, requestedAt)
+  const timer =
+    command.kind === 'timer' ? of.record.timers.find(one => one.number === command.timer) : undefined
+  // A timer whose step failed is parked with an infinite due time.
+  const dueAt = timer !== undefined && Number.isFinite(timer.dueAt) ? timer.dueAt : requestedAt
+  return Math.max(of.record.at, requestedAt, dueAt)
 }
 
 /** The beginning of the id of a timer for an event that was sent with a delay. */

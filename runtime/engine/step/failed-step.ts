@@ -4,12 +4,12 @@ import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors
 import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import type { DeadLetter } from '../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
+import { carried } from '../../../actors/model/trace-context.js'
 import { isWorkflowMistake } from '../../../machines/index.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
 import { sendResult } from './apply-effects.js'
 import { parkResult } from './apply-result.js'
-import { carried } from './carried-trace.js'
 import { type Creation, Draft } from './draft.js'
 import { remember } from './recent-commands.js'
 

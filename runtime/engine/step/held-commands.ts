@@ -1,81 +1,37 @@
 /**
- * Commands that an actor holds in its record instead of applying them.
+ * Commands that an actor holds in its record until it can take them. They move and are restored with the actor, and need no action by
+ * their senders. All are stored by `hold`, and stepped before any other command when a step releases them (`Applied.released`).
  *
- * Quarantine: a sender that waits for a reply gets an error at once. Commands without a waiting sender (stream
- * commands, commands from actors, results of its own work) are held, in order. So they move and are restored with the
- * actor, and need no action by the sender. Timers and attempts are already in the record.
- *
- * Successors: a parent may start a child at the address of one that is still running its clean-up. The new child starts
- * when the old one has ended. Until then the old record holds the `spawn` operation and the messages for the new child.
- *
- * Failed actors: see undelivered.ts.
+ * - `quarantine`: a sender that waits for a reply gets an error at once. Commands without a waiting sender (stream commands, commands
+ *   from actors, results of its own work) are held until the release. Timers and attempts are already in the record.
+ * - `successor`: a parent may start a child at the address of one that is still running its clean-up. Until that has ended, its record
+ *   holds the `spawn` operation and the messages for the new child.
+ * - `undelivered`: an operator may retry or reset a failed actor, so it holds the commands whose senders learn only that they are
+ *   stored. A sender that learns that its event was not handled may send it again under the same id.
  *
  * Invariants: holding a command runs none of the actor's logic; replaying the entries, including those with the outcome
  * `held`, gives the record.
  */
 
-import { QuarantinedError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
+import { endRequestIn } from '../../../actors/contract/command-verbs.js'
+import { IdConflictError, PerdureError } from '../../../actors/errors/errors.js'
+import { ERASED } from '../../../actors/model/audit.js'
+import type { Command } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { isCancellable } from '../../../actors/model/logic.js'
 import { type ActorRecord, isInstance } from '../../../actors/model/record.js'
-import type { ActorInstance, Binding } from './actor-instance.js'
-import type { Application, StepDeps } from './application.js'
+import type { Delivery } from '../../../actors/ports/inbox.js'
+import type { ActorInstance } from './actor-instance.js'
+import type { Application, Applied, StepDeps } from './application.js'
 import { parkResult } from './apply-result.js'
-import { Draft } from './draft.js'
+import { Draft, timeOf } from './draft.js'
+import { commandHash } from './recent-commands.js'
 
-/** Operations that are applied during quarantine: they end the actor, or only update its record. */
-const APPLIED_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
-  'release',
-  'terminate',
-  'stop',
-  'watch',
-  'recover',
-  'away',
-  'gone',
-  'handOff',
-  'beat',
-  'unclaim',
-])
-/** Operations that are dropped, since they are issued again after the release. */
-const DROPPED_OPERATIONS: ReadonlySet<Operation['type']> = new Set(['attempt', 'claim', 'quarantine'])
+/** Undefined for a command that the engine or an actor has sent. */
+type Sender = Pick<Delivery, 'wantsNoReply' | 'holdIfFailed'> | undefined
 
-/** The result of a command to a quarantined actor; undefined when the command is applied as usual. */
-export function duringQuarantine(
-  { record, binding }: ActorInstance,
-  command: Command,
-): Application | undefined {
-  if (record.quarantine === undefined) return undefined
-  if (command.kind === 'timer') return { kind: 'dropped' }
-  if (command.kind === 'operator') {
-    if (APPLIED_OPERATIONS.has(command.order.type) && !runsCleanUp(command.order, binding)) return undefined
-    if (DROPPED_OPERATIONS.has(command.order.type)) return { kind: 'dropped' }
-  }
-  return { kind: 'refused', error: new QuarantinedError(record.address, record.quarantine.reason) }
-}
-
-function runsCleanUp(order: Operation, binding: Binding): boolean {
-  return order.type === 'stop' && order.cleansUp === true && isCancellable(binding)
-}
-
-/** Whether to hold a refused command. @param expectsReply whether a sender waits for the reply. */
-export function shouldHold(
-  { record }: ActorInstance,
-  command: Command,
-  expectsReply: boolean,
-  limits: Limits,
-): boolean {
-  const { quarantine } = record
-  if (quarantine === undefined) return false
-  // Always held: results are sent only once, and their number is limited by the actor's invocations.
-  if (command.kind === 'result') return true
-  if (expectsReply || (command.kind === 'message' && command.ask !== undefined)) return false
-  return quarantine.held.length < limits.heldCommandsMax
-}
-
-/** Adds the command to the actor's record, for its release, its successor or its retry. @throws TooLargeError when the record would exceed its limit. */
-export function hold(before: ActorInstance, command: Command, at: number, deps: StepDeps): Application {
+/** Adds the command to the actor's record. @throws TooLargeError when the record would exceed its limit. */
+export function hold(before: ActorInstance, command: Command, deps: StepDeps): Applied {
+  const at = timeOf(before, command, deps)
   const draft = new Draft(before, { ...deps, at, trace: command.trace })
   const { attempts: _, ...kept } = command
   const { quarantine, successor = [], undelivered = [] } = before.record
@@ -101,6 +57,70 @@ export function hold(before: ActorInstance, command: Command, at: number, deps: 
   }
 }
 
+/**
+ * For a command that was refused because of a quarantine, or that has had no effect: the entry that holds it, if the actor does that.
+ * @param application what applies otherwise
+ */
+export function holdInstead(
+  application: Application,
+  before: ActorInstance,
+  command: Command,
+  sender: Sender,
+  deps: StepDeps,
+): Application {
+  const { record } = before
+  const waits = sender !== undefined && sender.wantsNoReply !== true
+  const isAsk = command.kind === 'message' && command.ask !== undefined
+  if (application.kind === 'refused') {
+    const isHeld = record.quarantine !== undefined && (command.kind === 'result' || !(waits || isAsk))
+    return (isHeld ? holdIfRoom(before, command, deps) : undefined) ?? application
+  }
+  if (record.status !== 'error' || deps.format < FORMAT_OF.undeliveredCommands) return application
+  const isEvent = command.kind === 'message' && !isAsk
+  if (!isEvent && !isEndRequest(command)) return application
+  const repeated = repetitionOfHeld(record, command)
+  if (repeated !== undefined) return repeated
+  if (isEvent && ((waits && sender.holdIfFailed !== true) || command.isCall === true)) return application
+  return holdIfRoom(before, command, deps) ?? noRoom(record)
+}
+
+function holdIfRoom(before: ActorInstance, command: Command, deps: StepDeps): Applied | undefined {
+  const { quarantine, undelivered = [] } = before.record
+  // Results are sent only once, and their number is limited by the actor's invocations.
+  if (command.kind !== 'result' && (quarantine?.held ?? undelivered).length >= deps.limits.heldCommandsMax)
+    return undefined
+  try {
+    return hold(before, command, deps)
+  } catch {
+    // The record would be too large.
+    return undefined
+  }
+}
+
+/** A cancellation or termination from outside. Its receipt never says whether the actor was active. */
+function isEndRequest(command: Command): boolean {
+  const request = endRequestIn(command)
+  return request !== undefined && command.sender === undefined && request.reason !== ERASED
+}
+
+function repetitionOfHeld(record: ActorRecord, command: Command): Application | undefined {
+  const { address, seq, position, at, undelivered } = record
+  const { commandId } = command
+  const same = undelivered?.find(one => one.commandId === commandId && one.sender === command.sender)
+  if (same === undefined) return undefined
+  const payload = commandHash(same)
+  return payload === commandHash(command)
+    ? { kind: 'repeated', recent: { commandId, payload, seq, position, at, handled: false, created: false } }
+    : { kind: 'refused', error: new IdConflictError(address, commandId) }
+}
+
+function noRoom({ address: actorId, undelivered = [] }: ActorRecord): Application {
+  const message =
+    `${actorId} has failed, and has no room for more than the ${undelivered.length} commands that it holds: ` +
+    'retry or reset it, then send this one again'
+  return { kind: 'refused', error: new PerdureError('NotHandled', message, { actorId }) }
+}
+
 /** Whether the command is for the child that follows this one at its address. */
 export function isForSuccessor(record: ActorRecord, command: Command): boolean {
   if (record.child === undefined || record.status !== 'active') return false
@@ -109,12 +129,22 @@ export function isForSuccessor(record: ActorRecord, command: Command): boolean {
   return record.successor !== undefined && instance !== undefined && !isInstance(record, instance)
 }
 
-/** The invocation of the child that waits to be started. */
-export function successorToken({
-  successor,
-}: {
-  readonly successor?: readonly Command[] | undefined
-}): InvocationToken | undefined {
-  const spawn = successor?.[0]
-  return spawn?.kind === 'operator' && spawn.order.type === 'spawn' ? spawn.order.token : undefined
+/**
+ * Releases what a failed actor has held, unless it still has failed after the step. An operator who resets it overrules a termination.
+ * Another actor that starts at its address gets only the events.
+ */
+export function releaseUndelivered(draft: Draft, held: readonly Command[]): void {
+  if (draft.status === 'error' && !draft.isStartEntry) return
+  const isReleased = (one: Command) => (draft.isStartEntry ? one.kind === 'message' : !isTermination(one))
+  draft.undelivered = undefined
+  draft.released = [...held.filter(isReleased), ...draft.released]
+}
+
+/** Whether it was terminated after it had failed. */
+export function holdsTermination({ undelivered = [] }: ActorRecord): boolean {
+  return undelivered.some(isTermination)
+}
+
+function isTermination(command: Command): boolean {
+  return endRequestIn(command)?.type === 'terminate'
 }

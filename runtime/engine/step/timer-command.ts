@@ -4,7 +4,7 @@
  */
 import type { TimerCommand } from '../../../actors/model/command.js'
 import type { ActorRecord, Timer } from '../../../actors/model/record.js'
-import { carried } from './carried-trace.js'
+import { carried } from '../../../actors/model/trace-context.js'
 
 export function timerCommand(record: ActorRecord, { number, trace }: Timer): TimerCommand {
   const { address } = record
