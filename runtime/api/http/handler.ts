@@ -24,6 +24,7 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import { defined } from '../../../actors/util/defined.js'
 import { parseEventId } from '../../client/handle/resumed-events.js'
 import { isErased } from '../../client/handle/service.js'
+import { BATCH_TYPE, useStoredNames } from '../../features/batches/batch-workflow.js'
 import { GROUP_TYPE } from '../../features/consumer-groups/group-actor.js'
 import { redactingApi } from '../common/redaction.js'
 import { type AccessOptions, Guard } from './access.js'
@@ -184,6 +185,7 @@ async function authorizedInput(
   try {
     const body = await (http.body === undefined ? unexpectedBodyOf : bodyOf)(request, limits)
     const input = readInput(name, { ...parts, headers, body })
+    if (parts.params.type === BATCH_TYPE) useStoredNames(input)
     const known = guard && (await guard.verb(request, name, input))
     const isOperation = role === 'operate' || (role === 'act' && parts.params.type?.startsWith('perdure:'))
     const remote = known === undefined ? isOperation && { via } : { name: known, via }

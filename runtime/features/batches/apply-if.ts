@@ -7,7 +7,7 @@ import { ConditionNotMetError } from '../../engine/commit/conditions.js'
 import type { Retries } from '../../shard/retry/retries.js'
 import type { OwnerRevisions } from '../../shard/revisions.js'
 import type { ShardService } from '../../shard/shard-service.js'
-import { retriedMember } from './retry-problem.js'
+import { retriedMember, retryCommand } from './retry-problem.js'
 
 export async function appliedIf(
   recipient: () => Recipient,
@@ -31,24 +31,16 @@ export async function appliedIf(
 async function isHandled(
   to: Recipient,
   revisions: OwnerRevisions,
-  { address, id, order, version, onlyIf, caller }: Input<'applyIf'>,
+  { address, id, order: operation, version, onlyIf, caller }: Input<'applyIf'>,
 ): Promise<boolean> {
   const { service } = to
-  if ('send' in order) {
-    const message = await messageCommand(to, order.send, { id, caller })
+  if ('send' in operation) {
+    const message = await messageCommand(to, operation.send, { id, caller })
     return (await service.submit({ ...message, onlyIf })).handled
   }
-  if ('upgrade' in order) await revisions.upgrade({ address, id, version, caller }, onlyIf)
-  else if ('terminate' in order)
-    await service.submit({ ...endCommand('terminate', to, order.terminate, { id, caller }), onlyIf })
-  else
-    await service.submit({
-      kind: 'operator',
-      commandId: id,
-      target: address,
-      order: { type: 'retry' },
-      onlyIf,
-      ...(caller && { caller }),
-    })
+  if ('upgrade' in operation) await revisions.upgrade({ address, id, version, caller }, onlyIf)
+  else if ('terminate' in operation)
+    await service.submit({ ...endCommand('terminate', to, operation.terminate, { id, caller }), onlyIf })
+  else await service.submit({ ...retryCommand(address, id, caller), onlyIf })
   return true
 }

@@ -18,6 +18,7 @@ import {
   isOneOf,
   isString,
 } from '../../../actors/options/field-checks.js'
+import { required } from '../../../actors/util/invariant.js'
 import { workflow } from '../../../machines/define/workflow.js'
 import { activity } from '../../../machines/invoke/activity.js'
 
@@ -44,20 +45,37 @@ const hasBatchFields = hasFields({
     { type: isString },
     { ...filterFields, quarantined: isOneOf(true, false), problem: isProblem },
   ),
-  order: order => {
-    const given = Object.values(order ?? {})
+  operation: operation => {
+    const given = Object.values(operation ?? {})
     const isSingle = given.length === 1 && given[0] !== undefined
     return isSingle
-      ? hasFields({}, operations)(order)
+      ? hasFields({}, operations)(operation)
       : `must have one of ${Object.keys(operations).join(', ')}`
   },
 })
 
-const isBatch: Check = input => hasBatchFields(input) ?? problemMisuse(input as BatchInput)
+const isBatch: Check = input =>
+  'operation' in Object(input)
+    ? "give either 'operation' or its stored name 'order'; over NATS only 'order'"
+    : (hasBatchFields(renamed(input, 'order', 'operation')) ?? problemMisuse(input as BatchInput))
 
-function problemMisuse({ query: { type: _, problem, ...others }, order }: BatchInput): string | undefined {
+/** Gives `operation` its stored name in a request over HTTP that starts a batch. */
+export function useStoredNames(request: Record<string, unknown>): void {
+  for (const start of [request, Object(request.start)])
+    if (start.input !== undefined) start.input = renamed(start.input, 'operation', 'order')
+}
+
+/** The field keeps its place, since a repeated command is recognized by its bytes. */
+function renamed(input: unknown, from: string, to: string): unknown {
+  const fields = Object(input)
+  if (!(from in fields) || to in fields) return input
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name === from ? to : name, value]))
+}
+
+function problemMisuse(input: BatchInput): string | undefined {
+  const { type: _, problem, ...others } = input.query
   if (problem === undefined) return undefined
-  if (!('retry' in order)) return "query: 'problem' is only for the operation 'retry'"
+  if (!('retry' in input.order)) return "query: 'problem' is only for the operation 'retry'"
   const other = Object.entries(others).find(([, value]) => value !== undefined)
   return other && `query: 'problem' cannot be combined with '${other[0]}'`
 }
@@ -79,11 +97,11 @@ export function batchActor(access: () => BatchAccess) {
         { retry: { attempts: ATTEMPTS }, attemptMs: 600_000 },
       ),
     },
-    *run(steps, { query, order, position }: BatchInput) {
+    *run(steps, { query, order: operation, position }: BatchInput) {
       const { context, key } = steps
       const now = position?.now ?? Date.now()
       let after = position?.after
-      const matching = queryOf({ query, order })
+      const matching = queryOf({ query, order: operation })
       Object.assign(context, position?.counts)
       for (let page = 0; page < PAGES_MAX; page++) {
         const reply = yield* steps.find({ query: matching, now, limit: PAGE_ACTORS, ...(after && { after }) })
@@ -95,7 +113,7 @@ export function batchActor(access: () => BatchAccess) {
         const { applied, skipped, failed, failure } = yield* steps.apply({
           batch: key,
           actors: found,
-          order,
+          order: operation,
           ...(isChecked && { onlyIf: { query: matching, now } }),
         })
         context.applied += applied
@@ -106,8 +124,12 @@ export function batchActor(access: () => BatchAccess) {
       }
       return yield* steps.continueAsNew({
         query,
-        order,
-        position: { now, after: after!, counts: { ...context } },
+        order: operation,
+        position: {
+          now,
+          after: required(after, 'a batch has found actors before it continues'),
+          counts: { ...context },
+        },
       })
     },
   })
@@ -116,8 +138,8 @@ export function batchActor(access: () => BatchAccess) {
 export type BatchActor = ReturnType<typeof batchActor>
 
 /** The query with the defaults of its operation. */
-export function queryOf({ query, order }: BatchInput): BatchQuery {
-  return 'retry' in order ? { retrying: true, ...query } : query
+export function queryOf({ query, order: operation }: BatchInput): BatchQuery {
+  return 'retry' in operation ? { retrying: true, ...query } : query
 }
 
 function countsOf({ matched, applied, skipped, failed }: StoredCounts): BatchCounts {
@@ -166,6 +188,7 @@ export type StoredCounts = Omit<BatchContext, 'skipped'> & { skipped?: number }
 
 export interface BatchInput {
   readonly query: BatchQuery
+  /** The operation, under the name with which it is stored and sent. */
   readonly order: BatchOperation
   /** Where to resume after `continueAsNew`. */
   readonly position?: {
@@ -193,6 +216,7 @@ export interface ApplyRequest {
   /** Key of the batch. */
   readonly batch: string
   readonly actors: readonly Address[]
+  /** The operation. */
   readonly order: BatchOperation
   /** What each actor must still match in the step that applies the operation. */
   readonly onlyIf?: Pick<FindRequest, 'query' | 'now'>

@@ -46,7 +46,7 @@ export async function batchOf(
   id: string,
   of: Definition,
   query: Omit<BatchQuery, 'type'>,
-  order: BatchOperation,
+  operation: BatchOperation,
 ): Promise<BatchHandle> {
   const address = addressOf(BATCH_TYPE, id)
   const handle: ActorHandle<BatchActor['machine'], BatchActor['selectors']> = new LocalActorHandle(
@@ -65,14 +65,14 @@ export async function batchOf(
   // Before undefined fields are dropped: `{ customer: undefined }` must not match every actor.
   await admitInput(
     address,
-    { query: query && { ...query, type: of.type }, order },
+    { query: query && { ...query, type: of.type }, order: operation },
     batchBehavior(),
     service.limits,
   )
   const given = withMs(defined(query))
   const input = {
     query: { ...given, type: of.type },
-    order: await admitOperation(address, of, order, service),
+    order: await admitOperation(address, of, operation, service),
   }
   await handle.start(input, { id: BATCH_START_ID })
   return handle
@@ -109,12 +109,12 @@ function withAllCounts(committed: CommittedState): DurableSnapshot<BatchActor['m
 async function admitOperation(
   batch: Address,
   { [behavior]: of }: Definition,
-  order: BatchOperation,
+  operation: BatchOperation,
   { limits }: ActorService,
 ): Promise<BatchOperation> {
-  if ('send' in order) return { send: await admitEvent(batch, order.send, of, limits) }
-  if ('terminate' in order) return { terminate: admitReason(batch, order.terminate, limits) }
-  if ('retry' in order || of.migration.isDefined || of.migration.workflow !== undefined) return order
+  if ('send' in operation) return { send: await admitEvent(batch, operation.send, of, limits) }
+  if ('terminate' in operation) return { terminate: admitReason(batch, operation.terminate, limits) }
+  if ('retry' in operation || of.migration.isDefined || of.migration.workflow !== undefined) return operation
   throw new InvalidEventError(
     batch,
     `a 'migrate' function in the definition of ${of.type}@${of.version}`,
@@ -145,35 +145,36 @@ export function batchAccess({
     async find({ query, now, after, limit }) {
       // Throws for an unknown type, which would otherwise look like a successful empty batch.
       bindings.current(query.type)
-      if (query.problem !== undefined) return { actors: await addressesIn(query, api, after, limit) }
+      if (query.problem !== undefined)
+        return { actors: await addressesIn(query.problem, query.type, api, after, limit) }
       const found = await service.list({ ...filterOf(query, now), after, limit })
       const actors = found.map(({ address }) => address)
       return format() >= FORMAT_OF.conditions ? { actors } : actors
     },
-    async apply({ batch, actors, order, onlyIf }, { isRepeat, isLast, signal }) {
+    async apply({ batch, actors, order: operation, onlyIf }, { isRepeat, isLast, signal }) {
       // Stable across attempts, so that the operation is applied once.
       const id = `${BATCH_TYPE}/${batch}`
       const condition =
         onlyIf ?? (format() >= FORMAT_OF.conditions ? await startedWith(service, batch) : undefined)
       const filter = condition && filterOf(condition.query, condition.now)
-      const caller = filter && (await callerOfBatch(service, batch, order))
+      const caller = filter && (await callerOfBatch(service, batch, operation))
       const problem = condition?.query.problem
       const outcomes = await Promise.all(
         actors.map(async (address): Promise<Outcome> => {
           const behavior = bindings.current(idOf(address).type)
           try {
             const outcome = await (filter === undefined
-              ? appliedUnchecked({ address, behavior, service }, api, order, id)
+              ? appliedUnchecked({ address, behavior, service }, api, operation, id)
               : api.applyIf({
                   address,
                   id,
-                  order,
+                  order: operation,
                   onlyIf: filter,
                   version: behavior.version,
                   caller,
                   ...defined({ problem }),
                 }))
-            return countedAs(outcome, address, order, isRepeat)
+            return countedAs(outcome, address, operation, isRepeat)
           } catch (error) {
             if (signal.aborted || (!isLast && isTransient(error))) return { again: error }
             return { failure: toErrorValue(error).message }
@@ -193,26 +194,27 @@ function filterOf(query: BatchQuery, now: number): ListFilter {
 
 /** @throws InvalidEventError for a problem of another type, since the right to start a batch may be for one type only */
 async function addressesIn(
-  { type, problem }: BatchQuery,
+  problem: string,
+  type: string,
   api: OwnClient['api'],
   after: Address | undefined,
   limit: number,
 ): Promise<Address[]> {
-  const members = await api.problemMembers({ id: problem!, after, limit })
+  const members = await api.problemMembers({ id: problem, after, limit })
   const addresses = [...new Set(members.map(({ address }) => address))]
   const other = addresses.map(typeOf).find(found => found !== type)
   if (other === undefined) return addresses
-  throw new InvalidEventError(problem!, `a problem of the type '${type}'`, `one of '${other}'`)
+  throw new InvalidEventError(problem, `a problem of the type '${type}'`, `one of '${other}'`)
 }
 
 /** Operations are recorded under the name of whoever has started the batch; events only if that is known. */
 async function callerOfBatch(
   service: ActorService,
   batch: string,
-  order: BatchOperation,
+  operation: BatchOperation,
 ): Promise<Caller | undefined> {
   const name = (await firstEntry(service, batch))?.command.caller?.name
-  if (name === undefined && 'send' in order) return undefined
+  if (name === undefined && 'send' in operation) return undefined
   return { ...defined({ name }), via: 'batch', reason: `batch ${batch}` }
 }
 
@@ -238,30 +240,32 @@ async function firstEntry(service: ActorService, batch: string): Promise<Journal
 async function appliedUnchecked(
   to: Recipient,
   api: OwnClient['api'],
-  order: BatchOperation,
+  operation: BatchOperation,
   id: string,
 ): Promise<BatchOutcome> {
   const { address, behavior, service } = to
-  if ('send' in order) {
-    const { handled } = await service.submit(await messageCommand(to, order.send, { id }))
+  if ('send' in operation) {
+    const { handled } = await service.submit(await messageCommand(to, operation.send, { id }))
     return handled ? 'applied' : 'unhandled'
   }
-  if ('retry' in order) await api.retry({ address })
-  else if ('upgrade' in order) await service.revisions.upgrade({ address, version: behavior.version, id })
-  else await service.submit(endCommand('terminate', to, order.terminate, { id }))
+  if ('retry' in operation) await api.retry({ address })
+  else if ('upgrade' in operation) await service.revisions.upgrade({ address, version: behavior.version, id })
+  else await service.submit(endCommand('terminate', to, operation.terminate, { id }))
   return 'applied'
 }
 
 function countedAs(
   outcome: BatchOutcome,
   address: Address,
-  order: BatchOperation,
+  operation: BatchOperation,
   isRepeat: boolean,
 ): Outcome {
   if (outcome === 'applied' || outcome === 'skipped') return outcome
   // An earlier attempt may have ended the actor, and retention has removed it with its memory of the command.
-  if (outcome === 'missing') return isRepeat && !('upgrade' in order) ? 'applied' : 'skipped'
-  return { failure: `${address}: its state has no transition for ${'send' in order && order.send.type}` }
+  if (outcome === 'missing') return isRepeat && !('upgrade' in operation) ? 'applied' : 'skipped'
+  return {
+    failure: `${address}: its state has no transition for ${'send' in operation && operation.send.type}`,
+  }
 }
 
 /** Quarantine is not transient: it lasts until an operator releases the actor. */

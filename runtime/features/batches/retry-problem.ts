@@ -36,15 +36,13 @@ export async function retriedMember(
   if (kind === 'failed') return resumed(retry, members.length > 0, service, retries, recipient())
   if (members.length === 0) return 'missing'
   if (kind === 'deadLetter') await redrive(members, service, caller)
-  else
-    await service.submit({
-      kind: 'operator',
-      commandId: id,
-      target: address,
-      order: { type: 'retry' },
-      ...(caller && { caller }),
-    })
+  else await service.submit(retryCommand(address, id, caller))
   return 'applied'
+}
+
+/** Starts the next attempt of an actor's failed activities now. */
+export function retryCommand(target: Address, commandId: string, caller: Caller | undefined) {
+  return { kind: 'operator', commandId, target, order: { type: 'retry' }, ...(caller && { caller }) } as const
 }
 
 /** Read before anything is retried, since a command that fails again makes a new dead letter. */

@@ -108,6 +108,11 @@ test('authorize', async t => {
     assert.equal(await batch('b1', 'note', { send: { type: 'EDIT' } }), 201)
     assert.equal(await batch('b2', 'payment', { send: { type: 'END' } }), 403)
     assert.equal(await batch('b2', 'note', { terminate: 'all' }), 403)
+    const named = (input: object) =>
+      status('start', { address: 'perdure:batch/b3', input: { query: { type: 'note' }, ...input } })
+    assert.equal(await named({ operation: { terminate: 'all' } }), 403)
+    assert.equal(await named({ operation: { terminate: 'all' }, order: { send: { type: 'EDIT' } } }), 400)
+    assert.equal(await named({ operation: { send: { type: 'EDIT' } } }), 201)
     assert.equal(await batch('b2', 'perdure:schedule', { send: { type: 'TRIGGER' } }), 403)
     assert.equal(
       await send(

@@ -85,6 +85,27 @@ suite('a batch', () => {
     assert.match(await start('account'), /^201/)
   })
 
+  test('takes its operation over HTTP as `operation` or as `order`, and stores it as `order`', async () => {
+    await using runtime = await runtimeWith(3)
+    const request = async (path: string, input?: object) => {
+      const headers = { 'content-type': 'application/json', 'idempotency-key': 'batch' }
+      const post = input && { method: 'POST', headers, body: JSON.stringify({ input }) }
+      const response = await runtime.fetch(
+        new Request(`http://localhost/actors/perdure:batch/b/${path}`, post),
+      )
+      return `${response.status} ${await response.text()}`
+    }
+    const [query, operation] = [{ type: 'account' }, { terminate: 'left' }]
+    assert.match(await request('start', { query, operation, order: operation }), /^400 .*either 'operation'/)
+    assert.match(await request('start', { query, operation: {} }), /^400 .*operation: must have one of/)
+    assert.match(await request('start?until=done', { query, operation }), /^201 .*"applied":3/)
+    assert.match(await request('start', { query, order: operation }), /^20\d .*"duplicate":true/)
+    assert.match(
+      await request('history'),
+      /"input":{"query":{"type":"account"},"order":{"terminate":"left"}}/,
+    )
+  })
+
   test('sends its event once to each matching actor, despite a crash within a page', async () => {
     await using runtime = await runtimeWith(300)
     const batch = await runtime.batch('credit', account, anns, { send: { type: 'CREDIT' } })

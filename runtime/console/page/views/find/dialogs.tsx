@@ -129,9 +129,9 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
   const { type, status } = query
   const { label, effect } = OPERATIONS[operation]
   const kind = operation === 'retry' ? 'retrying' : 'active'
-  const run = async (order: BatchOperation, reason?: string) => {
-    const what = 'send' in order ? `Send ${order.send.type} to` : label
-    await start(`${what} ${plural(count, 'actor')} of ${type}`, count, { query, order }, reason)
+  const run = async (chosen: BatchOperation, reason?: string) => {
+    const what = 'send' in chosen ? `Send ${chosen.send.type} to` : label
+    await start(`${what} ${plural(count, 'actor')} of ${type}`, count, { query, order: chosen }, reason)
     onClose()
   }
   if (count === 0 || status !== 'active')
@@ -164,7 +164,7 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
 
 interface FormProps {
   readonly count: number
-  run(order: BatchOperation, reason?: string): Promise<void>
+  run(operation: BatchOperation, reason?: string): Promise<void>
   onClose(): void
 }
 
@@ -176,12 +176,12 @@ function ReasonForm({
 }: FormProps & { operation: Exclude<Operation, 'send'> }) {
   const [reason, setReason] = useState('')
   const isFinal = operation === 'terminate'
-  const orders = {
+  const operations = {
     terminate: { terminate: reason },
     retry: { retry: true },
     upgrade: { upgrade: true },
   } as const
-  const action = useAction(() => run(orders[operation], reason.trim()))
+  const action = useAction(() => run(operations[operation], reason.trim()))
   const submit = (event: Event) => {
     event.preventDefault()
     if (!action.isPending) void action.run()
