@@ -103,7 +103,7 @@ function ofEmbedded(backup: string, journal: JournalSource): BackupContents {
     throw new SetupError(
       'InvalidDefinition',
       `${backup} holds only one shard of a cluster, so no cluster can be made from it: back up the whole cluster with 'perdure backup DIR --nats …'`,
-      { directory: backup },
+      { directory: backup, directoryKind: 'shard' },
     )
   return {
     journals: [journal],

@@ -100,7 +100,10 @@ export function assertMode(
       : `${path} is the directory of a cluster's member, whose actors an embedded runtime would not have. To continue with them, start with ` +
         "'cluster' (--nats, NATS_URL). To move them to an embedded runtime, run 'perdure backup BACKUP --nats URL' and " +
         "'perdure restore BACKUP DIR'. In any case, an embedded runtime needs a new directory ('path', --path)"
-  throw new SetupError('InvalidDefinition', message, { path })
+  throw new SetupError('InvalidDefinition', message, {
+    path,
+    directoryKind: mode === 'member' ? 'embedded' : 'member',
+  })
 }
 
 /** Whether its cluster has actors here, or may have some on other members. */

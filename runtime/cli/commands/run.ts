@@ -214,7 +214,7 @@ async function memberClusterOptions(flags: Flags, path: string) {
       `${path} holds the journal of an embedded runtime, and ${servers} (--nats or NATS_URL) asks for a cluster: ` +
         `name another directory with --path, or no servers. To move its actors to a new cluster, run 'perdure backup BACKUP --path ${path}' ` +
         "and 'perdure restore BACKUP --nats URL'",
-      { path, servers },
+      { path, servers, directoryKind: 'embedded' },
     )
   const { clusterOf } = await import('../sources/cluster.js')
   const { member, shards, replicas, acceptLogLoss, acceptShardLoss } = flags

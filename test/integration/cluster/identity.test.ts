@@ -283,6 +283,7 @@ test('adding or removing `cluster` is refused on a directory with actors, and on
   await assert.rejects(fixture.start('alone'), {
     code: 'InvalidDefinition',
     message: /holds the journal of an embedded runtime.*start without 'cluster'/,
+    details: { path: fixture.path('alone'), directoryKind: 'embedded' },
   })
   await owning(await fixture.start('unused'), 1)
   await fixture.stop('unused')
@@ -293,6 +294,7 @@ test('adding or removing `cluster` is refused on a directory with actors, and on
   await assert.rejects(embedded('m1'), {
     code: 'InvalidDefinition',
     message: /directory of a cluster's member.*start with 'cluster'/,
+    details: { path: fixture.path('m1'), directoryKind: 'member' },
   })
   assert.equal(existsSync(join(fixture.path('m1'), 'journal.db')), false)
 })

@@ -32,6 +32,13 @@ test("`until` may name a state of any version, but fails once the actor's versio
   assert.match(after('1', 'dimmed') ?? '', /'dimmed' cannot be reached.*version '1', .*'on'.*'c' is applied/)
 })
 
+test('the details of `NotFound` show that the actor exists and that the command was applied', () => {
+  const last = { status: 'done', value: 'off', version: '2', seq: 1 } as const
+  const { code, details } = unreachableError('lamp/a', 'dimmed', last, current, 'c') ?? {}
+  assert.equal(code, 'NotFound')
+  assert.deepEqual(details, { status: 'done', until: 'dimmed', value: 'off', commandId: 'c' })
+})
+
 test('a store has no states, and only its end can be waited for', () => {
   const store = defineActor({ type: 'store', version: '1', store: { context: {}, on: {} } })[behavior]
   assertKnownState('store/a', 'done', store)
