@@ -91,7 +91,9 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
 /** @param isQuiet whether the caller prints argument errors instead of commander. */
 export function perdureProgram({ isQuiet = false } = {}): Command {
   const program = new Command('perdure')
-    .description('Persistent actors for Node.js: XState machines that survive crashes and restarts.')
+    .description(
+      'Persistent actors for Node.js: XState machines, workflows and AI agents that survive crashes and restarts.',
+    )
     .version(packageVersion())
     // In `list --version 2`, the option is the actors' version, not that of Perdure.
     .enablePositionalOptions()

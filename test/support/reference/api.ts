@@ -64,6 +64,7 @@ export class ApiReference {
         `the package's types do not declare '${name}': if it was renamed, rename it in the marker in docs/reference/api.md`,
       )
     const comments = declarations.map(({ comment }) => sentence(comment))
+    if (!this.#exports.has(name)) comments.unshift('*Not exported.*')
     if (declarations[0]!.node.type !== 'TSDeclareFunction')
       return paragraphs(heading, ...comments, ...declarations.map(shapeOf))
     const signatures = declarations.map(({ source, node }) => signatureOf(source, node))
