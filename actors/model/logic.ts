@@ -151,8 +151,10 @@ export interface StateReader {
   mailbox(state: StateBytes): readonly ActorEvent[] | undefined
   /** The types of the events that it waits for. Undefined for an agent. */
   awaitedEvents(state: Uint8Array): readonly string[] | undefined
-  /** The call with that command id, while the state keeps it. */
-  call(state: Uint8Array, id: string): CallState | undefined
+  /** The calls that the state keeps, by their command ids. */
+  calls(state: Uint8Array): ReadonlyMap<string, CallState>
+  /** The state without the calls that wait in its mailbox. */
+  withoutUnreceivedCalls(state: Uint8Array): Uint8Array
   /** The names of the steps that it has taken or waits for. */
   stepNames(state: Uint8Array): readonly string[]
   /** The state of the actor at `from`, for its fork at `to`. */

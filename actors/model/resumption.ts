@@ -29,6 +29,8 @@ export interface ResumePoint
   > {
   /** What the actor has accepted since that state and must not lose: events, a cancellation, a result. Applied again. */
   readonly commands: readonly Command[]
+  /** The ids of the calls that it had not received. Their callers were told so, and may use these ids again. */
+  readonly freedIds?: readonly string[]
   /** For a child or a started actor that failed in its first step, which is repeated. */
   readonly start?: StartInput
 }
@@ -50,6 +52,12 @@ export function isResumption(command: Command): command is ResumptionCommand {
   return order.type === 'reset'
     ? order.end !== undefined
     : order.type === 'prepareResume' || order.type === 'resume'
+}
+
+/** Whether the actor was stopped by the one that waits for it. If that one has failed, its retry resumes both. */
+export function wasStoppedByWaiter({ status, child, link, cancelled }: ActorRecord): boolean {
+  if (status === 'active') return false
+  return child === undefined ? link !== undefined && cancelled !== undefined : status === 'stopped'
 }
 
 /** Identifies one end of an actor. It changes when the actor is reset or started again, but not with commands that it ignores. */

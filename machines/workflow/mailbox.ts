@@ -104,6 +104,15 @@ export class Mailbox {
     this.#calls?.abandonExcept(new Set(Array.from(this.#items?.values() ?? [], ({ call }) => call)))
   }
 
+  /** Removes the calls that no `receive` has matched, as if they had never come. */
+  removeFreeCalls(): void {
+    for (const { key, heldFor, call } of [...(this.#items?.values() ?? [])]) {
+      if (call === undefined || heldFor !== undefined) continue
+      this.#items?.delete(key)
+      this.#calls?.list.delete(call)
+    }
+  }
+
   /** Whether a free event has a receiver. */
   has(receiverOf: (type: string) => string | undefined): boolean {
     return this.#first(receiverOf) !== undefined

@@ -11,6 +11,7 @@ import {
   relocateWorkflow,
   stepNamesIn,
   withoutRecordedSteps,
+  withoutUnreceivedCalls,
 } from './stored-workflow.js'
 
 export const workflowReader: StateReader = {
@@ -19,7 +20,8 @@ export const workflowReader: StateReader = {
   ending: state => endingIn(withoutRecordedSteps(state)),
   mailbox: mailboxIn,
   awaitedEvents: awaitedEventsIn,
-  call: (state, id) => callsIn(state).get(id),
+  calls: callsIn,
+  withoutUnreceivedCalls,
   stepNames: stepNamesIn,
   relocated: relocateWorkflow,
 }

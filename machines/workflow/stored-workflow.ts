@@ -12,7 +12,7 @@ import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
 import type { StoredCall } from './calls.js'
 import { encodedLists, type RowLists, writeLongRow } from './encoded-list.js'
-import type { IndexedId } from './mailbox.js'
+import { type IndexedId, Mailbox } from './mailbox.js'
 import { nameOf } from './pending-waits.js'
 import { MARK, RecordedSteps } from './recorded-steps.js'
 import { LongData, type WorkflowData } from './workflow-data.js'
@@ -162,6 +162,15 @@ export function relocateWorkflow(state: Uint8Array, from: Address, to: Address):
   const { recorded, data } = readWorkflowState(state)
   const forked = recorded.forkedFrom(keyOf(from))
   return forked === recorded ? state : writeWorkflowState(forked.head, data)
+}
+
+export function withoutUnreceivedCalls(state: Uint8Array): Uint8Array {
+  const { recorded, data } = readWorkflowState(state)
+  const { events: _, held: __, callIds, calls: ___, ...rest } = data
+  if (callIds === undefined) return state
+  const mailbox = new Mailbox(data)
+  mailbox.removeFreeCalls()
+  return writeWorkflowState(recorded.head, { ...rest, ...mailbox.data })
 }
 
 /** Ids of the children and invocations that a workflow has asked to end and still waits for. None for other states. */

@@ -24,7 +24,7 @@ export type CallOutcome = { readonly reply: unknown } | { readonly error: Error 
 /** What a state at or after a call says about it; undefined while the reply may still come. */
 export function callOutcome(address: Address, id: string, called: CalledState): CallOutcome | undefined {
   const { state, status, seq, failure } = called
-  const call = readerOf(state)?.call(state, id)
+  const call = readerOf(state)?.calls(state).get(id)
   const none = (why: string, cause?: ErrorValue) => ({
     error: new NoReplyError(address, id, why, status, cause),
   })
@@ -35,7 +35,8 @@ export function callOutcome(address: Address, id: string, called: CalledState): 
   if (status === 'error') {
     const error = toErrorValue(readableState(state).error)
     return none(
-      `the workflow has ended without replying, with the error ${error.name}: ${error.message}`,
+      `the workflow has ended without replying, with the error ${error.name}: ${error.message}. ` +
+        'If it is retried, repeat the call under the same id',
       error,
     )
   }

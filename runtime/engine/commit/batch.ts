@@ -36,7 +36,7 @@ import { awaits } from '../step/apply-result.js'
 import type { Bindings } from '../step/bindings.js'
 import { callerVersionFor, implicitStartFor, NotStarted } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
-import { holdInstead } from '../step/held-commands.js'
+import { holdInstead, mayHold } from '../step/held-commands.js'
 import { indexedIdsOf, olderIdsIn, repetition } from '../step/recent-commands.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
 import { auditRecordOf, isSameRetry, withoutCaller } from './audit-records.js'
@@ -231,7 +231,7 @@ export class Batch {
   /** The entry that holds the command in its actor's record, if that is quarantined or has failed. */
   #orHeld(application: Application, command: Command, delivery: Delivery | undefined): Application {
     const before = mayBeHeld(application) ? this.#before(command.target) : undefined
-    if (before === undefined || (before.record.status !== 'error' && application.kind !== 'refused'))
+    if (before === undefined || (!mayHold(before.record) && application.kind !== 'refused'))
       return application
     return holdInstead(application, before, command, delivery, this.#stepDeps())
   }

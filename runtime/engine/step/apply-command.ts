@@ -141,7 +141,7 @@ function stimulusOf(command: MessageCommand): EventStimulus {
 
 /** Computes the attributes and checks the limits. @throws what fails the step */
 function complete(before: ActorInstance | undefined, draft: Draft, deps: StepDeps): void {
-  if (before?.record.undelivered !== undefined) releaseUndelivered(draft, before.record.undelivered)
+  if (before?.record.undelivered !== undefined) releaseUndelivered(draft, before.record)
   draft.describe(deps.isReplay === true)
   draft.assertFits()
   if (draft.sends.length > deps.sendsMax)

@@ -56,7 +56,10 @@ function resume(ended: ActorRecord, encoded: Uint8Array, step: ResumeStep): Draf
   const point = decode(encoded) as ResumePoint
   const { version, status, state } = point
   const { attributes: _, resumePoint: __, ...rest } = ended
-  const record = { ...rest, version, status, state, timers: [], invocations: [], children: [] }
+  const freed = new Set(point.freedIds)
+  // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
+  const recent = ended.recent.filter(({ commandId }) => !freed.has(commandId)).map(one => ({ ...one }))
+  const record = { ...rest, version, status, state, recent, timers: [], invocations: [], children: [] }
   const draft = new Draft(revive(record, step.bindings.of(record)), step)
   draft.mayUse(FORMAT_OF.resume)
   draft.terminated = point.terminated

@@ -7,7 +7,8 @@
  * - `successor`: a parent may start a child at the address of one that is still running its clean-up. Until that has ended, its record
  *   holds the `spawn` operation and the messages for the new child.
  * - `undelivered`: an operator may retry or reset a failed actor, so it holds the commands whose senders learn only that they are
- *   stored. A sender that learns that its event was not handled may send it again under the same id.
+ *   stored. A sender that learns that its event was not handled may send it again under the same id. An actor that was
+ *   stopped by its waiter holds only cancellations and terminations: its history shows the events, and a retry checks for those.
  *
  * Invariants: holding a command runs none of the actor's logic; replaying the entries, including those with the outcome
  * `held`, gives the record.
@@ -19,6 +20,7 @@ import { ERASED } from '../../../actors/model/audit.js'
 import type { Command } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { type ActorRecord, isInstance } from '../../../actors/model/record.js'
+import { wasStoppedByWaiter } from '../../../actors/model/resumption.js'
 import type { Delivery } from '../../../actors/ports/inbox.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
@@ -75,13 +77,18 @@ export function holdInstead(
     const isHeld = record.quarantine !== undefined && (command.kind === 'result' || !(waits || isAsk))
     return (isHeld ? holdIfRoom(before, command, deps) : undefined) ?? application
   }
-  if (record.status !== 'error' || deps.format < FORMAT_OF.undeliveredCommands) return application
-  const isEvent = command.kind === 'message' && !isAsk
+  if (!mayHold(record) || deps.format < FORMAT_OF.undeliveredCommands) return application
+  const isEvent = command.kind === 'message' && !isAsk && record.status === 'error'
   if (!isEvent && !isEndRequest(command)) return application
   const repeated = repetitionOfHeld(record, command)
   if (repeated !== undefined) return repeated
   if (isEvent && ((waits && sender.holdIfFailed !== true) || command.isCall === true)) return application
   return holdIfRoom(before, command, deps) ?? noRoom(record)
+}
+
+/** Whether the actor has ended, and a retry may resume it. */
+export function mayHold(record: ActorRecord): boolean {
+  return record.status === 'error' || wasStoppedByWaiter(record)
 }
 
 function holdIfRoom(before: ActorInstance, command: Command, deps: StepDeps): Applied | undefined {
@@ -130,17 +137,17 @@ export function isForSuccessor(record: ActorRecord, command: Command): boolean {
 }
 
 /**
- * Releases what a failed actor has held, unless it still has failed after the step. An operator who resets it overrules a termination.
+ * Releases what an ended actor has held, unless it has failed or keeps its end in the step. An operator who resets it overrules a termination.
  * Another actor that starts at its address gets only the events.
  */
-export function releaseUndelivered(draft: Draft, held: readonly Command[]): void {
-  if (draft.status === 'error' && !draft.isStartEntry) return
+export function releaseUndelivered(draft: Draft, { status, undelivered: held = [] }: ActorRecord): void {
+  if ((draft.status === 'error' || draft.status === status) && !draft.isStartEntry) return
   const isReleased = (one: Command) => (draft.isStartEntry ? one.kind === 'message' : !isTermination(one))
   draft.undelivered = undefined
   draft.released = [...held.filter(isReleased), ...draft.released]
 }
 
-/** Whether it was terminated after it had failed. */
+/** Whether it was terminated after its end. */
 export function holdsTermination({ undelivered = [] }: ActorRecord): boolean {
   return undelivered.some(isTermination)
 }

@@ -9,6 +9,7 @@ import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import { invocationIn, itemIn, partsOf } from '../../../actors/model/large-record.js'
 import type { ActorRecord, Invocation } from '../../../actors/model/record.js'
 import type { Waiter } from '../../../actors/model/resumption.js'
+import { readerOf } from '../../../machines/index.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { taskSource } from '../../engine/step/policies.js'
 import type { ReplayedStep } from './last-steps.js'
@@ -104,12 +105,33 @@ export function whyNotUndone(undone: readonly ReplayedStep[], ended: ActorRecord
     const begun = later.map(resultIn).find(result => result !== undefined && result.token.epoch > epoch)
     return `${begun ? `'${begun.token.id}'` : 'a step'} began after the failure, and may have taken effect`
   }
-  for (const { entry, sends } of undone) {
-    const sent = sends.find(({ kind }) => kind === 'message' || kind === 'start')
-    if (sent === undefined) continue
-    const what = sent.kind === 'message' ? `'${sent.event.type}' was sent to` : 'it started'
-    return `${what} ${sent.target} after the failure, in entry ${entry.seq}`
+  for (const step of undone) {
+    const effect = outsideEffectOf(step)
+    if (effect !== undefined) return `${effect} after the failure, in entry ${step.entry.seq}`
   }
+  const replied = repliedCall(undone[0]!.before?.record.state, ended.state)
+  return replied && `it replied to the call '${replied}' after the failure`
+}
+
+function outsideEffectOf({ sends, action }: ReplayedStep): string | undefined {
+  const sent = sends.find(({ kind }) => kind === 'message' || kind === 'start')
+  if (sent?.kind === 'message') return `'${sent.event.type}' was sent to ${sent.target}`
+  if (sent !== undefined) return `it started ${sent.target}`
+  // A custom action may do anything, and no history shows what.
+  return action === undefined ? undefined : `the action '${action}' ran`
+}
+
+/** The id of a call that has a reply in the later state, and had none in the earlier one. */
+function repliedCall(earlier: Uint8Array | undefined, later: Uint8Array): string | undefined {
+  const reader = readerOf(later)
+  const before = earlier && reader?.calls(earlier)
+  for (const [id, { status }] of reader?.calls(later) ?? [])
+    if (
+      status !== 'pending' &&
+      status !== 'unanswered' &&
+      (before?.get(id)?.status ?? 'pending') === 'pending'
+    )
+      return id
   return undefined
 }
 

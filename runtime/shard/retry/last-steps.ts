@@ -29,6 +29,8 @@ export interface ReplayedStep {
   readonly before: ActorInstance | undefined
   readonly after: ActorInstance | undefined
   readonly sends: readonly Command[]
+  /** The name of its first custom action, if it has any. */
+  readonly action: string | undefined
   /** Types of the events that it has published. */
   readonly published: readonly string[]
   /** Whether today's code fails in this step or ignores its command, and the recorded one did not, or the reverse. */
@@ -98,8 +100,18 @@ export async function* stepsBetween(
     const hasOtherEffects = applied !== undefined && effectsDiffer(entry, applied.entry)
     // Corrected code may send what the recorded step did not.
     const effects = hadNoEffects(entry) ? undefined : applied
+    const action = effects?.acts.find(act => 'run' in act)?.name
     const published = effects?.published.map(({ event }) => event.type) ?? []
-    yield { entry, before, after: instance, sends: effects?.sends ?? [], published, differs, hasOtherEffects }
+    yield {
+      entry,
+      before,
+      after: instance,
+      sends: effects?.sends ?? [],
+      action,
+      published,
+      differs,
+      hasOtherEffects,
+    }
   }
 }
 

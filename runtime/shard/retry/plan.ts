@@ -6,11 +6,20 @@ import type { Command } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ActorRecord, Invocation } from '../../../actors/model/record.js'
 import type { ResumePoint, Waiter } from '../../../actors/model/resumption.js'
+import { readerOf } from '../../../machines/index.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { applyCommand } from '../../engine/step/apply-command.js'
+import { DELAYED } from '../../engine/step/draft.js'
 import { holdsTermination } from '../../engine/step/held-commands.js'
 import { failedItemsOf, failingStep, invocationOf, isUndoneStop, resultIn, whyNotUndone } from './failure.js'
-import { type History, lastSteps, NotResumable, type ReplayedStep, replacesState } from './last-steps.js'
+import {
+  entriesBackward,
+  type History,
+  lastSteps,
+  NotResumable,
+  type ReplayedStep,
+  replacesState,
+} from './last-steps.js'
 import { resumedInvocation } from './unfinished-tasks.js'
 
 export interface Plan {
@@ -32,7 +41,7 @@ export async function planOf(
   const { record, binding, state } = ended
   const leave = (why: string) => new NotResumable(record.address, why)
   if (record.status === 'active') throw leave('it has not ended yet')
-  if (holdsTermination(record)) throw leave('it was terminated after it had failed')
+  if (holdsTermination(record)) throw leave('it was terminated after its end')
   history.bindings.assertCode(record)
   const steps = await lastSteps(record, history)
   const stop = steps.findIndex(({ entry }) => isUndoneStop(entry.command, waiter))
@@ -51,14 +60,52 @@ export async function planOf(
   const call = before?.binding.logic.calls?.changed(before.state, state, 'all')
   if (call !== undefined)
     throw leave(`its code now gives the step '${call}' another input than its history has`)
-  const why = whyNoPoint(undone[0]!, waiter) ?? whyNotUndone(undone, record)
+  const why =
+    whyNoPoint(undone[0]!, waiter) ??
+    whyNotUndone(undone, record) ??
+    missedEvent(record, undone, waiter, history)
   if (why !== undefined) throw leave(why)
   const repeated = index === failure ? commandToRepeat(steps, index, history) : undefined
   const commands = [...(repeated ?? []), ...acceptedIn(undone.slice(1), waiter, now)]
-  return {
-    ...(await planBefore(undone, commands, history)),
-    published: undone.flatMap(step => step.published),
+  const plan = await planBefore(
+    undone,
+    commands.filter(one => !isCall(one)),
+    history,
+  )
+  const point = withoutUnreceivedCalls(plan.point, undone)
+  return { ...plan, point, published: undone.flatMap(step => step.published) }
+}
+
+function isCall(command: Command): boolean {
+  return command.kind === 'message' && command.isCall === true
+}
+
+/** The callers were told that they get no reply. A call that the code had received before the failure goes on. */
+function withoutUnreceivedCalls(point: ResumePoint, undone: readonly ReplayedStep[]): ResumePoint {
+  const reader = readerOf(point.state)
+  if (reader === undefined) return point
+  const state = reader.withoutUnreceivedCalls(point.state)
+  const later = undone.flatMap(({ entry: { command } }) => (isCall(command) ? [command.commandId] : []))
+  const kept = reader.calls(state)
+  const freedIds = [...reader.calls(point.state).keys(), ...later].filter(id => !kept.has(id))
+  return { ...point, state, ...(freedIds.length > 0 && { freedIds }) }
+}
+
+/** A stopped actor does not hold events, since most are never resumed. So it is left if a sender counts on one that it has ignored. */
+function missedEvent(
+  { address, seq, status }: ActorRecord,
+  undone: readonly ReplayedStep[],
+  waiter: Waiter | undefined,
+  { journal }: History,
+): string | undefined {
+  if (status === 'error' || waiter === undefined) return undefined
+  for (const entry of entriesBackward(address, seq, journal)) {
+    const { command } = entry
+    if (entry.seq <= undone.at(-1)!.entry.seq) break
+    if (command.kind !== 'message' || command.ask !== undefined || isCall(command)) continue
+    return `it got '${command.event.type}' after it was stopped, in entry ${entry.seq}, and did not handle it`
   }
+  return undefined
 }
 
 function isStopBy(waiter: Waiter | undefined): (step: ReplayedStep) => boolean {
@@ -107,7 +154,9 @@ async function planBefore(
   const children = [...running, ...(binding.logic.items?.failed(state) ?? [])]
   // The time after the failure does not count toward a time-out that has passed since.
   const failedAt = entry.command.kind === 'timer' ? record.at : entry.at
-  const timers = record.timers.map(timer => ({ ...timer, leftMs: Math.max(0, timer.dueAt - failedAt) }))
+  const timers = record.timers.map(timer =>
+    timer.id.startsWith(DELAYED) ? timer : { ...timer, leftMs: Math.max(0, timer.dueAt - failedAt) },
+  )
   return {
     point: { ...pointOf(record), timers, invocations, commands },
     children: children.map(id => childAddress(record.address, id)),

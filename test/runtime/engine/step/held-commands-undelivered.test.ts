@@ -95,7 +95,7 @@ test('a cancellation of a failed actor takes effect before a retry runs anything
 test('an actor that was terminated after it failed is not retried, but can be reset', async t => {
   const { handle, retry } = await failedSubscription(t)
   await handle.terminate('refunded by hand')
-  assert.match((await retry()).reason!, /it was terminated after it had failed/)
+  assert.match((await retry()).reason!, /it was terminated after its end/)
   await handle.reset({ toSeq: 1, reason: 'on second thought', rerun: true })
   assert.equal((await handle.waitFor('#NOTE')).status, 'active')
 })

@@ -498,3 +498,118 @@ test('two operators who retry at once resume an actor once', async t => {
   assert.equal(counts[0].applied + counts[1].applied, 1)
   assert.equal(outside.keysOf('ship tea').length, 2)
 })
+
+test('a call whose caller got an error is not delivered by the retry, and its id is free', async t => {
+  const outside = new Outside()
+  const till = workflow({
+    type: 'till',
+    version: '1',
+    types: { events: {} as { type: 'PAY'; what: string } | { type: 'GO' } },
+    actors: { act: outside.activity() },
+    *run({ act, receive, reply }) {
+      for (;;) {
+        const event = yield* receive('PAY')
+        yield* receive('GO')
+        reply(event, yield* act(event.what))
+      }
+    },
+  })
+  const runtime = runtimeFor(t, [till])
+  const handle = runtime.actor(till, 't')
+  const pay = (what: string) => handle.call({ type: 'PAY', what }, { id: what })
+  outside.down.add('received')
+  await handle.start()
+  const failed = ['received', 'waiting'].map(what => assert.rejects(pay(what), { code: 'NotHandled' }))
+  for (const _ of failed) await handle.send({ type: 'GO' })
+  await Promise.all(failed)
+  outside.repair()
+  assert.deepEqual(await retryAll(runtime, till), RESUMED)
+  assert.equal(await pay('received'), 'did received')
+  await runtime.crash()
+  assert.deepEqual([outside.done, (await handle.getSnapshot())!.hasTag('PAY')], [['received'], true])
+  assert.equal(await pay('waiting'), 'did waiting')
+  assert.deepEqual(outside.done, ['received', 'waiting'])
+})
+
+test('an actor is left if it has replied to a call after the failure', async t => {
+  const outside = new Outside()
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    types: { events: {} as { type: 'PAY' } },
+    actors: { act: outside.activity() },
+    *run({ act, receive, reply }) {
+      const event = yield* receive('PAY')
+      try {
+        yield* act('charge')
+      } catch (error) {
+        reply(event, 'not charged')
+        throw error
+      }
+    },
+  })
+  const runtime = runtimeFor(t, [order])
+  outside.down.add('charge')
+  await runtime.actor(order, 'o').start()
+  assert.equal(await runtime.actor(order, 'o').call({ type: 'PAY' }, { id: 'pay' }), 'not charged')
+  outside.repair()
+  assert.match((await retryAll(runtime, order)).reason!, /replied to the call 'pay' after the failure/)
+})
+
+test('an actor is left if a custom action has run when the failure stopped its sibling', async t => {
+  const outside = new Outside()
+  const machine = setup({ actions: { release() {} } }).createMachine({
+    id: 'hold',
+    initial: 'held',
+    states: { held: { on: { CANCEL: { target: 'free', actions: 'release' } } }, free: { type: 'final' } },
+  })
+  const hold = defineActor({ machine, version: '1', cancelEvent: { type: 'CANCEL' } })
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    actors: { act: outside.activity(), hold: starts(hold) },
+    *run({ act, all, hold }) {
+      yield* all([hold({ key: 'h' }), act('charge')])
+    },
+  })
+  const runtime = runtimeFor(t, [order, hold])
+  outside.down.add('charge')
+  await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+  outside.repair()
+  assert.match((await retryAll(runtime, order)).reason!, /the action 'release' ran after the failure/)
+})
+
+for (const [request, reason] of [
+  ['send', /it got 'STOP' after it was stopped/],
+  ['terminate', /it was terminated after its end/],
+  ['cancel', /^$/],
+] as const)
+  test(`a ${request} to an actor that the failure has stopped is not lost in a retry`, async t => {
+    const outside = new Outside()
+    const shipment = workflow({
+      type: 'shipment',
+      version: '1',
+      types: { events: {} as { type: 'STOP' } },
+      actors: { act: outside.activity() },
+      *run({ act, receive }) {
+        if ((yield* receive('STOP', { timeoutMs: '1d' })) === undefined) yield* act('ship')
+      },
+    })
+    const order = workflow({
+      type: 'order',
+      version: '1',
+      actors: { act: outside.activity(), ship: starts(shipment) },
+      *run({ act, all, ship }) {
+        yield* all([ship({ key: 's' }), act('charge')])
+      },
+    })
+    const runtime = runtimeFor(t, [order, shipment])
+    outside.down.add('charge')
+    await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+    const stopped = runtime.actor(shipment, 's')
+    await (request === 'send' ? stopped.send({ type: 'STOP' }) : stopped[request]('by the customer'))
+    outside.repair()
+    assert.match((await retryAll(runtime, order)).reason ?? '', reason)
+    await runtime.advance('2d')
+    assert.deepEqual([outside.keysOf('ship'), (await stopped.getSnapshot())!.status], [[], 'stopped'])
+  })
