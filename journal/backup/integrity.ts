@@ -4,15 +4,15 @@ import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import { type Connection, connect, translating } from '../files/database.js'
-import { type JournalFiles, journalFiles } from '../files/directory.js'
+import { journalFiles } from '../files/directory.js'
 import { type SpaceNeeded, spaceNeeded } from '../files/file-space.js'
 import type { HighWaterMark } from '../files/high-water.js'
 import { contentsOf } from '../segment/segment.js'
 import { endOf, unmaterializedSegments } from '../sqlite/memtable/load.js'
-import { ActorTable, MaterializedStates } from '../sqlite/tables/actor-table.js'
-import { migrate } from '../sqlite/tables/schema.js'
+import { ActorTable, materializedState } from '../sqlite/tables/actor-table.js'
+import { migrate } from '../sqlite/tables/migrate.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
-import { Backlog } from '../sqlite/writer/backlog.js'
+import { memTableOf, rowBytesOf } from '../sqlite/writer/backlog.js'
 
 export interface JournalIntegrity extends SpaceNeeded {
   /** Position of the last entry that was checked. */
@@ -30,18 +30,18 @@ const RECORDS_AT_ONCE = 1_000
 export function checkIntegrity(directory: string): JournalIntegrity {
   const files = journalFiles(directory)
   return translating(files.journal, () => {
-    const db = connect(files.journal, { readOnly: true, durability: 'full', bytesMax: undefined })
+    const db = connect(files.journal, { readOnly: true, durability: 'full' })
     try {
       migrate(db, files.journal, true)
       db.exec('BEGIN')
-      const end = endOf(new SegmentTable(db, files.journal).newest())
+      const end = endOf(new SegmentTable(db).newest())
       assertQuickCheck(db)
-      assertChainIntact(db, files, end)
-      const damagedRecords = findDamagedRecords(db, files)
+      assertChainIntact(db, end)
+      const damagedRecords = findDamagedRecords(db)
       return {
         position: end.position,
         damagedRecords,
-        ...spaceNeeded(db, files.journal, backlogBytes(db, files), limits),
+        ...spaceNeeded(db, files.journal, backlogBytes(db), limits),
       }
     } finally {
       db.close()
@@ -50,20 +50,17 @@ export function checkIntegrity(directory: string): JournalIntegrity {
 }
 
 /** Estimates the size of the rows for the commits that are not yet materialized. */
-function backlogBytes(db: Connection, files: JournalFiles): number {
-  const states = new MaterializedStates(db)
-  const backlog = new Backlog(
-    limits,
-    address => states.find(address),
-    () => 1,
-  )
-  for (const segment of unmaterializedSegments(db, new SegmentTable(db, files.journal))) backlog.add(segment)
-  return backlog.rowBytes
+function backlogBytes(db: Connection): number {
+  const before = {
+    older: () => undefined,
+    materialized: (address: Address) => materializedState(db, address),
+  }
+  return rowBytesOf(memTableOf(unmaterializedSegments(db, new SegmentTable(db)), before))
 }
 
-function findDamagedRecords(db: Connection, files: JournalFiles): Address[] {
+function findDamagedRecords(db: Connection): Address[] {
   const damaged: Address[] = []
-  const table = new ActorTable(db, files.journal, ({ what, address }) => {
+  const table = new ActorTable(db, ({ what, address }) => {
     if (what === 'record' && address !== undefined) damaged.push(address)
   })
   let page = table.addresses('', RECORDS_AT_ONCE)
@@ -79,16 +76,14 @@ function findDamagedRecords(db: Connection, files: JournalFiles): Address[] {
 }
 
 /** Verifies the whole hash chain, and that all segments not yet materialized are readable. */
-export function assertChainIntact(db: Connection, files: JournalFiles, end: HighWaterMark): void {
-  const segments = new SegmentTable(db, files.journal)
+export function assertChainIntact(db: Connection, end: HighWaterMark): void {
+  const segments = new SegmentTable(db)
   let number = segments.base()?.number ?? 0
   for (const { header } of segments.walkFrom(1)) number = header.number
   if (number !== end.number)
-    throw new SetupError(
-      'JournalCorrupt',
-      `${files.journal} ends with commit ${number}: expected ${end.number}`,
-      { file: files.journal },
-    )
+    throw new SetupError('JournalCorrupt', `${db.name} ends with commit ${number}: expected ${end.number}`, {
+      file: db.name,
+    })
   for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
 }
 

@@ -54,18 +54,18 @@ async function backup(task: Task): Promise<BackedUp> {
   let end: HighWaterMark
   try {
     db.exec('BEGIN')
-    const segments = new SegmentTable(db, from.journal)
+    const segments = new SegmentTable(db)
     end = endOf(segments.newest())
     checkHighWater(from, mark, segments)
     await copyPages(db, to.journal, task)
   } finally {
     db.close()
   }
-  const copy = connect(to.journal, { readOnly: false, durability: 'full', bytesMax: undefined })
+  const copy = connect(to.journal, { readOnly: false, durability: 'full' })
   try {
     // Leaves a single file, which can be opened on a read-only disk.
     copy.pragma('journal_mode = DELETE')
-    assertChainIntact(copy, to, end)
+    assertChainIntact(copy, end)
     assertQuickCheck(copy)
   } finally {
     copy.close()
@@ -99,10 +99,10 @@ function restore({ from, to }: Task): BackedUp {
     )
   const db = reader(target)
   try {
-    const segments = new SegmentTable(db, target.journal)
+    const segments = new SegmentTable(db)
     checkHighWater(source, readHighWater(source.highWater), segments)
     const end = endOf(segments.newest())
-    assertChainIntact(db, target, end)
+    assertChainIntact(db, end)
     writeMark(target, end)
   } finally {
     db.close()
@@ -123,7 +123,7 @@ function copyCommands(from: JournalFiles, to: JournalFiles): string | undefined 
 }
 
 function reader({ journal }: JournalFiles): Connection {
-  return connect(journal, { readOnly: true, durability: 'full', bytesMax: undefined })
+  return connect(journal, { readOnly: true, durability: 'full' })
 }
 
 async function copyPages(db: Connection, file: string, { stepPages, syncBytes }: Task): Promise<void> {

@@ -5,8 +5,9 @@
 
 import type { Worker } from 'node:worker_threads'
 import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
+import { required } from '../../actors/util/invariant.js'
 import { readByThread } from '../threads/reading-threads.js'
-import { type TaskResult, unwrapResult } from '../threads/result.js'
+import { errorOf, type TaskResult } from '../threads/result.js'
 import { startThread } from '../threads/start-thread.js'
 import type { MakeTask } from './make-checkpoint.js'
 import type { OpenTask } from './open-checkpoint.js'
@@ -14,15 +15,10 @@ import type { OpenTask } from './open-checkpoint.js'
 export type CheckpointTask = { readonly number: number } & (MakeTask | OpenTask)
 export type CheckpointResult = TaskResult<CheckpointMetadata | undefined> & { readonly number: number }
 
-interface Waiting {
-  readonly what: string
-  readonly settle: (result: TaskResult<CheckpointMetadata | undefined>) => void
-}
-
 export class CheckpointFiles {
   #worker: Worker | undefined
   #numbers = 0
-  readonly #waiting = new Map<number, Waiting>()
+  readonly #waiting = new Map<number, (result: TaskResult<CheckpointMetadata | undefined>) => void>()
 
   /**
    * Packs a shard's state as of its last commit into a file. The journal may be in use meanwhile.
@@ -30,10 +26,8 @@ export class CheckpointFiles {
    * @throws Error if `close` was called meanwhile; a partial file and `<file>.db` may be left.
    */
   async pack(directory: string, file: string): Promise<CheckpointMetadata> {
-    return (await readByThread(
-      directory,
-      this.#do({ kind: 'make', from: directory, file }, 'creating a checkpoint'),
-    ))!
+    const made = this.#do({ kind: 'make', from: directory, file }, 'creating a checkpoint')
+    return required(await readByThread(directory, made), 'a packed checkpoint has metadata')
   }
 
   /**
@@ -63,14 +57,9 @@ export class CheckpointFiles {
     worker.ref()
     const number = ++this.#numbers
     return new Promise((resolve, reject) => {
-      this.#waiting.set(number, {
-        what,
-        settle: result => {
-          const outcome = unwrapResult(result, what)
-          if ('error' in outcome) reject(outcome.error)
-          else resolve(outcome.done)
-        },
-      })
+      this.#waiting.set(number, result =>
+        'done' in result ? resolve(result.done) : reject(errorOf(result.failure, what)),
+      )
       const request: CheckpointTask = { number, ...task }
       worker.postMessage(request)
     })
@@ -79,11 +68,11 @@ export class CheckpointFiles {
   #start(): Worker {
     const worker = startThread({ job: 'checkpoint' })
     worker.on('message', ({ number, ...result }: CheckpointResult) => {
-      const waiting = this.#waiting.get(number)
+      const settle = this.#waiting.get(number)
       this.#waiting.delete(number)
       // An idle thread must not keep the process alive.
       if (this.#waiting.size === 0) worker.unref()
-      waiting?.settle(result)
+      settle?.(result)
     })
     let failure = 'it was closed'
     worker.on('error', error => {
@@ -92,7 +81,8 @@ export class CheckpointFiles {
     worker.on('exit', () => {
       if (this.#worker !== worker) return
       this.#worker = undefined
-      for (const { settle } of this.#waiting.values()) settle({ failed: `its thread exited: ${failure}` })
+      for (const settle of this.#waiting.values())
+        settle({ failure: { message: `its thread exited: ${failure}` } })
       this.#waiting.clear()
     })
     return worker

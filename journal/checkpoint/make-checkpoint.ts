@@ -14,9 +14,10 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import { type Connection, connect } from '../files/database.js'
 import { fileBytes, journalFiles } from '../files/directory.js'
-import { endOf, materializedFact } from '../sqlite/memtable/load.js'
-import { MetadataRow, writeCheckpointBase } from '../sqlite/tables/facts.js'
-import { migrate, schemaVersion } from '../sqlite/tables/schema.js'
+import { endOf } from '../sqlite/memtable/load.js'
+import { FACT, readMetadata, writeFact } from '../sqlite/tables/facts.js'
+import { migrate } from '../sqlite/tables/migrate.js'
+import { schemaVersion } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 
 export interface MakeTask {
@@ -67,14 +68,14 @@ export async function makeCheckpoint({ from, file }: MakeTask): Promise<Checkpoi
   const copy = unpackedName(file)
   removeDatabase(copy)
   try {
-    const db = connect(copy, { readOnly: false, durability: 'normal', bytesMax: undefined })
+    const db = connect(copy, { readOnly: false, durability: 'normal' })
     let metadata: JournalSummary
     try {
       // The file is private until it is complete, so it needs neither rollback nor syncs.
       db.pragma('journal_mode = OFF')
       db.pragma('synchronous = OFF')
       migrate(db, copy, false)
-      db.prepare('ATTACH ? AS live').run(journalFiles(from).journal)
+      db.run('ATTACH ? AS live', journalFiles(from).journal)
       metadata = db.transaction(() => copyState(db, copy))()
     } finally {
       db.close()
@@ -92,7 +93,7 @@ export async function makeCheckpoint({ from, file }: MakeTask): Promise<Checkpoi
 /** Packs a closed journal as it is. Members of a restored cluster start from such checkpoints, and so get the histories too. */
 export async function packWithHistory(directory: string, file: string): Promise<CheckpointMetadata> {
   const { journal } = journalFiles(directory)
-  const db = connect(journal, { readOnly: true, durability: 'normal', bytesMax: undefined })
+  const db = connect(journal, { readOnly: true, durability: 'normal' })
   let metadata: JournalSummary
   try {
     metadata = metadataOf(db, journal)
@@ -115,33 +116,31 @@ function removeDatabase(file: string): void {
 function copyState(db: Connection, file: string): JournalSummary {
   const tables = knownTables(db)
   db.function('checksum_of', { deterministic: true }, bytes => crc32(bytes as Buffer))
-  const damaged = db
-    .prepare('SELECT address FROM live.actor WHERE checksum_of(record) <> checksum LIMIT 1')
-    .pluck()
-    .get() as string | undefined
+  const damaged = db.value<string>(
+    'SELECT address FROM live.actor WHERE checksum_of(record) <> checksum LIMIT 1',
+  )
   if (damaged !== undefined)
     throw new SetupError(
       'JournalCorrupt',
       `cannot create a checkpoint: the record of ${damaged} is damaged`,
       { file, address: damaged },
     )
-  const number = db.prepare('SELECT value FROM live.fact WHERE name = ?').pluck().get(materializedFact.number)
-  const materialized = (number as number | undefined) ?? 0
+  const materialized = db.value<number>('SELECT value FROM live.fact WHERE name = ?', FACT.materialized) ?? 0
   withoutTriggers(db, () => {
     // The table of ids may not be there yet.
     for (const table of COPIED.filter(name => tables.includes(name)))
       db.exec(`INSERT INTO main.${table} SELECT * FROM live.${table}`)
   })
   for (const [table, rows] of Object.entries(COPIED_FILTERED))
-    db.prepare(`INSERT INTO main.${table} SELECT * FROM live.${table} WHERE ${rows}`).run({ materialized })
-  writeCheckpointBase(db, materialized)
+    db.run(`INSERT INTO main.${table} SELECT * FROM live.${table} WHERE ${rows}`, { materialized })
+  writeFact(db, FACT.checkpointBase, materialized)
   return metadataOf(db, file)
 }
 
 function metadataOf(db: Connection, file: string): JournalSummary {
-  const segments = new SegmentTable(db, file)
+  const segments = new SegmentTable(db)
   const end = endOf(segments.newest())
-  const { log } = new MetadataRow(db).read()
+  const { log } = readMetadata(db)
   if (log === undefined)
     throw new SetupError('JournalCorrupt', 'cannot create a checkpoint: the journal was never in a cluster', {
       file,
@@ -152,14 +151,14 @@ function metadataOf(db: Connection, file: string): JournalSummary {
     chain: end.hash.toString('hex'),
     historyFrom: (segments.base()?.last ?? 0) + 1,
     log,
-    actors: db.prepare('SELECT count(*) FROM main.actor').pluck().get() as number,
+    actors: db.value('SELECT count(*) FROM main.actor') as number,
     schema: schemaVersion,
   }
 }
 
 /** Tables maintained by triggers are copied too, so the triggers must not fire. */
 function withoutTriggers(db: Connection, copy: () => void): void {
-  const triggers = db.prepare("SELECT name, sql FROM main.sqlite_schema WHERE type = 'trigger'").all() as {
+  const triggers = db.all("SELECT name, sql FROM main.sqlite_schema WHERE type = 'trigger'") as {
     readonly name: string
     readonly sql: string
   }[]
@@ -170,10 +169,7 @@ function withoutTriggers(db: Connection, copy: () => void): void {
 
 /** The tables of the journal. @throws if one is not listed */
 function knownTables(db: Connection): string[] {
-  const tables = db
-    .prepare("SELECT name FROM live.sqlite_schema WHERE type = 'table'")
-    .pluck()
-    .all() as string[]
+  const tables = db.values<string>("SELECT name FROM live.sqlite_schema WHERE type = 'table'")
   const known = [...COPIED, ...Object.keys(COPIED_FILTERED), ...OMITTED]
   const unknown = tables.filter(name => !known.includes(name) && !/^sqlite_/.test(name))
   if (unknown.length > 0) throw new Error(`cannot create a checkpoint: unknown tables: ${unknown.join(', ')}`)

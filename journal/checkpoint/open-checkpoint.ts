@@ -16,8 +16,10 @@ import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js
 import { HighWaterFile } from '../files/high-water.js'
 import { contentsOf } from '../segment/segment.js'
 import { endOf, unmaterializedSegments } from '../sqlite/memtable/load.js'
-import { MetadataRow } from '../sqlite/tables/facts.js'
-import { migrate, SCHEMA_WITHOUT_BLOBS, schemaVersion } from '../sqlite/tables/schema.js'
+import { readMetadata } from '../sqlite/tables/facts.js'
+import { SCHEMA_WITHOUT_BLOBS } from '../sqlite/tables/legacy-schemas.js'
+import { migrate } from '../sqlite/tables/migrate.js'
+import { schemaVersion } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 
 export interface OpenTask {
@@ -34,17 +36,17 @@ export async function openCheckpoint({ file, to, metadata }: OpenTask): Promise<
   const files = journalFiles(to)
   assertReadable(metadata.schema, files)
   await unpack(file, files, metadata)
-  const db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
+  const db = connect(files.journal, { readOnly: false, durability: 'normal' })
   try {
     // Whether the previous release may still use it is decided when the journal is opened.
     migrate(db, files.journal, false, SCHEMA_WITHOUT_BLOBS)
-    const segments = new SegmentTable(db, files.journal)
+    const segments = new SegmentTable(db)
     const end = endOf(segments.newest())
     const found = {
       position: end.position,
       commits: end.number,
       chain: end.hash.toString('hex'),
-      sequence: new MetadataRow(db).read().log?.sequence,
+      sequence: readMetadata(db).log?.sequence,
     }
     for (const [what, value] of Object.entries({ ...metadata, sequence: metadata.log.sequence }))
       if (what in found && found[what as keyof typeof found] !== value)

@@ -7,24 +7,23 @@
 
 import { chmodSync, closeSync, existsSync, fsyncSync, openSync, renameSync, statSync } from 'node:fs'
 import { SetupError } from '../../actors/errors/errors.js'
-import { type Connection, checkpoint, connect, openDatabase } from '../files/database.js'
+import { type Connection, checkpointWal, connect, openDatabase } from '../files/database.js'
 import { journalFiles, syncDirectory, syncFile } from '../files/directory.js'
-import { clearErasureMark } from '../files/file-space.js'
 import type { Segment } from '../segment/segment.js'
 import { endOf, segmentsWithRecords } from '../sqlite/memtable/load.js'
-import { MetadataRow } from '../sqlite/tables/facts.js'
+import { clearErasureMark, readMetadata, writeMetadata } from '../sqlite/tables/facts.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
-import type { JournalLimits } from '../sqlite/writer/backlog.js'
-import { BACKLOG_BYTES_MAX } from '../sqlite/writer/backlog.js'
 import { copyNewBlobs } from '../sqlite/writer/blob-rows.js'
+import type { JournalLimits } from '../sqlite/writer/journal-writer.js'
+import { BACKLOG_BYTES_MAX } from '../sqlite/writer/pacing.js'
 import { Writer } from '../sqlite/writer/writer.js'
 import { flushInSteps, type SyncedBytes } from './paced-io.js'
 
 /** Each covers what was committed during the one before, so all but the first are short. */
-const CHECKPOINTS = 3
-/** How often the copy catches up with the journal, and after how many of these passes both files are checkpointed. */
+const WAL_CHECKPOINTS = 3
+/** How often the copy catches up with the journal, and after how many of these passes both files get a WAL checkpoint. */
 const PASSES = 6
-const PASSES_WITH_CHECKPOINT = 4
+const PASSES_WITH_WAL_CHECKPOINT = 4
 
 export interface CompactTask {
   readonly kind: 'compact'
@@ -42,23 +41,19 @@ export interface CompactTask {
 /** Makes the copy, or continues it, until it is less than one round behind. Runs in a thread of its own. */
 export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: CompactTask): Promise<void> {
   const files = journalFiles(to)
-  const source = connect(journalFiles(from).journal, {
-    readOnly: true,
-    durability: 'normal',
-    bytesMax: undefined,
-  })
+  const source = connect(journalFiles(from).journal, { readOnly: true, durability: 'normal' })
   let db: Connection | undefined
   try {
     if (statSync(files.journal).size === 0) {
       source.pragma('synchronous = OFF')
-      source.prepare('VACUUM INTO ?').run(files.journal)
-      if (existsSync(to)) checkpointBeside(source, descriptor)
+      source.run('VACUUM INTO ?', files.journal)
+      if (existsSync(to)) checkpointWalBeside(source, descriptor)
       await flushInSteps(files.journal, synced[0]!)
     }
     syncFile(files.journal)
-    db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
+    db = connect(files.journal, { readOnly: false, durability: 'normal' })
     clearErasureMark(db, upTo)
-    const [original, copied] = [new SegmentTable(source, source.name), new SegmentTable(db, db.name)]
+    const [original, copied] = [new SegmentTable(source), new SegmentTable(db)]
     const writer = new Writer({ ...files, db, durability: 'normal', limits, notify: () => {} })
     try {
       // Each pass is shorter than the one before, so few commits are left for `replaceByCopy`.
@@ -69,14 +64,14 @@ export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: C
         )
         source.transaction(db.transaction(copyNewBlobs))(source, db)
         if (round.length > 0) writer.commitAsRows(round, undefined)
-        if (!isLast || ++passes > PASSES_WITH_CHECKPOINT) continue
+        if (!isLast || ++passes > PASSES_WITH_WAL_CHECKPOINT) continue
         // Otherwise closing would do this, while commits accumulate.
-        checkpoint(db)
+        checkpointWal(db)
         for (const connection of [source, db]) connection.pragma('shrink_memory')
-        checkpointBeside(source, descriptor)
+        checkpointWalBeside(source, descriptor)
       }
     } finally {
-      writer.close()
+      writer.finish()
     }
   } finally {
     db?.close()
@@ -98,10 +93,10 @@ function nextRound(
   return { round, isLast: true }
 }
 
-/** The write-ahead log has grown during the copy. A checkpoint in this thread spares commits the wait for it. */
-function checkpointBeside(source: Connection, descriptor: number): void {
+/** The write-ahead log has grown during the copy. A WAL checkpoint in this thread spares commits the wait for it. */
+function checkpointWalBeside(source: Connection, descriptor: number): void {
   const db = openDatabase(source.name, { fileMustExist: true })
-  // SQLite syncs the file only in a checkpoint that reaches the last commit, which under load is the writer's.
+  // SQLite syncs the file only in a WAL checkpoint that reaches the last commit, which under load is the writer's.
   // The open read keeps the writer from that until the pages are on the disk.
   const checkpointAndSync = source.transaction(() => {
     source.pragma('user_version')
@@ -109,7 +104,7 @@ function checkpointBeside(source: Connection, descriptor: number): void {
     fsyncSync(descriptor)
   })
   try {
-    for (let count = 0; count < CHECKPOINTS; count++) checkpointAndSync()
+    for (let count = 0; count < WAL_CHECKPOINTS; count++) checkpointAndSync()
   } finally {
     db.close()
   }
@@ -155,9 +150,9 @@ export function inUse(file: string): SetupError {
 }
 
 function completeCopy(source: Connection, file: string): void {
-  const db = connect(file, { readOnly: false, durability: 'normal', bytesMax: undefined })
+  const db = connect(file, { readOnly: false, durability: 'normal' })
   try {
-    const [original, copied] = [new SegmentTable(source, source.name), new SegmentTable(db, file)]
+    const [original, copied] = [new SegmentTable(source), new SegmentTable(db)]
     const end = endOf(copied.newest())
     if (end.number > 0 && original.header(end.number)?.hash.equals(end.hash) !== true)
       throw new SetupError('JournalCorrupt', `${file} differs from the journal at commit ${end.number}`, {
@@ -166,11 +161,11 @@ function completeCopy(source: Connection, file: string): void {
     db.transaction(() => {
       for (const segment of segmentsWithRecords(original, end.number)) copied.insert(segment)
       copyNewBlobs(source, db)
-      new MetadataRow(db).write(new MetadataRow(source).read())
+      writeMetadata(db, readMetadata(source))
       const insert = db.prepare('INSERT OR IGNORE INTO fingerprint VALUES (?, ?, ?)')
       for (const row of source.prepare('SELECT * FROM fingerprint').raw().all()) insert.run(row)
     })()
-    if (!checkpoint(db))
+    if (!checkpointWal(db))
       throw new SetupError('JournalFull', `not enough disk space to finish the compacted copy ${file}`, {
         file,
       })

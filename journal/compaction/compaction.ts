@@ -2,7 +2,7 @@
  * Compacts a journal while it is in use, by rewriting its file with only the live rows. That returns free pages to the
  * file system, and leaves nothing of deleted rows, which SQLite keeps in free pages and in the unused parts of others.
  *
- * 1. The writer applies all removals committed so far to rows and segments, and the blobs that nobody holds are deleted.
+ * 1. The writer applies all removals committed so far to rows and segments, and the blobs without references are deleted.
  * 2. A small file is vacuumed in place. A large one is copied in another thread (compact-copy.ts), while commits
  *    continue.
  * 3. The copy replaces the file. Only this step makes commits wait, and it does not depend on the size of the file.
@@ -15,8 +15,7 @@ import { isJournalFull, SetupError, UnavailableError } from '../../actors/errors
 import type { AttributeIndexBatch, Compacted } from '../../actors/ports/journal.js'
 import { type JournalFiles, journalFiles } from '../files/directory.js'
 import { compactionBytes, type FileSpace, megabytes } from '../files/file-space.js'
-import type { JournalLimits } from '../sqlite/writer/backlog.js'
-import type { JournalWriter } from '../sqlite/writer/journal-writer.js'
+import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { readingThreads } from '../threads/reading-threads.js'
 import { inWorker } from '../threads/start-thread.js'
 import { type CompactTask, inUse } from './compact-copy.js'
@@ -46,8 +45,10 @@ export interface CompactionDeps {
 let lastCopy: Promise<unknown> = Promise.resolve()
 
 export class Compaction {
+  /** The commit number up to which the running compaction waits for materialization; 0 if none runs. */
+  materializesUpTo = 0
   readonly #deps: CompactionDeps
-  #running: { readonly upTo: number; readonly done: Promise<Compacted> } | undefined
+  #running: Promise<Compacted> | undefined
   #onCleaned: (() => void) | undefined
   /** Attributes backfilled during the copy. They are in no commit, so they are written to the new file afterwards. */
   #attributes: AttributeIndexBatch[] | undefined
@@ -62,17 +63,12 @@ export class Compaction {
     this.#removeCopies()
   }
 
-  /** The commit number up to which a compaction waits for materialization; 0 if none waits. */
-  get materializesUpTo(): number {
-    return this.#running?.upTo ?? 0
-  }
-
   /** Resolves after a compaction that includes all commits so far. Concurrent calls share one. */
   async run(): Promise<Compacted> {
     const end = this.#deps.end()
-    while (this.#running !== undefined && this.#running.upTo < end) await this.#running.done.catch(() => {})
+    while (this.#running !== undefined && this.materializesUpTo < end) await this.#running.catch(() => {})
     this.#running ??= this.#start()
-    return await this.#running.done
+    return await this.#running
   }
 
   /** Starts one after an erasure, or when at least half of a large file is free. */
@@ -88,8 +84,8 @@ export class Compaction {
     this.#onCleaned?.()
   }
 
-  noteAttributes(entry: AttributeIndexBatch): void {
-    this.#attributes?.push(entry)
+  noteAttributes(page: AttributeIndexBatch): void {
+    this.#attributes?.push(page)
   }
 
   /** The running compaction fails, if it still waits for the writer. */
@@ -110,8 +106,9 @@ export class Compaction {
     this.#descriptor = undefined
   }
 
-  #start(): { readonly upTo: number; readonly done: Promise<Compacted> } {
+  #start(): Promise<Compacted> {
     const upTo = this.#deps.end()
+    this.materializesUpTo = upTo
     clearTimeout(this.#retry)
     this.#retry = undefined
     // Not at once: the caller may be in the middle of a commit.
@@ -119,13 +116,14 @@ export class Compaction {
       .then(() => this.#compact(upTo))
       .finally(() => {
         this.#running = undefined
+        this.materializesUpTo = 0
       })
     done
       .then(() => {
         if (!this.#isStopped && this.#deps.hasErasure()) this.runIfDue()
       })
       .catch((error: unknown) => this.#retryLater(error))
-    return { upTo, done }
+    return done
   }
 
   #retryLater(error: unknown): void {
@@ -217,7 +215,7 @@ export class Compaction {
       } while (readingThreads(files.directory).length > 0)
       this.#deps.replace(to, replaced)
       this.fileClosed()
-      for (const entry of attributes) writing.runLater({ kind: 'attributes', entry })
+      for (const page of attributes) writing.runLater({ kind: 'attributes', page })
     } finally {
       for (const file of replaced) await releaseFile(file, () => this.#isStopped)
       await rm(to, { recursive: true, force: true })
@@ -245,7 +243,7 @@ export class Compaction {
   }
 }
 
-/** The thread writes two files: the copy, and the journal when it checkpoints that. */
+/** The thread writes two files: the copy, and the journal in WAL checkpoints. */
 async function copyInThread(task: Omit<CompactTask, 'synced'>): Promise<void> {
   const copy = openSync(journalFiles(task.to).journal, 'a')
   try {

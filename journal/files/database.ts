@@ -11,28 +11,78 @@ import Database from 'better-sqlite3'
 import { isJournalFull, SetupError } from '../../actors/errors/errors.js'
 import { here } from '../../actors/util/here.js'
 
-export type Connection = Database.Database
 export type Statement = Database.Statement
 
-/** `full`: a commit is on disk when `append` resolves. `normal`: after the next checkpoint. */
+/** `full`: a commit is on disk when `append` resolves. `normal`: after the next WAL checkpoint. */
 export type Durability = 'full' | 'normal'
 
-/** Older versions can lose commits when a checkpoint races with a write (the WAL-reset bug, fixed in 3.51.3). */
+/** Older versions can lose commits when a WAL checkpoint races with a write (the WAL-reset bug, fixed in 3.51.3). */
 const SQLITE_VERSION_MIN = [3, 51, 3] as const
 const BUSY_MS_MAX = 5_000
-/** How long a checkpoint under load waits for readers: enough for one time slice of a scan. */
+/** How long a WAL checkpoint under load waits for readers: enough for one time slice of a scan. */
 const SHORT_READ_MS = 3
 const CACHE_KIB = 32 * 1024
 /** Twice SQLite's default: actor rows have a few hundred bytes, segments tens of kilobytes. */
 const PAGE_BYTES = 8192
 
+/**
+ * A connection that compiles each statement at its first use, and keeps it. Compiling all of them at once would double
+ * the memory of a journal that is idle. SQL must therefore take its values as parameters.
+ */
+export class Connection extends Database {
+  readonly #statements = new Map<string, Statement>()
+  /** Those that return only their first column. */
+  readonly #plucking = new Map<string, Statement>()
+
+  run(sql: string, ...values: unknown[]): Database.RunResult {
+    return this.#statement(sql).run(...values)
+  }
+
+  /** The first row. */
+  get<Row>(sql: string, ...values: unknown[]): Row | undefined {
+    return this.#statement(sql).get(...values) as Row | undefined
+  }
+
+  all<Row>(sql: string, ...values: unknown[]): Row[] {
+    return this.#statement(sql).all(...values) as Row[]
+  }
+
+  /** Until the iteration ends, the connection cannot write, or run the same SQL. */
+  iterate<Row>(sql: string, ...values: unknown[]): Iterable<Row> {
+    return this.#statement(sql).iterate(...values) as Iterable<Row>
+  }
+
+  /** Whether there is a row. */
+  has(sql: string, ...values: unknown[]): boolean {
+    return this.#statement(sql, true).get(...values) !== undefined
+  }
+
+  /** The first column of the first row; undefined also for NULL. */
+  value<Value>(sql: string, ...values: unknown[]): Value | undefined {
+    return (this.#statement(sql, true).get(...values) ?? undefined) as Value | undefined
+  }
+
+  /** The first column of all rows. */
+  values<Value>(sql: string, ...values: unknown[]): Value[] {
+    return this.#statement(sql, true).all(...values) as Value[]
+  }
+
+  #statement(sql: string, plucks = false): Statement {
+    const statements = plucks ? this.#plucking : this.#statements
+    let statement = statements.get(sql)
+    if (statement === undefined) {
+      statement = plucks ? this.prepare(sql).pluck() : this.prepare(sql)
+      statements.set(sql, statement)
+    }
+    return statement
+  }
+}
+
 export interface ConnectionOptions {
   readonly readOnly: boolean
   readonly durability: Durability
   /** Maximum size of the database, excluding the write-ahead log. */
-  readonly bytesMax: number | undefined
-  /** Whether statements are compiled at their first use. They take half of the memory of a journal that is idle. */
-  readonly preparesLazily?: boolean
+  readonly bytesMax?: number | undefined
   readonly cacheKib?: number
 }
 
@@ -50,7 +100,6 @@ export function connect(file: string, options: ConnectionOptions): Connection {
       db.pragma(`cache_size = -${options.cacheKib ?? CACHE_KIB}`)
       db.pragma('temp_store = MEMORY')
       if (!options.readOnly) makeWritable(db, options)
-      if (options.preparesLazily === true) prepareLazily(db)
       if (inode === undefined || inode === inodeOf(file)) return db
     } catch (error) {
       db.close()
@@ -62,34 +111,6 @@ export function connect(file: string, options: ConnectionOptions): Connection {
   })
 }
 
-/** Methods that only configure a statement, and return it. */
-const MODES: readonly (string | symbol)[] = ['pluck', 'raw', 'expand', 'safeIntegers']
-
-function prepareLazily(db: Connection): void {
-  const prepare = db.prepare.bind(db)
-  db.prepare = ((sql: string) => {
-    let compile = () => prepare(sql) as Statement
-    let compiled: Statement | undefined
-    const lazy: object = new Proxy({} as Record<string | symbol, unknown>, {
-      get(bound, name) {
-        if (compiled === undefined && MODES.includes(name))
-          return (...toggle: [boolean?]) => {
-            const before = compile
-            compile = () => before()[name as 'pluck'](...toggle)
-            return lazy
-          }
-        if (Object.hasOwn(bound, name)) return bound[name]
-        compiled ??= compile()
-        const found: unknown = Reflect.get(compiled, name)
-        if (typeof found !== 'function') return found
-        bound[name] = found.bind(compiled)
-        return bound[name]
-      },
-    })
-    return lazy
-  }) as Connection['prepare']
-}
-
 function inodeOf(file: string): number | undefined {
   return statSync(file, { throwIfNoEntry: false })?.ino
 }
@@ -99,7 +120,7 @@ function makeWritable(db: Connection, { durability, bytesMax }: ConnectionOption
   const mode = db.pragma('journal_mode = WAL', { simple: true })
   if (mode !== 'wal') throw new Error(`SQLite's journal mode is '${mode}': expected 'wal'`)
   db.pragma(`synchronous = ${durability}`)
-  // The writer schedules checkpoints itself: an automatic one would add to a commit's latency.
+  // The writer schedules WAL checkpoints itself: an automatic one would add to a commit's latency.
   db.pragma('wal_autocheckpoint = 0')
   if (bytesMax === undefined) return
   const pageBytes = db.pragma('page_size', { simple: true }) as number
@@ -122,24 +143,15 @@ function checkVersion(db: Connection): void {
  * unaffected.
  * @param mode with `RESTART`, the old pages stay valid until the next write.
  */
-export function checkpoint(db: Connection, mode: 'TRUNCATE' | 'RESTART' = 'TRUNCATE'): boolean {
+export function checkpointWal(db: Connection, mode: 'TRUNCATE' | 'RESTART' = 'TRUNCATE'): boolean {
   db.pragma(`busy_timeout = ${mode === 'RESTART' ? SHORT_READ_MS : 0}`)
   try {
     return db.pragma(`wal_checkpoint(${mode})`, { simple: true }) === 0
   } catch (error) {
-    if (isJournalFull(translated(error, db.name))) return false
+    if (isDiskFull(error, db.name)) return false
     throw error
   } finally {
     db.pragma(`busy_timeout = ${BUSY_MS_MAX}`)
-  }
-}
-
-/** Prepares each statement when it is first used. */
-export function statementCache(db: Connection): (sql: string) => Statement {
-  const statements = new Map<string, Statement>()
-  return sql => {
-    if (!statements.has(sql)) statements.set(sql, db.prepare(sql))
-    return statements.get(sql)!
   }
 }
 
@@ -178,6 +190,10 @@ export function translated(error: unknown, file: string): unknown {
       error,
     )
   return error
+}
+
+export function isDiskFull(error: unknown, file: string): boolean {
+  return isJournalFull(translated(error, file))
 }
 
 /** Error codes for a full disk, an exhausted quota and a file size limit. */
@@ -231,11 +247,11 @@ const NODE_MIN_OF_13 = 22
  * as a `SetupError` before it can crash the process.
  * @throws SetupError `NativeModuleMissing`
  */
-export function openDatabase(file: string, options: Database.Options): Database.Database {
+export function openDatabase(file: string, options: Database.Options): Connection {
   const { node } = process.versions
   if (majorOf(node) < NODE_MIN_OF_13) assertCompatible(node, installedVersion())
   try {
-    const db = new Database(file, options)
+    const db = new Connection(file, options)
     // On macOS a plain fsync leaves the data in the drive's cache, where a power failure loses it. Other systems ignore these.
     return db.exec('PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON')
   } catch (error) {

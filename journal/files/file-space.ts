@@ -1,12 +1,7 @@
-/** The reasons for a compaction: free pages, and the marks that erasures and other removals leave in the table `fact`. */
+/** The size of a journal's file, and the free disk space that it needs. */
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Connection } from './database.js'
 import { fileBytes } from './directory.js'
-
-/** Name of the fact that holds the number of the last materialized commit with an erasure. */
-export const ERASURE_FACT = 'erasure'
-/** Name of the fact that holds the time of the first materialized commit that removed actors after the last erasure. */
-export const REMOVAL_FACT = 'removal'
 
 const SPACE_FACTOR = 1.2
 
@@ -48,19 +43,4 @@ export function spaceNeeded(
 /** For messages: in MB, rounded up. */
 export function megabytes(bytes: number): string {
   return `${Math.ceil(bytes / 1_000_000)} MB`
-}
-
-export function hasErasureMark(db: Connection): boolean {
-  return db.prepare('SELECT 1 FROM fact WHERE name = ?').get(ERASURE_FACT) !== undefined
-}
-
-/** The time in `REMOVAL_FACT`; Infinity if there is none. */
-export function readRemovalMark(db: Connection): number {
-  const at = db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(REMOVAL_FACT)
-  return (at as number | null | undefined) ?? Number.POSITIVE_INFINITY
-}
-
-/** Call once the files contain no data that was erased up to commit `upTo`. */
-export function clearErasureMark(db: Connection, upTo: number): void {
-  db.prepare('DELETE FROM fact WHERE name = ? AND value <= ?').run(ERASURE_FACT, upTo)
 }

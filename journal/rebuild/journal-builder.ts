@@ -13,31 +13,32 @@ import { encode } from '../../actors/codec/codec.js'
 import type { Address } from '../../actors/model/address.js'
 import type { DeadLetter, PublishedEvent } from '../../actors/model/commit.js'
 import { letterId } from '../common/query.js'
-import { type Connection, connect, type Statement, statementCache } from '../files/database.js'
+import { type Connection, connect, type Statement } from '../files/database.js'
 import { type JournalFiles, journalFiles, makeDirectory, syncFile } from '../files/directory.js'
 import { HighWaterFile, type HighWaterMark } from '../files/high-water.js'
 import type { EntryHead } from '../segment/rows.js'
 import { joinEntries, sealSegment } from '../segment/segment.js'
-import { endOf, materializedFact } from '../sqlite/memtable/load.js'
+import { endOf } from '../sqlite/memtable/load.js'
+import { insertLetter } from '../sqlite/query/dead-letters.js'
 import { AuditTable } from '../sqlite/tables/audit-table.js'
 import {
-  DetachedEvents,
-  FingerprintTable,
-  writeCheckpointBase,
-  writeRebuiltEnd,
+  addDetachedEvents,
+  FACT,
+  type FingerprintRow,
+  writeFact,
+  writeFingerprint,
 } from '../sqlite/tables/facts.js'
 import { IdTable } from '../sqlite/tables/id-table.js'
-import { migrate } from '../sqlite/tables/schema.js'
+import { migrate } from '../sqlite/tables/migrate.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import { HistoryJson } from '../sqlite/writer/history-json.js'
 import { KindRows } from '../sqlite/writer/kind-rows.js'
 import { PAGE_ENTRIES_MAX } from '../sqlite/writer/prepared-rows.js'
-import { LetterRows } from '../sqlite/writer/row-removal.js'
 import { SummaryRows } from '../sqlite/writer/summary-rows.js'
 import {
   type BlobHoldRow,
-  type FingerprintRow,
   type JournalTotals,
+  type RecordRow,
   type SourceActor,
   totalsOf,
 } from './journal-source.js'
@@ -69,12 +70,9 @@ export class JournalBuilder {
   readonly ids: Pick<IdTable, 'insert'>
   readonly #files: JournalFiles
   readonly #db: Connection
-  readonly #prepare: (sql: string) => Statement
   readonly #segments: SegmentTable
   readonly #kinds: KindRows
-  readonly #letters: LetterRows
   readonly #summaries: SummaryRows
-  readonly #detachedEvents: DetachedEvents
   readonly #at: number
   #end: HighWaterMark = endOf(undefined)
   /** The segment that is being filled. An empty buffer stands for a location without an entry. */
@@ -89,19 +87,16 @@ export class JournalBuilder {
   constructor(directory: string, { after, at, cacheKib }: BuilderOptions) {
     makeDirectory(directory)
     this.#files = journalFiles(directory)
-    const db = connect(this.#files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
+    const db = connect(this.#files.journal, { readOnly: false, durability: 'normal' })
     // One transaction on a new file needs no rollback data, while a write-ahead log would hold everything twice.
     db.pragma('journal_mode = MEMORY')
     db.pragma(`cache_size = -${cacheKib}`)
     migrate(db, this.#files.journal, false)
     db.exec('BEGIN')
     this.#db = db
-    this.#prepare = statementCache(db)
-    this.#segments = new SegmentTable(db, this.#files.journal)
+    this.#segments = new SegmentTable(db)
     this.#kinds = new KindRows(db)
-    this.#letters = new LetterRows(db)
-    this.#summaries = new SummaryRows(db)
-    this.#detachedEvents = new DetachedEvents(db)
+    this.#summaries = new SummaryRows(db, this.#segments)
     this.audit = new AuditTable(db)
     this.ids = new IdTable(db)
     this.#at = at
@@ -120,19 +115,21 @@ export class JournalBuilder {
       `INSERT INTO actor (${columns.join(', ')}) VALUES (${columns.map(name => `@${name}`).join(', ')})`,
     )
     const actor = this.#insertActor.run(values).lastInsertRowid
-    const into = (table: string) =>
-      this.#prepare(
+    const insert = (table: string, row: RecordRow) =>
+      this.#db.run(
         `INSERT INTO ${table} (actor, seq, checksum, record) VALUES (?, @seq, @checksum, @record)`,
+        actor,
+        row,
       )
-    for (const snapshot of snapshots) into('snapshot').run(actor, snapshot)
-    if (base !== undefined) into('history_base').run(actor, base)
+    for (const snapshot of snapshots) insert('snapshot', snapshot)
+    if (base !== undefined) insert('history_base', base)
     if (times !== undefined) this.#summaries.addTimes({ ...values, no: Number(actor) }, times)
     this.#summaries.addProblems(problems)
   }
 
   /** Records that some actors lack the beginning of their history, because their former journal began with a checkpoint. */
   markHistoryIncomplete(): void {
-    writeCheckpointBase(this.#db, 1)
+    writeFact(this.#db, FACT.checkpointBase, 1)
   }
 
   /** Its actor must have been added. The bytes are referenced until the next `flush`. */
@@ -155,7 +152,7 @@ export class JournalBuilder {
     if (!hasEntry && (!continues || this.#events.length >= SEGMENT_ENTRIES_MAX)) {
       this.#endSegment()
       this.#entries.push(NO_BYTES)
-      this.#detachedEvents.add(address, this.position)
+      addDetachedEvents(this.#db, address, this.position)
     }
     const { position } = this
     this.#events.push({ address, seq, position, at, event, originalId })
@@ -167,14 +164,15 @@ export class JournalBuilder {
   addDeadLetter(letter: DeadLetter): void {
     const id = letterId({ commit: 0, ordinal: ++this.#letterCount })
     const { command, error } = letter
-    this.#letters.insert({ ...letter, id })
+    insertLetter(this.#db, { ...letter, id })
     this.#summaries.addLetter({ ...letter, id })
     for (const hash of blobHashesIn(encode([command, error])))
       this.addBlobHold({ address: command.target, hash, seq: 0 }, id)
   }
 
   addBlobHold({ address, hash, seq }: BlobHoldRow, letter = ''): void {
-    this.#prepare('INSERT INTO blob_hold (address, letter, hash, seq) VALUES (?, ?, ?, ?)').run(
+    this.#db.run(
+      'INSERT INTO blob_hold (address, letter, hash, seq) VALUES (?, ?, ?, ?)',
       address,
       letter,
       hash,
@@ -186,27 +184,21 @@ export class JournalBuilder {
   async addBlob(hash: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     let [number, size] = [0, 0]
     for await (const bytes of chunks) {
-      this.#prepare('INSERT INTO blob_chunk (hash, number, bytes) VALUES (?, ?, ?)').run(
-        hash,
-        number++,
-        bytes,
-      )
+      this.#db.run('INSERT INTO blob_chunk (hash, number, bytes) VALUES (?, ?, ?)', hash, number++, bytes)
       size += bytes.length
     }
-    this.#prepare('INSERT INTO blob (hash, size) VALUES (?, ?)').run(hash, size)
+    this.#db.run('INSERT INTO blob (hash, size) VALUES (?, ?)', hash, size)
   }
 
   addFingerprints(rows: Iterable<FingerprintRow>): void {
-    const table = new FingerprintTable(this.#db)
-    for (const { type, version, fingerprint } of rows) table.record(type, version, fingerprint)
+    for (const row of rows) writeFingerprint(this.#db, row)
   }
 
   /** Writes all buffered entries. Must not come between an entry and its events. */
   flush(): void {
     this.#endSegment()
-    const insert = this.#prepare(
-      'INSERT INTO page (actor, seq, last, entries) SELECT no, ?, ?, CAST(? AS TEXT) FROM actor WHERE address = ?',
-    )
+    const insert =
+      'INSERT INTO page (actor, seq, last, entries) SELECT no, ?, ?, CAST(? AS TEXT) FROM actor WHERE address = ?'
     for (const [address, history] of this.#histories)
       for (let from = 0; from < history.length; from += PAGE_ENTRIES_MAX) {
         const page = history.slice(from, from + PAGE_ENTRIES_MAX)
@@ -214,7 +206,7 @@ export class JournalBuilder {
           page.map(({ bytes }) => bytes),
           page.map(({ location }) => location),
         )
-        insert.run(page[0]!.seq, page.at(-1)!.seq, json, address)
+        this.#db.run(insert, page[0]!.seq, page.at(-1)!.seq, json, address)
       }
     this.#histories.clear()
   }
@@ -222,11 +214,8 @@ export class JournalBuilder {
   /** Completes and closes the journal. Returns what its tables hold. */
   finish(): JournalTotals {
     this.flush()
-    this.#prepare('INSERT INTO fact (name, value) VALUES (?, ?)').run(
-      materializedFact.number,
-      this.#end.number,
-    )
-    writeRebuiltEnd(this.#db, this.#end.position)
+    writeFact(this.#db, FACT.materialized, this.#end.number)
+    writeFact(this.#db, FACT.rebuiltUpTo, this.#end.position)
     this.#db.exec('COMMIT')
     const totals = totalsOf(this.#db)
     this.close()

@@ -13,15 +13,16 @@ import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js
 import type { CausedOccurrence } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { ActorTimes, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
-import { type Connection, connect, type Statement, statementCache } from '../files/database.js'
+import { type Connection, connect } from '../files/database.js'
 import { journalFiles } from '../files/directory.js'
 import type { Holder } from '../files/lock.js'
 import { entryBytesAt, keptIndexes, tailOf } from '../segment/segment.js'
 import { openJournal } from '../sqlite/open.js'
-import { LetterTable } from '../sqlite/query/dead-letters.js'
+import { lettersBetween } from '../sqlite/query/dead-letters.js'
 import { Derived } from '../sqlite/query/derived.js'
 import { ActorTable } from '../sqlite/tables/actor-table.js'
 import { AuditTable } from '../sqlite/tables/audit-table.js'
+import type { FingerprintRow } from '../sqlite/tables/facts.js'
 import { type IdRow, IdTable } from '../sqlite/tables/id-table.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import type { KindOf } from '../sqlite/writer/kind-rows.js'
@@ -88,12 +89,6 @@ export interface BlobHoldRow {
   readonly seq: number
 }
 
-export interface FingerprintRow {
-  readonly type: string
-  readonly version: string
-  readonly fingerprint: string
-}
-
 /** What must be equal before and after journals are rebuilt. */
 export interface JournalTotals {
   readonly actors: number
@@ -110,7 +105,6 @@ export class JournalSource {
   readonly logPosition: LogPosition | undefined
   readonly #db: Connection
   readonly #segments: SegmentTable
-  readonly #prepare: (sql: string) => Statement
 
   /**
    * Migrates and materializes the journal first, so the directory must be a private copy.
@@ -136,29 +130,24 @@ export class JournalSource {
     } finally {
       journal.close()
     }
-    this.#db = connect(file, { readOnly: true, durability: 'normal', bytesMax: undefined })
+    this.#db = connect(file, { readOnly: true, durability: 'normal' })
     this.#db.pragma(`cache_size = -${options.cacheKib}`)
-    this.#prepare = statementCache(this.#db)
-    this.#segments = new SegmentTable(this.#db, file)
-    const tables = this.#db.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").pluck().all()
-    const unknown = (tables as string[]).filter(name => !/^sqlite_/.test(name) && !isListed(name))
+    this.#segments = new SegmentTable(this.#db)
+    const tables = this.#db.values<string>("SELECT name FROM sqlite_schema WHERE type = 'table'")
+    const unknown = tables.filter(name => !/^sqlite_/.test(name) && !isListed(name))
     if (unknown.length > 0) throw new Error(`cannot rebuild a journal: unknown tables: ${unknown.join(', ')}`)
   }
 
   *actors(): Generator<SourceActor> {
-    const [snapshots, bases] = ['snapshot', 'history_base'].map(table =>
-      this.#db.prepare(`SELECT seq, checksum, record FROM ${table} WHERE actor = ?`),
-    )
-    const times = this.#prepare(
-      'SELECT started_at AS startedAt, entered_at AS enteredAt FROM actor_time WHERE no = ?',
-    )
+    const db = this.#db
+    const times = 'SELECT started_at AS startedAt, entered_at AS enteredAt FROM actor_time WHERE no = ?'
     const derived = new Derived(this.#db, this.#segments)
-    for (const row of this.#rows<SourceActor['row']>('SELECT * FROM actor ORDER BY no'))
+    for (const row of this.#db.iterate<SourceActor['row']>('SELECT * FROM actor ORDER BY no'))
       yield {
         row,
-        snapshots: snapshots!.all(row.no) as RecordRow[],
-        base: bases!.get(row.no) as RecordRow | undefined,
-        times: times.get(row.no) as ActorTimes | undefined,
+        snapshots: db.all('SELECT seq, checksum, record FROM snapshot WHERE actor = ?', row.no),
+        base: db.get('SELECT seq, checksum, record FROM history_base WHERE actor = ?', row.no),
+        times: db.get(times, row.no),
         problems: derived.known(row.address),
       }
   }
@@ -166,7 +155,7 @@ export class JournalSource {
   /** The records of a type that has few actors. @throws SetupError `JournalCorrupt` if one is damaged */
   recordsOf(type: string): ActorRecord[] {
     const file = this.#db.name
-    const actors = new ActorTable(this.#db, file, ({ address, reason }) => {
+    const actors = new ActorTable(this.#db, ({ address, reason }) => {
       throw new SetupError('JournalCorrupt', `the record of ${address} is damaged: ${reason}`, {
         file,
         address,
@@ -174,10 +163,7 @@ export class JournalSource {
     })
     // '0' is the character after '/'.
     const sql = "SELECT address FROM actor WHERE address > @type || '/' AND address < @type || '0'"
-    const addresses = this.#db
-      .prepare(sql)
-      .pluck()
-      .all({ type: encodeToken(type) }) as Address[]
+    const addresses = this.#db.values<Address>(sql, { type: encodeToken(type) })
     return addresses.map(address => actors.read(address)!.record)
   }
 
@@ -205,10 +191,9 @@ export class JournalSource {
 
   /** Oldest first. */
   *deadLetters(): Generator<StoredDeadLetter> {
-    const table = new LetterTable(this.#db)
     // One at a time: a connection cannot be closed while a statement is open.
     for (let after: string | undefined; ; ) {
-      const [letter] = table.between(after, Number.MAX_SAFE_INTEGER)
+      const [letter] = lettersBetween(this.#db, after, Number.MAX_SAFE_INTEGER)
       if (letter === undefined) return
       yield letter
       after = letter.id
@@ -225,7 +210,7 @@ export class JournalSource {
 
   /** Without those of dead letters, which depend on their ids. */
   blobHolds(): Iterable<BlobHoldRow> {
-    return this.#rows("SELECT address, hash, seq FROM blob_hold WHERE letter = ''")
+    return this.#db.iterate("SELECT address, hash, seq FROM blob_hold WHERE letter = ''")
   }
 
   /** The hashes of the blobs that its actors and dead letters hold. */
@@ -239,14 +224,14 @@ export class JournalSource {
   }
 
   readonly blobs: BlobSource = {
-    size: async hash => this.#value<number | null>('SELECT size FROM blob WHERE hash = ?', hash) ?? undefined,
+    size: async hash => this.#db.value<number>('SELECT size FROM blob WHERE hash = ?', hash),
     read: hash => this.#chunks(hash),
   }
 
   async *#chunks(hash: string): AsyncGenerator<Uint8Array> {
     const size = (await this.blobs.size(hash)) ?? 0
     for (let [number, at] = [0, 0]; at < size; number++) {
-      const chunk = this.#value<Buffer>(
+      const chunk = this.#db.value<Buffer>(
         'SELECT bytes FROM blob_chunk WHERE hash = ? AND number = ?',
         hash,
         number,
@@ -258,22 +243,16 @@ export class JournalSource {
   }
 
   *#hashes(from: string): Generator<string> {
-    for (let after: string | null = ''; ; ) {
-      after = this.#value<string>(`SELECT hash ${from} hash > ? ORDER BY hash LIMIT 1`, after) ?? null
-      if (after === null) return
+    for (let after: string | undefined = ''; ; ) {
+      after = this.#db.value<string>(`SELECT hash ${from} hash > ? ORDER BY hash LIMIT 1`, after)
+      if (after === undefined) return
       yield after
     }
   }
 
-  #value<Value>(sql: string, ...values: unknown[]): Value | undefined {
-    return this.#prepare(sql)
-      .pluck()
-      .get(...values) as Value | undefined
-  }
-
   /** Without the row that says since when this journal limits its dead letters. */
   fingerprints(): Iterable<FingerprintRow> {
-    return this.#rows("SELECT * FROM fingerprint WHERE type <> '$deadLetters'")
+    return this.#db.iterate("SELECT * FROM fingerprint WHERE type <> '$deadLetters'")
   }
 
   totals(): JournalTotals {
@@ -282,10 +261,6 @@ export class JournalSource {
 
   close(): void {
     this.#db.close()
-  }
-
-  #rows<Row>(sql: string): Iterable<Row> {
-    return this.#db.prepare(sql).iterate() as Iterable<Row>
   }
 }
 

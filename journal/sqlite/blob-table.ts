@@ -10,9 +10,10 @@ import { BlobNotFoundError } from '../../actors/errors/errors.js'
 import { type Address, rootOf } from '../../actors/model/address.js'
 import { type BlobHolds, BlobPins, type BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { Connection, Statement } from '../files/database.js'
+import type { Connection } from '../files/database.js'
 import type { MemTables } from './memtable/memtables.js'
-import { type BlobTask, IN_FAMILY } from './writer/blob-rows.js'
+import { IN_FAMILY } from './tables/actor-table.js'
+import type { BlobTask } from './writer/blob-rows.js'
 
 const CHUNK_BYTES = 1024 * 1024
 const CANDIDATES_AT_ONCE = 256
@@ -42,7 +43,6 @@ export class BlobTable implements BlobStore, BlobHolds {
   readonly #deps: BlobTableDeps
   readonly #pins = new BlobPins()
   readonly #writing = new Map<string, Promise<void>>()
-  readonly #statements = new WeakMap<Connection, Map<string, Statement>>()
   #deleting: string | undefined
   /** The last collection that was requested, and whether it has yet to begin. */
   #collection: Promise<void> = Promise.resolve()
@@ -135,8 +135,8 @@ export class BlobTable implements BlobStore, BlobHolds {
   #holdRows(condition: string, values: object, limit = Number.POSITIVE_INFINITY): HoldRow[] {
     return this.#deps.read(({ db, memTables }) => {
       const rows: HoldRow[] = []
-      const all = this.#statement(db, `SELECT address, letter, hash FROM blob_hold WHERE ${condition}`)
-      for (const row of all.iterate(values) as Iterable<HoldRow>) {
+      const sql = `SELECT address, letter, hash FROM blob_hold WHERE ${condition}`
+      for (const row of db.iterate<HoldRow>(sql, values)) {
         const isReleased = memTables.isRemoved(row.address) || memTables.isLetterRemoved(row.letter)
         if (!isReleased && rows.push(row) >= limit) break
       }
@@ -225,14 +225,6 @@ export class BlobTable implements BlobStore, BlobHolds {
   }
 
   #rows<Row>(sql: string, ...values: unknown[]): Row[] {
-    return this.#deps.read(({ db }) => this.#statement(db, sql).all(...values) as Row[])
-  }
-
-  /** Prepared at first use, and again after a compaction has replaced the file. */
-  #statement(db: Connection, sql: string): Statement {
-    if (!this.#statements.has(db)) this.#statements.set(db, new Map())
-    const prepared = this.#statements.get(db)!
-    if (!prepared.has(sql)) prepared.set(sql, db.prepare(sql))
-    return prepared.get(sql)!
+    return this.#deps.read(({ db }) => db.all<Row>(sql, ...values))
   }
 }

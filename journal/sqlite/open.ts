@@ -7,8 +7,8 @@ import { existsSync } from 'node:fs'
 import { isJournalFull, SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { JournalMetadata } from '../common/journal-metadata.js'
-import { checkpoint, connect, type Durability, translating } from '../files/database.js'
+import type { JournalMetadata } from '../common/commits.js'
+import { checkpointWal, connect, type Durability, translating } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { readHighWater } from '../files/high-water.js'
 import { type DirectoryLock, type Holder, lockDirectory } from '../files/lock.js'
@@ -16,12 +16,11 @@ import type { PackedSegment } from '../segment/segment.js'
 import { checkHighWater } from './memtable/load.js'
 import { type OpenedFiles, SqliteJournal } from './sqlite-journal.js'
 import type { Damage } from './tables/actor-table.js'
-import { migrate, settleSchema } from './tables/schema.js'
+import { migrate, settleSchema } from './tables/migrate.js'
 import { SegmentTable } from './tables/segment-table.js'
-import type { JournalLimits } from './writer/backlog.js'
-import type { JournalThread } from './writer/journal-thread.js'
-import type { JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
-import { ThreadWriter } from './writer/thread-writer.js'
+import { CopyWriter } from './writer/copy-writer.js'
+import type { JournalLimits, JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
+import { type JournalThread, ThreadWriter } from './writer/thread-writer.js'
 import { Writer, type WriterDeps } from './writer/writer.js'
 
 interface CommonOptions {
@@ -116,30 +115,30 @@ function openFiles(
   // Read before the database: a later mark could belong to a commit made in between.
   const mark = readHighWater(files.highWater)
   const { bytesMax, sharedThread } = readOnly ? ({} as Partial<WriterOptions>) : options
-  const open = () =>
-    connect(files.journal, { readOnly, durability, bytesMax, preparesLazily: sharedThread !== undefined })
+  const open = () => connect(files.journal, { readOnly, durability, bytesMax })
   const downgradeTo = () => (readOnly ? undefined : options.downgradeTo?.())
   const keptSchema = downgradeTo()
   if (keptSchema !== undefined) cleanup.add(() => cleanup.isOpened && settleSchema(open, downgradeTo()))
   let db = open()
   cleanup.add(() => db.close())
   migrate(db, files.journal, readOnly, keptSchema)
-  const segments = new SegmentTable(db, files.journal)
+  const segments = new SegmentTable(db)
   const bounds = { ...limits, ...options.limits }
-  const hasThread = !readOnly && (options.ownThread === true || options.sharedThread !== undefined)
+  const hasThread = !readOnly && (options.ownThread === true || sharedThread !== undefined)
   const begin = (notify: (report: Report) => void) => {
     if (options.acceptLoss !== true) checkHighWater(files, mark, segments)
     if (readOnly) return undefined
     // A writer killed between write and fsync leaves commits that are readable but not on disk. Sync them now, before
     // they are marked and their effects are dispatched. Truncating the WAL also removes stale frames past its end,
     // which would become valid again if the same bytes were rewritten before them.
-    if (!checkpoint(db)) syncFile(`${files.journal}-wal`)
+    if (!checkpointWal(db)) syncFile(`${files.journal}-wal`)
     const deps = { durability, limits: bounds }
     if (!hasThread) return new DirectWriter({ ...files, ...deps, db, notify })
     // The writer thread has its own connection.
     db.pragma('query_only = ON')
     db.pragma('shrink_memory')
-    return new ThreadWriter({ ...deps, files, bytesMax: options.bytesMax }, notify, options.sharedThread)
+    const Kind = durability === 'normal' ? CopyWriter : ThreadWriter
+    return new Kind({ ...deps, files, bytesMax }, notify, sharedThread)
   }
   return {
     files,
@@ -151,7 +150,6 @@ function openFiles(
       return db
     },
     wasKilled: lock?.wasKilled ?? false,
-    isCopy: hasThread && durability === 'normal',
     limits: bounds,
     clock: options.clock,
     begin,
@@ -161,62 +159,46 @@ function openFiles(
 }
 
 /** Writes in the calling thread. Each call finishes and reports before it returns. */
-class DirectWriter implements JournalWriter {
+class DirectWriter extends Writer implements JournalWriter {
   readonly #journal: string
-  readonly #writer: Writer
 
   constructor(deps: WriterDeps) {
+    super(deps)
     this.#journal = deps.journal
-    this.#writer = new Writer(deps)
   }
 
-  commit(segment: PackedSegment, metadata: JournalMetadata | undefined): void {
-    this.#do(() => this.#writer.commit([segment], metadata))
+  override commit(segments: readonly PackedSegment[], metadata: JournalMetadata | undefined): void {
+    translating(this.#journal, () => super.commit(segments, metadata))
   }
 
-  /** Nothing is buffered. */
-  write(): void {}
-
-  materialize(): void {
-    this.#do(() => {
-      this.#writer.materialize()
-      while (this.#writer.work());
+  override materialize(): void {
+    translating(this.#journal, () => {
+      super.materialize()
+      while (this.work());
     })
   }
 
-  run(maintenanceTask: MaintenanceTask): number {
-    return this.#do(() => this.#writer.run(maintenanceTask))
+  override run(task: MaintenanceTask): number {
+    return translating(this.#journal, () => super.run(task))
   }
 
-  async runAsync(maintenanceTask: MaintenanceTask): Promise<void> {
-    this.run(maintenanceTask)
+  async runAsync(task: MaintenanceTask): Promise<void> {
+    this.run(task)
   }
 
-  runLater(maintenanceTask: MaintenanceTask): void {
+  runLater(task: MaintenanceTask): void {
     try {
-      this.run(maintenanceTask)
+      this.run(task)
     } catch (error) {
       if (!isJournalFull(error)) throw error
     }
   }
 
-  beginCompaction(upTo: number): void {
-    this.#writer.beginCompaction(upTo)
-  }
-
-  endCompaction(): void {
-    this.#writer.endCompaction()
-  }
-
   close(then: () => void): void {
     try {
-      this.#do(() => this.#writer.close())
+      translating(this.#journal, () => this.finish())
     } finally {
       then()
     }
-  }
-
-  #do<T>(work: () => T): T {
-    return translating(this.#journal, work)
   }
 }

@@ -43,14 +43,13 @@ import type {
   WorkCursor,
 } from '../../actors/ports/journal.js'
 import { backupJournal, type CopyOptions } from '../backup/backup.js'
-import { checkCommit } from '../common/commit-check.js'
-import { emptyMetadata, type JournalMetadata, metadataAfter } from '../common/journal-metadata.js'
+import { checkCommit, emptyMetadata, type JournalMetadata, metadataAfter } from '../common/commits.js'
 import { runToCompletion } from '../common/query.js'
 import { replaceByCopy } from '../compaction/compact-copy.js'
 import { Compaction } from '../compaction/compaction.js'
 import { type Connection, translating } from '../files/database.js'
 import { directoryBytes, type JournalFiles } from '../files/directory.js'
-import { fileSpace, hasErasureMark, readRemovalMark } from '../files/file-space.js'
+import { fileSpace } from '../files/file-space.js'
 import type { HighWaterMark } from '../files/high-water.js'
 import {
   type PackedSegment,
@@ -61,16 +60,22 @@ import {
   unpackPending,
 } from '../segment/segment.js'
 import { BlobTable } from './blob-table.js'
-import { CopyLag } from './copy-lag.js'
 import { endOf, readMaterialized } from './memtable/load.js'
 import type { DueKind } from './memtable/memtables.js'
 import { ActorsWithWork } from './query/actors-with-work.js'
 import { Readers, storedCommits } from './query/readers.js'
 import type { Damage } from './tables/actor-table.js'
-import { readRebuiltEnd } from './tables/facts.js'
-import type { JournalLimits } from './writer/backlog.js'
+import {
+  FACT,
+  readAttributeProgress,
+  readFact,
+  readFingerprint,
+  readMetadata,
+  readRemovalMark,
+} from './tables/facts.js'
 import type { BlobTask } from './writer/blob-rows.js'
-import type { JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
+import { CopyWriter } from './writer/copy-writer.js'
+import type { JournalLimits, JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
 
 /** The resources of an open journal. */
 export interface OpenedFiles {
@@ -79,8 +84,6 @@ export interface OpenedFiles {
   /** Closes the connection and opens the file that has the journal's name now. */
   reconnect(): Connection
   readonly wasKilled: boolean
-  /** Whether commits are already durable in a log, and a thread writes them here later. */
-  readonly isCopy: boolean
   readonly limits: JournalLimits
   readonly clock: Clock | undefined
   readonly onDamage: (damage: Damage) => void
@@ -109,11 +112,12 @@ interface PendingCommit extends PreparedCommit {
 export class SqliteJournal implements Journal {
   readonly #opened: OpenedFiles
   readonly #writing: JournalWriter | undefined
+  /** The same writer, if commits that are durable in a log are written later. */
+  readonly #copy: CopyWriter | undefined
   readonly #compaction: Compaction | undefined
   #readers: Readers
   #end: Omit<HighWaterMark, 'hash'> = endOf(undefined)
   #pendingCommit: PendingCommit | undefined
-  readonly #lag: CopyLag
   /** The fatal error after which all writes are refused. */
   #failure: unknown
   #dataVersion: unknown
@@ -129,11 +133,11 @@ export class SqliteJournal implements Journal {
     const { db, files, limits, onDamage } = opened
     this.#readers = new Readers(db, onDamage)
     this.historyFrom = (this.#readers.segments.base()?.last ?? 0) + 1
-    this.rebuiltUpTo = readRebuiltEnd(db)
-    this.#lag = new CopyLag(limits)
+    this.rebuiltUpTo = readFact(db, FACT.rebuiltUpTo) ?? 0
     // One transaction, because a writer may be committing while a reader opens the file.
     db.transaction(() => this.#load())()
     this.#writing = opened.begin(report => this.#handle(report))
+    this.#copy = this.#writing instanceof CopyWriter ? this.#writing : undefined
     this.blobs = new BlobTable({
       read: query => this.#read(() => query(this.#readers)),
       write: this.#writing && (task => this.#writeBlob(task)),
@@ -169,7 +173,7 @@ export class SqliteJournal implements Journal {
   }
 
   append(commit: Commit, at?: LogPosition): Promise<void> {
-    if (at !== undefined && this.#opened.isCopy) return this.#copy(commit, at)
+    if (at !== undefined && this.#copy !== undefined) return this.#appendToCopy(this.#copy, commit, at)
     return new Promise((resolve, reject) => {
       if (this.#pendingCommit !== undefined)
         throw new Error(
@@ -180,9 +184,8 @@ export class SqliteJournal implements Journal {
       this.#pendingCommit = { ...prepared, resolve, reject }
       try {
         writing.commit(
-          prepared.segment,
+          [prepared.segment],
           prepared.metadata === this.#metadata ? undefined : prepared.metadata,
-          false,
         )
       } catch (error) {
         this.#pendingCommit = undefined
@@ -195,17 +198,16 @@ export class SqliteJournal implements Journal {
    * The commit is durable in the log, so it is visible immediately and written later. If the process exits before that,
    * it is read from the log again.
    */
-  async #copy(commit: Commit, at: LogPosition): Promise<void> {
-    const writing = this.#writer()
-    if (this.#lag.isLong && this.#failure === undefined) {
-      writing.write()
-      await this.#lag.shorter()
+  async #appendToCopy(copy: CopyWriter, commit: Commit, at: LogPosition): Promise<void> {
+    this.#assertOpen()
+    if (copy.lag.isLong && this.#failure === undefined) {
+      copy.write()
+      await copy.lag.shorter()
     }
     const prepared = this.#prepare(commit, at)
-    writing.commit(prepared.segment, prepared.metadata, true)
-    this.#lag.sent(prepared.segment)
+    copy.add(prepared.segment, prepared.metadata)
     this.#makeVisible(prepared)
-    if (this.#readers.memTables.statesBytes >= this.#opened.limits.unsettledStatesBytesMax) writing.write()
+    if (this.#readers.memTables.statesBytes >= this.#opened.limits.unsettledStatesBytesMax) copy.write()
   }
 
   #prepare(commit: Commit, at: LogPosition | undefined): PreparedCommit {
@@ -325,12 +327,12 @@ export class SqliteJournal implements Journal {
   }
 
   attributeIndexProgress(type: string, version: string): AttributeIndexProgress | undefined {
-    return this.#read(() => this.#readers.attributeProgress.read(type, version))
+    return this.#read(() => readAttributeProgress(this.#readers.db, type, version))
   }
 
-  indexAttributes(entry: AttributeIndexBatch): void {
-    this.#writer().runLater({ kind: 'attributes', entry })
-    this.#compaction?.noteAttributes(entry)
+  indexAttributes(page: AttributeIndexBatch): void {
+    this.#writer().runLater({ kind: 'attributes', page })
+    this.#compaction?.noteAttributes(page)
   }
 
   deadLetters(after: string | undefined, limit: number, only?: LetterFilter): readonly StoredDeadLetter[] {
@@ -375,7 +377,7 @@ export class SqliteJournal implements Journal {
   }
 
   findFingerprint(type: string, version: string): string | undefined {
-    return this.#read(() => this.#readers.fingerprints.find(type, version))
+    return this.#read(() => readFingerprint(this.#readers.db, type, version))
   }
 
   fingerprint(type: string, version: string, found: string): string {
@@ -390,7 +392,9 @@ export class SqliteJournal implements Journal {
   }
 
   get hasErasure(): boolean {
-    return this.#read(() => this.#readers.memTables.hasErasure || hasErasureMark(this.#readers.db))
+    return this.#read(
+      () => this.#readers.memTables.hasErasure || readFact(this.#readers.db, FACT.erasure) !== undefined,
+    )
   }
 
   get removedSince(): number {
@@ -405,7 +409,7 @@ export class SqliteJournal implements Journal {
   #replaceFile(directory: string, replaced: number[]): void {
     const { files, onDamage } = this.#opened
     this.flush()
-    if (!this.#lag.isNone)
+    if (this.#copy?.lag.isNone === false)
       throw new SetupError('JournalFull', `not enough disk space to compact ${files.journal}`, {
         file: files.journal,
       })
@@ -457,7 +461,7 @@ export class SqliteJournal implements Journal {
   }
 
   flush(): void {
-    if (!this.#lag.isNone && this.#failure === undefined) this.#run({ kind: 'catch-up' })
+    if (this.#copy?.lag.isNone === false && this.#failure === undefined) this.#run({ kind: 'catch-up' })
   }
 
   close(): void {
@@ -481,10 +485,10 @@ export class SqliteJournal implements Journal {
   #handle(report: Report): void {
     switch (report.kind) {
       case 'committed':
-        this.#lag.written(report.number)
+        this.#copy?.lag.written(report.number)
         return this.#completeCommit()
       case 'refused':
-        this.#failure ??= this.#lag.refused(report.error)
+        this.#failure ??= this.#copy?.lag.refused(report.error)
         return this.#failCommit(report.error)
       case 'begun':
         return this.#readers.memTables.close()
@@ -513,14 +517,15 @@ export class SqliteJournal implements Journal {
     this.#pendingCommit = undefined
     this.#makeVisible(pendingCommit)
     // A compaction does not wait for idle time. A writer in this thread has already materialized on request.
-    const isAwaited = this.#writing?.reopen !== undefined && this.#compaction!.materializesUpTo > 0
-    if (isAwaited && this.#readers.memTables.firstNumber <= this.#compaction!.materializesUpTo)
+    const upTo = this.#compaction?.materializesUpTo ?? 0
+    if (upTo > 0 && this.#writing?.reopen !== undefined && this.#readers.memTables.firstNumber <= upTo)
       this.materialize()
     pendingCommit.resolve()
   }
 
   #makeVisible({ segment, commit, metadata }: PreparedCommit): void {
-    this.#readers.records.noteAdded(this.#readers.memTables.add(segment, commit))
+    const { memTables, records } = this.#readers
+    for (const address of memTables.add(segment, commit)) records.filter?.add(address)
     this.#end = { number: segment.number, position: segment.last }
     this.#metadata = metadata
     if (commit.removals?.isErasure === true) this.#compaction?.runIfDue()
@@ -530,14 +535,14 @@ export class SqliteJournal implements Journal {
     const pendingCommit = this.#pendingCommit
     this.#pendingCommit = undefined
     pendingCommit?.reject(error)
-    this.#lag.reject(error)
+    this.#copy?.lag.reject(error)
   }
 
-  #run(maintenanceTask: MaintenanceTask): number {
+  #run(task: MaintenanceTask): number {
     const writing = this.#writer()
     if (this.#failure !== undefined) throw this.#failure
     try {
-      return writing.run(maintenanceTask)
+      return writing.run(task)
     } finally {
       this.#readers.due.reset()
     }
@@ -554,7 +559,7 @@ export class SqliteJournal implements Journal {
   #load(): void {
     this.#readers.load()
     this.#end = endOf(this.#readers.segments.newest())
-    this.#metadata = this.#readers.metadataRow.read()
+    this.#metadata = readMetadata(this.#readers.db)
     this.#dataVersion = this.#readers.db.pragma('data_version', { simple: true })
   }
 

@@ -1,37 +1,37 @@
-/** The result or error of a worker thread's task, in a form that can be posted between threads. */
-import { SetupError } from '../../actors/errors/errors.js'
+/** Results and errors in a form that can be posted between threads. Structured cloning loses an error's class and fields. */
+import { SetupError, type SetupErrorCode } from '../../actors/errors/errors.js'
 import { translated } from '../files/database.js'
 
-export type TaskResult<Done> =
-  | { readonly done: Done }
-  | { readonly refused: Pick<SetupError, 'code' | 'message' | 'details'> }
-  | { readonly failed: string }
-
-/**
- * Converts a posted `TaskResult` to a result or an error.
- * @param what names the task in error messages.
- */
-export function unwrapResult<Done>(
-  result: TaskResult<Done>,
-  what: string,
-): { readonly done: Done } | { readonly error: Error } {
-  if ('done' in result) return result
-  if ('failed' in result) return { error: new Error(`${what} failed: ${result.failed}`) }
-  const { code, message, details } = result.refused
-  return { error: new SetupError(code, message, details) }
+export interface Failure {
+  /** Set for a `SetupError`. */
+  readonly code?: SetupErrorCode
+  readonly details?: Readonly<Record<string, unknown>>
+  readonly message: string
+  readonly stack?: string | undefined
 }
 
-/**
- * Runs `work` and returns the result to post.
- * @param file the file to which disk errors are attributed.
- */
+export type TaskResult<Done> = { readonly done: Done } | { readonly failure: Failure }
+
+/** @param file the file to which disk errors are attributed. */
+export function failureOf(thrown: unknown, file: string): Failure {
+  const error = translated(thrown, file)
+  if (error instanceof SetupError) return { code: error.code, message: error.message, details: error.details }
+  return error instanceof Error ? { message: error.message, stack: error.stack } : { message: String(error) }
+}
+
+/** @param task names what has failed, in the message of an error that is no `SetupError`. */
+export function errorOf({ code, details, message, stack }: Failure, task?: string): Error {
+  if (code !== undefined) return new SetupError(code, message, details)
+  if (task !== undefined) return new Error(`${task} failed: ${stack ?? message}`)
+  const error = new Error(message)
+  if (stack !== undefined) error.stack = stack
+  return error
+}
+
 export async function taskResultOf<Done>(file: string, work: () => Promise<Done>): Promise<TaskResult<Done>> {
   try {
     return { done: await work() }
   } catch (error) {
-    const known = translated(error, file)
-    if (known instanceof SetupError)
-      return { refused: { code: known.code, message: known.message, details: known.details } }
-    return { failed: error instanceof Error ? (error.stack ?? error.message) : String(error) }
+    return { failure: failureOf(error, file) }
   }
 }

@@ -6,7 +6,7 @@ import { SetupError } from '../../actors/errors/errors.js'
 import { here } from '../../actors/util/here.js'
 import { IF_BUNDLED } from '../files/database.js'
 import { program } from './program.js'
-import { type TaskResult, unwrapResult } from './result.js'
+import { errorOf, type TaskResult } from './result.js'
 import { loadingState, settleLoading } from './sqlite-loading.js'
 
 /** A thread's `workerData`. */
@@ -83,11 +83,9 @@ export async function inWorker<Done>(
     return await new Promise<Done>((resolve, reject) => {
       stop = () => reject(signal?.reason)
       signal?.addEventListener('abort', stop)
-      worker.once('message', (result: TaskResult<Done>) => {
-        const outcome = unwrapResult(result, what)
-        if ('error' in outcome) reject(outcome.error)
-        else resolve(outcome.done)
-      })
+      worker.once('message', (result: TaskResult<Done>) =>
+        'done' in result ? resolve(result.done) : reject(errorOf(result.failure, what)),
+      )
       worker.once('error', reject)
       worker.once('exit', code => reject(new Error(`the thread of ${what} exited with code ${code}`)))
     })

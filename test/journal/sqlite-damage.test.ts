@@ -327,7 +327,7 @@ describe('a damaged journal', () => {
   it('is not reported by a reader that saw the mark before a starting writer had filled it', async () => {
     await makeJournal()
     const db = connect(journalFile(), { readOnly: true, durability: 'full', bytesMax: undefined })
-    const check = () => checkHighWater(journalFiles(path), 'damaged', new SegmentTable(db, db.name))
+    const check = () => checkHighWater(journalFiles(path), 'damaged', new SegmentTable(db))
     try {
       check()
       writeFileSync(join(path, 'high-water'), '')

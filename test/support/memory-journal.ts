@@ -58,8 +58,12 @@ import type {
   TimeSliced,
   WorkCursor,
 } from '../../actors/ports/journal.js'
-import { checkCommit } from '../../journal/common/commit-check.js'
-import { emptyMetadata, type JournalMetadata, metadataAfter } from '../../journal/common/journal-metadata.js'
+import {
+  checkCommit,
+  emptyMetadata,
+  type JournalMetadata,
+  metadataAfter,
+} from '../../journal/common/commits.js'
 import { failedOccurrence, letterOccurrences, retryingOccurrences } from '../../journal/common/occurrences.js'
 import {
   byAddress,

@@ -8,6 +8,7 @@ import type { Connection } from '../../files/database.js'
 import type { JournalFiles } from '../../files/directory.js'
 import { type HighWaterMark, readHighWater } from '../../files/high-water.js'
 import { chainStart, type Segment, type SegmentHeader } from '../../segment/segment.js'
+import { FACT } from '../tables/facts.js'
 import type { SegmentTable } from '../tables/segment-table.js'
 
 export function endOf(newest: SegmentHeader | undefined): HighWaterMark {
@@ -53,9 +54,6 @@ export function checkHighWater(
   })
 }
 
-/** Names of the `fact` rows that record the progress of materialization. */
-export const materializedFact = { number: 'settled', pending: 'pending', pendingCrc: 'pending_crc' }
-
 /** The number of the last materialized commit, and its encoded pending commands. */
 export interface Materialized {
   readonly number: number
@@ -63,16 +61,16 @@ export interface Materialized {
 }
 
 export function readMaterialized(db: Connection): Materialized {
-  const values = new Map<string, unknown>()
-  const select = db.prepare('SELECT name, value FROM fact WHERE name IN (?, ?, ?)')
-  for (const { name, value } of select.all(Object.values(materializedFact)) as FactRow[])
-    values.set(name, value)
-  const pending = values.get(materializedFact.pending) as Buffer | undefined
-  if (pending !== undefined && crc32(pending) !== values.get(materializedFact.pendingCrc))
+  // One statement, because the writer may change them at any time.
+  const sql = 'SELECT name, value FROM fact WHERE name IN (?, ?, ?)'
+  const rows = db.all<{ name: string; value: unknown }>(sql, FACT.materialized, FACT.pending, FACT.pendingCrc)
+  const values = new Map(rows.map(({ name, value }) => [name, value]))
+  const pending = values.get(FACT.pending) as Buffer | undefined
+  if (pending !== undefined && crc32(pending) !== values.get(FACT.pendingCrc))
     throw new SetupError('JournalCorrupt', `${db.name}: the list of pending commands is damaged`, {
       file: db.name,
     })
-  return { number: (values.get(materializedFact.number) as number | undefined) ?? 0, pending }
+  return { number: (values.get(FACT.materialized) as number | undefined) ?? 0, pending }
 }
 
 /**
@@ -90,11 +88,6 @@ export function* segmentsWithRecords(segments: SegmentTable, after: number): Ite
       throw segments.corrupt(header, 'its entries or records are missing')
     yield { ...header, entries, records }
   }
-}
-
-interface FactRow {
-  readonly name: string
-  readonly value: unknown
 }
 
 function truncated(files: JournalFiles, found: string, details: Record<string, unknown>): SetupError {

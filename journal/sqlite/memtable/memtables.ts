@@ -12,7 +12,7 @@ import type { IndexedId } from '../../../actors/model/command-id.js'
 import type { DueActor, JournalBacklog, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { keptSnapshots } from '../../common/snapshots.js'
 import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
-import type { ActorTable, MaterializedStates } from '../tables/actor-table.js'
+import type { ActorTable } from '../tables/actor-table.js'
 import { type BlobHold, blobHoldsIn } from './blob-holds.js'
 import {
   DueHeap,
@@ -29,12 +29,11 @@ export class MemTables {
   /** Oldest first; the last one is active. */
   #memTables: readonly IndexedMemTable[]
   readonly #before: StatesBefore
+  readonly #rows: ActorTable
 
-  readonly #rows: Pick<ActorTable, 'lettersOf'>
-
-  constructor(states: MaterializedStates, rows: Pick<ActorTable, 'lettersOf'>) {
+  constructor(rows: ActorTable) {
     this.#rows = rows
-    this.#before = { older: address => this.find(address), materialized: address => states.find(address) }
+    this.#before = { older: address => this.find(address), materialized: address => rows.stateOf(address) }
     this.#memTables = [new IndexedMemTable(this.#before)]
   }
 

@@ -15,8 +15,9 @@ import type { AttributeOrder, SortKey } from '../../../actors/model/list.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
 import { hasStartBounds, matches } from '../../common/query.js'
-import type { Connection, Statement } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import { unorderedFrom } from '../tables/attribute-text.js'
+import { FACT, readFact } from '../tables/facts.js'
 import { type AddressSource, addressesIn, type IndexRange, SecondaryIndex } from './address-source.js'
 import { type StartRange, startRange, type TimeIndex } from './times.js'
 
@@ -49,25 +50,15 @@ interface AccessPath {
 }
 
 export class ActorIndex {
-  readonly #backfillProgress: Statement
+  readonly #db: Connection
   #isPartial = true
-  readonly #kinds: Statement
-  readonly #kindOf: Statement
-  readonly #addresses: Statement
   readonly #byKind: SecondaryIndex
   readonly #byAttribute: SecondaryIndex
   readonly #times: TimeIndex
 
   constructor(db: Connection, times: TimeIndex) {
+    this.#db = db
     this.#times = times
-    this.#backfillProgress = db.prepare("SELECT 1 FROM fact WHERE name = 'kinds'").pluck()
-    this.#kinds = db.prepare('SELECT * FROM actor_kind WHERE count > 0')
-    this.#kindOf = db.prepare('SELECT kind FROM actor WHERE address = ?').pluck()
-    this.#addresses = db
-      .prepare(
-        "SELECT address FROM actor WHERE address >= max(? || ' ', ?) AND address < ? ORDER BY address LIMIT ?",
-      )
-      .pluck()
     this.#byKind = new SecondaryIndex(db, 'actor_by_kind', ['kind', 'minute'])
     this.#byAttribute = new SecondaryIndex(db, 'actor_by_attribute', ['name', 'value'])
     this.#hasKinds()
@@ -75,7 +66,7 @@ export class ActorIndex {
 
   /** Whether all rows have a kind. Once they have, new ones do too. */
   #hasKinds(): boolean {
-    if (this.#isPartial) this.#isPartial = this.#backfillProgress.get() !== undefined
+    this.#isPartial &&= readFact(this.#db, FACT.kindsAfter) !== undefined
     return !this.#isPartial
   }
 
@@ -107,7 +98,7 @@ export class ActorIndex {
   }
 
   kindOf(address: Address): number | undefined {
-    return (this.#kindOf.get(address) as number | null | undefined) ?? undefined
+    return this.#db.value('SELECT kind FROM actor WHERE address = ?', address)
   }
 
   /** @param limit number of actors that the caller wants. */
@@ -165,11 +156,11 @@ export class ActorIndex {
 
   /** Addresses are printable ASCII without spaces. */
   #addressesAfter(starts: readonly string[], after: Address, limit: number): Address[] {
+    const sql =
+      "SELECT address FROM actor WHERE address >= max(? || ' ', ?) AND address < ? ORDER BY address LIMIT ?"
     let found: Address[] = []
     for (const start of starts)
-      found = found.concat(
-        this.#addresses.all(after, start, `${start}\x7f`, limit - found.length) as Address[],
-      )
+      found = found.concat(this.#db.values<Address>(sql, after, start, `${start}\x7f`, limit - found.length))
     return found
   }
 
@@ -205,7 +196,7 @@ export class ActorIndex {
   /** Kinds whose actors can match. */
   #kindsOf({ idleSince: _, where: __, prefix: ___, ...filter }: ListFilter): KindRow[] {
     const { state: _state, tag: _tag, ...ofAnyState } = filter
-    return (this.#kinds.all() as KindRow[]).filter(kind =>
+    return this.#db.all<KindRow>('SELECT * FROM actor_kind WHERE count > 0').filter(kind =>
       matches(isOfAnyState(kind) ? ofAnyState : filter, {
         address: kind.root === 1 ? `${kind.type}/a` : `${kind.type}/a/b`,
         value: kind.value === null ? undefined : JSON.parse(kind.value),

@@ -3,7 +3,7 @@
 import type { Address } from '../../../actors/model/address.js'
 import type { SortKey } from '../../../actors/model/list.js'
 import type { TimeSliced } from '../../../actors/ports/journal.js'
-import type { Connection, Statement } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 
 export interface AddressPage {
   readonly addresses: readonly Address[]
@@ -43,43 +43,30 @@ interface Cursor {
 
 /** An index by name, value and number of the actor, with its address. */
 export class SecondaryIndex {
-  readonly #count: Statement
-  readonly #after: Statement
-  readonly #between: Statement
-  readonly #ascending: Statement
-  readonly #descending: Statement
+  readonly #db: Connection
+  readonly #sql: Readonly<Record<'count' | 'after' | 'between' | 'ascending' | 'descending', string>>
 
   constructor(db: Connection, table: string, [name, value]: readonly [string, string]) {
-    const inRange = `${name} = @name AND ${value} >= @from AND ${value} <= @to`
-    this.#count = db
-      .prepare(`SELECT count(*) FROM (SELECT 1 FROM ${table} WHERE ${inRange} LIMIT @max)`)
-      .pluck()
-    this.#after = db.prepare(
-      `SELECT ${value} AS value, no FROM ${table}
-       WHERE ${name} = @name AND (${value}, no) > (@value, @no) AND ${value} <= @to ORDER BY ${value}, no LIMIT 1 OFFSET ${SLICE_ROWS}`,
-    )
-    const rows = `SELECT ${value} AS value, no, address FROM ${table} WHERE ${name} = @name`
-    this.#ascending = db.prepare(
-      `${rows} AND (${value}, no) > (@value, @no) AND ${value} <= @to ORDER BY ${value}, no LIMIT ${SORTED_ROWS}`,
-    )
-    this.#descending = db.prepare(
-      `${rows} AND (${value}, no) < (@value, @no) AND ${value} >= @from ORDER BY ${value} DESC, no DESC LIMIT ${SORTED_ROWS}`,
-    )
-    this.#between = db
-      .prepare(
-        `SELECT address FROM ${table}
-         WHERE ${name} = @name AND (${value}, no) > (@value, @no) AND (${value}, no) <= (@lastValue, @lastNo)
-           AND address > @after AND address < @before
-         ORDER BY address LIMIT @length`,
-      )
-      .pluck()
+    const named = `FROM ${table} WHERE ${name} = @name`
+    const after = `${named} AND (${value}, no) > (@value, @no)`
+    const ascending = `${after} AND ${value} <= @to ORDER BY ${value}, no`
+    this.#db = db
+    this.#sql = {
+      count: `SELECT count(*) FROM (SELECT 1 ${named} AND ${value} >= @from AND ${value} <= @to LIMIT @max)`,
+      after: `SELECT ${value} AS value, no ${ascending} LIMIT 1 OFFSET ${SLICE_ROWS}`,
+      ascending: `SELECT ${value} AS value, no, address ${ascending} LIMIT ${SORTED_ROWS}`,
+      descending: `SELECT ${value} AS value, no, address ${named} AND (${value}, no) < (@value, @no)
+        AND ${value} >= @from ORDER BY ${value} DESC, no DESC LIMIT ${SORTED_ROWS}`,
+      between: `SELECT address ${after} AND (${value}, no) <= (@lastValue, @lastNo)
+        AND address > @after AND address < @before ORDER BY address LIMIT @length`,
+    }
   }
 
   /** Number of rows in the ranges; Infinity from `max` on. */
   count(ranges: readonly IndexRange[], max: number): number {
     let count = 0
     for (const range of ranges) {
-      count += this.#count.get({ ...range, max: Math.ceil(max - count) }) as number
+      count += this.#db.value<number>(this.#sql.count, { ...range, max: Math.ceil(max - count) }) ?? 0
       if (count >= max) return Number.POSITIVE_INFINITY
     }
     return count
@@ -91,12 +78,12 @@ export class SecondaryIndex {
 
   /** The rows of a range in the order of their values, one time slice at a time. */
   *byValue(range: IndexRange, isDescending: boolean): Generator<readonly SortKey[]> {
-    const next = isDescending ? this.#descending : this.#ascending
+    const sql = isDescending ? this.#sql.descending : this.#sql.ascending
     let cursor: Cursor | undefined = isDescending
       ? { value: range.to, no: Number.MAX_SAFE_INTEGER }
       : { value: range.from, no: -1 }
     while (cursor !== undefined) {
-      const rows = next.all({ ...range, ...cursor }) as (Cursor & SortKey)[]
+      const rows: (Cursor & SortKey)[] = this.#db.all(sql, { ...range, ...cursor })
       yield rows
       cursor = rows[SORTED_ROWS - 1]
     }
@@ -106,11 +93,11 @@ export class SecondaryIndex {
     let first: Address[] = []
     for (const range of ranges)
       for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined; ) {
-        const next = this.#after.get({ ...range, ...cursor }) as Cursor | undefined
+        const next: Cursor | undefined = this.#db.get(this.#sql.after, { ...range, ...cursor })
         const last: Cursor = next ?? { value: range.to, no: Number.MAX_SAFE_INTEGER }
         // Addresses are ASCII. Once there are enough, only smaller ones matter.
         const bounds = { lastValue: last.value, lastNo: last.no, after, before: first[length - 1] ?? '\x7f' }
-        const found = this.#between.all({ ...range, ...cursor, ...bounds, length }) as Address[]
+        const found = this.#db.values<Address>(this.#sql.between, { ...range, ...cursor, ...bounds, length })
         if (found.length > 0) first = merged(first, found).slice(0, length)
         cursor = next
         yield

@@ -1,23 +1,27 @@
-/** Dead letters as of the last commit: those in the table, then those in the memtables, without removed ones. */
+/**
+ * Dead letters: their table, and which of them exist as of the last commit. Each has a row, keyed by commit and ordinal,
+ * until it is redriven or dropped.
+ */
 
-import { decode } from '../../../actors/codec/codec.js'
+import { decode, encode, toJson } from '../../../actors/codec/codec.js'
 import type { LetterFilter, StoredDeadLetter } from '../../../actors/ports/journal.js'
+import { required } from '../../../actors/util/invariant.js'
 import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.js'
-import type { Connection, Statement } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import { deadLetterRow } from '../../segment/rows.js'
 import type { MemTables } from '../memtable/memtables.js'
 import { IS_RARE_LETTER } from '../tables/schema.js'
 
 /**
- * The table may be ahead of the writer's last report. So a row counts only if it predates all memtables, and a removal
- * in a memtable lowers the count only if the row still exists.
+ * Those in the table, then those in the memtables. The table may be ahead of the writer's last report. So a row counts
+ * only if it predates all memtables, and a removal in a memtable lowers the count only if the row still exists.
  */
 export class Letters {
-  readonly #table: LetterTable
+  readonly #db: Connection
   readonly #memTables: () => MemTables
 
-  constructor(table: LetterTable, memTables: () => MemTables) {
-    this.#table = table
+  constructor(db: Connection, memTables: () => MemTables) {
+    this.#db = db
     this.#memTables = memTables
   }
 
@@ -29,7 +33,7 @@ export class Letters {
 
   *#after(after: string | undefined, only: LetterFilter | undefined): IterableIterator<StoredDeadLetter> {
     const memTables = this.#memTables()
-    for (const letter of this.#table.between(after, memTables.firstNumber, only))
+    for (const letter of lettersBetween(this.#db, after, memTables.firstNumber, only))
       if (!memTables.isLetterRemoved(letter.id)) yield letter
     for (const letter of memTables.deadLetters())
       if (!memTables.isLetterRemoved(letter.id) && (after === undefined || letter.id > after)) yield letter
@@ -40,7 +44,7 @@ export class Letters {
     const memTables = this.#memTables()
     if (location === undefined || memTables.isLetterRemoved(id)) return undefined
     if (location.commit >= memTables.firstNumber) return memTables.deadLetter(id)
-    return this.#table.find(location)
+    return this.#row(location)
   }
 
   /** Runs several queries: call it within a transaction. */
@@ -49,10 +53,18 @@ export class Letters {
     const before = memTables.firstNumber
     const gone = [...memTables.settledLetters()].filter(id => {
       const location = deadLetterLocation(id)
-      return location !== undefined && location.commit < before && this.#table.find(location) !== undefined
+      return location !== undefined && location.commit < before && this.#row(location) !== undefined
     })
     const kept = memTables.deadLetters().filter(letter => !memTables.isLetterRemoved(letter.id))
-    return this.#table.count(before) - gone.length + kept.length
+    // SQLite counts a whole table by its pages, and a range by its rows.
+    const sql =
+      'SELECT (SELECT count(*) FROM dead_letter) - (SELECT count(*) FROM dead_letter WHERE segment >= ?)'
+    return (this.#db.value<number>(sql, before) ?? 0) - gone.length + kept.length
+  }
+
+  #row(location: DeadLetterLocation): StoredDeadLetter | undefined {
+    const row = this.#db.get<LetterRow>(`${SELECT} WHERE segment = @commit AND ordinal = @ordinal`, location)
+    return row && letterOf(row)
   }
 }
 
@@ -62,64 +74,39 @@ interface LetterRow extends DeadLetterLocation {
 
 /** Sorts before every letter. */
 const START: DeadLetterLocation = { commit: -1, ordinal: 0 }
-const COLUMNS = 'segment AS "commit", ordinal, bytes'
+const SELECT = 'SELECT segment AS "commit", ordinal, bytes FROM dead_letter'
+const OF_GROUP = `address = @group AND command ->> '$.event.actor' IN (SELECT value FROM json_each(@actors))`
 
-/**
- * Reads materialized dead letters. Each has a row, keyed by commit and ordinal, until it is redriven or dropped.
- * Letters of the first release had no ids and are assigned to commit 0.
- */
-export class LetterTable {
-  readonly #page: Statement
-  readonly #rarePage: Statement
-  readonly #groupPage: Statement
-  readonly #find: Statement
-  readonly #count: Statement
+/** Iterates over the rows after an id whose commit number is below `before`, oldest first. */
+export function* lettersBetween(
+  db: Connection,
+  after: string | undefined,
+  before: number,
+  only?: LetterFilter,
+): IterableIterator<StoredDeadLetter> {
+  const location = after === undefined ? START : deadLetterLocation(after)
+  if (location === undefined) return
+  const condition = only === undefined ? 'TRUE' : only === 'rare' ? IS_RARE_LETTER : OF_GROUP
+  const sql = `${SELECT} WHERE (segment, ordinal) > (@commit, @ordinal) AND segment < @before
+    AND (${condition}) ORDER BY segment, ordinal`
+  const ofGroup = typeof only === 'object' && { group: only.group, actors: JSON.stringify(only.actors) }
+  for (const row of db.iterate<LetterRow>(sql, { ...location, before, ...ofGroup })) yield letterOf(row)
+}
 
-  constructor(db: Connection) {
-    const page = (condition: string) =>
-      db.prepare(
-        `SELECT ${COLUMNS} FROM dead_letter WHERE (segment, ordinal) > (@commit, @ordinal) AND segment < @before
-         AND (${condition}) ORDER BY segment, ordinal`,
-      )
-    this.#page = page('TRUE')
-    this.#rarePage = page(IS_RARE_LETTER)
-    this.#groupPage = page(
-      `address = @group AND command ->> '$.event.actor' IN (SELECT value FROM json_each(@actors))`,
-    )
-    this.#find = db.prepare(
-      `SELECT ${COLUMNS} FROM dead_letter WHERE segment = @commit AND ordinal = @ordinal`,
-    )
-    // SQLite counts a whole table by its pages, and a range by its rows.
-    this.#count = db
-      .prepare(
-        'SELECT (SELECT count(*) FROM dead_letter) - (SELECT count(*) FROM dead_letter WHERE segment >= ?)',
-      )
-      .pluck()
-  }
+export function insertLetter(db: Connection, { id, ...letter }: StoredDeadLetter): void {
+  const { position, at, command, error } = letter
+  const sql = `INSERT OR REPLACE INTO dead_letter (segment, ordinal, position, address, at, command, error, bytes)
+    VALUES (@commit, @ordinal, ?, ?, ?, ?, ?, ?)`
+  const bytes = encode(deadLetterRow.pack(letter))
+  db.run(sql, locationOf(id), position, command.target, at, toJson(command), toJson(error), bytes)
+}
 
-  /** Iterates over the letters after an id whose commit number is below `before`, oldest first. */
-  *between(
-    after: string | undefined,
-    before: number,
-    only?: LetterFilter,
-  ): IterableIterator<StoredDeadLetter> {
-    const location = after === undefined ? START : deadLetterLocation(after)
-    if (location === undefined) return
-    const page = only === undefined ? this.#page : only === 'rare' ? this.#rarePage : this.#groupPage
-    const ofGroup = typeof only === 'object' && { group: only.group, actors: JSON.stringify(only.actors) }
-    for (const row of page.iterate({ ...location, before, ...ofGroup }) as IterableIterator<LetterRow>)
-      yield letterOf(row)
-  }
+export function deleteLetter(db: Connection, id: string): void {
+  db.run('DELETE FROM dead_letter WHERE segment = @commit AND ordinal = @ordinal', locationOf(id))
+}
 
-  find(location: DeadLetterLocation): StoredDeadLetter | undefined {
-    const row = this.#find.get(location) as LetterRow | undefined
-    return row && letterOf(row)
-  }
-
-  /** Counts the letters whose commit number is below `before`. */
-  count(before: number): number {
-    return this.#count.get(before) as number
-  }
+function locationOf(id: string): DeadLetterLocation {
+  return required(deadLetterLocation(id), "a dead letter's id names its commit")
 }
 
 function letterOf({ bytes, commit, ordinal }: LetterRow): StoredDeadLetter {

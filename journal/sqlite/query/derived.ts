@@ -9,7 +9,7 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Cause, CausedOccurrence, Occurrence } from '../../../actors/model/problem.js'
 import type { ActorTimes } from '../../../actors/ports/journal.js'
 import { failedOccurrence, type Past, retryingOccurrences } from '../../common/occurrences.js'
-import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import { decompressed } from '../../segment/compression.js'
 import { changesValue, entryTime, incarnationIn, recordWithError } from '../../segment/rows.js'
 import { entryAt, entryBytesAt } from '../../segment/segment.js'
@@ -51,18 +51,18 @@ export function timesIn(actor: MemTableActor, entries: readonly EntryLocation[])
 }
 
 export class Derived {
-  readonly #prepare: (sql: string) => Statement
+  readonly #db: Connection
   readonly #segments: SegmentTable
   #isPartial = true
 
   constructor(db: Connection, segments: SegmentTable) {
-    this.#prepare = statementCache(db)
+    this.#db = db
     this.#segments = segments
   }
 
   /** Whether the tables cover all rows. Once they do, they stay so. */
   get isComplete(): boolean {
-    this.#isPartial &&= this.#prepare('SELECT 1 FROM summary_backfill').get() !== undefined
+    this.#isPartial &&= this.#db.has('SELECT 1 FROM summary_backfill')
     return !this.#isPartial
   }
 
@@ -78,7 +78,7 @@ export class Derived {
       if (++entriesRead < TIME_ENTRIES_MAX) continue
       const first =
         "SELECT entries ->> '$[0][2]' FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?)"
-      oldestAt = this.#prepare(`${first} ORDER BY seq LIMIT 1`).pluck().get(address) as number
+      oldestAt = this.#db.value(`${first} ORDER BY seq LIMIT 1`, address) as number
       break
     }
     return { startedAt: oldestAt, enteredAt: enteredAt ?? oldestAt, entriesRead }
@@ -103,9 +103,10 @@ export class Derived {
   }
 
   storedProblems(address: Address): CausedOccurrence[] {
-    const row = this.#prepare(
+    const row = this.#db.get(
       "SELECT address, status, at, checksum, record FROM actor WHERE address = ? AND (status = 'error' OR owes = 1)",
-    ).get(address) as (Head & { readonly checksum: number; readonly record: Buffer }) | undefined
+      address,
+    ) as (Head & { readonly checksum: number; readonly record: Buffer }) | undefined
     if (row === undefined) return []
     const past = {
       recent: () => [],
@@ -118,21 +119,20 @@ export class Derived {
 
   /** The problems of an actor that the tables have. */
   known(address: Address): CausedOccurrence[] {
-    const rows = this.#prepare(
+    const rows = this.#db.all(
       `SELECT cause, ${OCCURRENCE_COLUMNS} FROM problem_member JOIN problem ON id = problem
        WHERE address = ? AND letter = '' AND NOT is_family`,
-    ).all(address) as (Occurrence & { readonly cause: string })[]
+      address,
+    ) as (Occurrence & { readonly cause: string })[]
     return rows.map(row => ({ ...row, cause: JSON.parse(row.cause) as Cause }))
   }
 
   /** Newest first. Ends at a damaged page, which is reported when the history is read. */
   *#pageEntries(address: Address): Generator<PageEntry> {
-    const before = this.#prepare(
-      `SELECT seq, entries FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?) AND seq < ?
-       ORDER BY seq DESC LIMIT 1`,
-    )
+    const sql = `SELECT seq, entries FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?) AND seq < ?
+       ORDER BY seq DESC LIMIT 1`
     for (let seq = Number.MAX_SAFE_INTEGER; ; ) {
-      const page = before.get(address, seq) as { readonly seq: number; readonly entries: string } | undefined
+      const page = this.#db.get<{ readonly seq: number; readonly entries: string }>(sql, address, seq)
       const entries = page && unlessDamaged(() => (JSON.parse(page.entries) as PageEntry[]).reverse())
       if (entries === undefined) return
       yield* entries

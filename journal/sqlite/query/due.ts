@@ -2,7 +2,7 @@
 
 import type { Address } from '../../../actors/model/address.js'
 import type { DueActor } from '../../../actors/ports/journal.js'
-import type { Connection, Statement } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import { isBefore } from '../memtable/memtable.js'
 import type { DueKind, MemTables } from '../memtable/memtables.js'
 
@@ -37,7 +37,7 @@ export class Due {
   }
 }
 
-const BATCH_ROWS = 64
+const PAGE_ROWS = 64
 const START: DueActor = { address: '', dueAt: Number.NEGATIVE_INFINITY }
 
 /**
@@ -46,7 +46,8 @@ const START: DueActor = { address: '', dueAt: Number.NEGATIVE_INFINITY }
  * of the engine.
  */
 class DueTable {
-  readonly #after: Statement
+  readonly #db: Connection
+  readonly #sql: string
   readonly #isHidden: (address: Address) => boolean
   /** This row and all earlier ones are known to be shadowed. */
   #passed = START
@@ -55,11 +56,10 @@ class DueTable {
 
   constructor(db: Connection, kind: DueKind, isHidden: (address: Address) => boolean) {
     const column = kind === 'timer' ? 'timer_due_at' : 'retry_due_at'
-    this.#after = db.prepare(
-      `SELECT address, ${column} AS dueAt FROM actor
+    this.#db = db
+    this.#sql = `SELECT address, ${column} AS dueAt FROM actor
        WHERE ${column} >= @dueAt AND (${column} > @dueAt OR address > @address)
-       ORDER BY ${column}, address LIMIT ${BATCH_ROWS}`,
-    )
+       ORDER BY ${column}, address LIMIT ${PAGE_ROWS}`
     this.#isHidden = isHidden
   }
 
@@ -84,13 +84,13 @@ class DueTable {
     const found: DueActor[] = []
     let from = this.#passed
     for (;;) {
-      const rows = this.#after.all(from) as DueActor[]
+      const rows = this.#db.all<DueActor>(this.#sql, from)
       for (const row of rows) {
         if (row.dueAt > until || found.length >= limit) return found
         if (!this.#isHidden(row.address)) found.push(row)
         else if (found.length === 0) this.#passed = row
       }
-      if (rows.length < BATCH_ROWS) return found
+      if (rows.length < PAGE_ROWS) return found
       from = rows.at(-1)!
     }
   }

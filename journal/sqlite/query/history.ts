@@ -6,9 +6,10 @@
 import type { Address } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { EntryPage } from '../../common/query.js'
-import type { Connection, Statement } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import { entryAt, entryBytes } from '../../segment/segment.js'
 import type { MemTables } from '../memtable/memtables.js'
+import { rowNumberOf } from '../tables/actor-table.js'
 import type { SegmentTable } from '../tables/segment-table.js'
 
 /** Consecutive entries of one actor. */
@@ -22,20 +23,14 @@ export interface PageRow {
 export type PageEntry = readonly [seq: number, position: number, ...rest: unknown[]]
 
 export class HistoryTable {
+  readonly #db: Connection
   readonly #segments: SegmentTable
-  readonly #number: Statement
-  readonly #pages: Statement
   readonly #memTables: () => MemTables
 
   constructor(db: Connection, segments: SegmentTable, memTables: () => MemTables) {
+    this.#db = db
     this.#segments = segments
     this.#memTables = memTables
-    this.#number = db.prepare('SELECT no FROM actor WHERE address = ?').pluck()
-    this.#pages = db.prepare(
-      `SELECT seq, last, entries FROM page WHERE actor = @no AND seq >=
-         coalesce((SELECT max(seq) FROM page WHERE actor = @no AND seq <= @after + 1), 0)
-       ORDER BY seq`,
-    )
   }
 
   /** Entries after a seq: at most `limit`, and none after the one that reaches `bytesMax`. */
@@ -54,9 +49,12 @@ export class HistoryTable {
 
   /** Adds entries with `after < seq < before` until the page is full. */
   #fill(into: EntryPage, address: Address, after: number, before: number): void {
-    const no = this.#number.get(address) as number | undefined
+    const no = rowNumberOf(this.#db, address)
     if (no === undefined) return
-    for (const page of this.#pages.iterate({ no, after }) as IterableIterator<PageRow>) {
+    const sql = `SELECT seq, last, entries FROM page WHERE actor = @no AND seq >=
+        coalesce((SELECT max(seq) FROM page WHERE actor = @no AND seq <= @after + 1), 0)
+      ORDER BY seq`
+    for (const page of this.#db.iterate<PageRow>(sql, { no, after })) {
       if (page.last <= after) continue
       for (const [seq, position] of JSON.parse(page.entries) as PageEntry[]) {
         if (into.isFull || seq >= before) return

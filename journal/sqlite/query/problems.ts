@@ -21,7 +21,7 @@ import {
 import type { MemberQuery, TimeSliced } from '../../../actors/ports/journal.js'
 import { letterOccurrences } from '../../common/occurrences.js'
 import { deadLetterLocation } from '../../common/query.js'
-import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import type { MemTableActor } from '../memtable/memtable.js'
 import type { MemTables } from '../memtable/memtables.js'
 import { inFamilies } from '../tables/actor-table.js'
@@ -40,14 +40,14 @@ interface GroupRow {
 }
 
 export class ProblemIndex {
-  readonly #prepare: (sql: string) => Statement
+  readonly #db: Connection
   readonly #derived: Derived
   readonly #letters: Letters
   readonly #memTables: () => MemTables
   readonly #cache = new WeakMap<MemTableActor, { seq: number; problems: CausedOccurrence[] }>()
 
   constructor(db: Connection, derived: Derived, letters: Letters, memTables: () => MemTables) {
-    this.#prepare = statementCache(db)
+    this.#db = db
     this.#derived = derived
     this.#letters = letters
     this.#memTables = memTables
@@ -67,14 +67,14 @@ export class ProblemIndex {
           count: count - (shadowed.get(id) ?? 0),
         }))
         .filter(group => group.count > 0 && isWanted(group))
-    const families = visible(this.#prepare('SELECT id, cause, count FROM problem WHERE is_family').all())
+    const families = visible(this.#db.all('SELECT id, cause, count FROM problem WHERE is_family'))
     const recent = new Set(parts.map(part => familyOf(part).id))
     const wanted = families.sort(bySize).filter(({ id }, rank) => rank < PROBLEMS_MAX || recent.has(id))
-    const groupsIn = this.#prepare(
-      "SELECT id, cause, count FROM problem WHERE id > ? || '-' AND id < ? || '.' LIMIT ?",
-    )
+    const groupsIn = "SELECT id, cause, count FROM problem WHERE id > ? || '-' AND id < ? || '.' LIMIT ?"
     for (const family of wanted) {
-      const groups = visible(groupsIn.all(family.id, family.id, FAMILY_MESSAGES_MAX + 1 + shadowed.size))
+      const groups = visible(
+        this.#db.all(groupsIn, family.id, family.id, FAMILY_MESSAGES_MAX + 1 + shadowed.size),
+      )
       for (const group of groups.length > FAMILY_MESSAGES_MAX ? [family] : groups) {
         const example = this.#members(group.id, 'ORDER BY last_at DESC', 1)[0]!
         const { firstAt } = this.#members(group.id, 'ORDER BY first_at', 1)[0]!
@@ -99,8 +99,8 @@ export class ProblemIndex {
   /** The first visible rows of a group. */
   #members(problem: string, order: string, limit: number, ...values: unknown[]): Occurrence[] {
     const members: Occurrence[] = []
-    const rows = this.#prepare(`SELECT ${OCCURRENCE_COLUMNS} FROM problem_member WHERE problem = ? ${order}`)
-    for (const row of rows.iterate(problem, ...values) as Iterable<Occurrence>)
+    const sql = `SELECT ${OCCURRENCE_COLUMNS} FROM problem_member WHERE problem = ? ${order}`
+    for (const row of this.#db.iterate<Occurrence>(sql, problem, ...values))
       if (!this.#isShadowed(row) && members.push(row) >= limit) break
     return members
   }
@@ -114,22 +114,20 @@ export class ProblemIndex {
   /** The number of shadowed rows in each group and family. */
   #shadowedCounts(): Map<string, number> {
     const memTables = this.#memTables()
-    if (this.#prepare('SELECT 1 FROM problem LIMIT 1').get() === undefined) return new Map()
+    if (!this.#db.has('SELECT 1 FROM problem LIMIT 1')) return new Map()
     const addresses = [...memTables.actors()].map(({ address }) => address)
     const ids = new Set([...memTables.settledLetters(), ...memTables.deadLetters().map(({ id }) => id)])
     const columns = 'problem, problem_member.address, letter'
-    const rows = this.#prepare(
-      `SELECT problem, count(*) FROM (
+    const sql = `SELECT problem AS id, count(*) AS count FROM (
          SELECT ${columns} FROM json_each(?) AS one CROSS JOIN problem_member ON address = one.value AND letter = ''
          UNION SELECT ${columns} FROM ${inFamilies('problem_member')} WHERE letter = ''
          UNION SELECT ${columns} FROM json_each(?) AS one
            CROSS JOIN dead_letter ON segment = CAST(substr(one.value, 1, 12) AS INTEGER)
              AND ordinal = CAST(substr(one.value, 14) AS INTEGER)
            CROSS JOIN problem_member ON problem_member.address = dead_letter.address AND letter = one.value
-       ) GROUP BY problem`,
-    )
+       ) GROUP BY problem`
     const lists = [addresses, memTables.removedRoots(), [...ids]].map(list => JSON.stringify(list))
-    return new Map(rows.raw().all(...lists) as [string, number][])
+    return new Map(this.#db.all<GroupRow>(sql, ...lists).map(({ id, count }) => [id, count]))
   }
 
   /** The problems in the memtables as they are in the last time slice. The slices before it fill the cache. */
@@ -168,12 +166,10 @@ export class ProblemIndex {
   /** All problems, without the index. */
   *#all(): TimeSliced<CausedOccurrence[]> {
     const addresses = new Set([...this.#memTables().actors()].map(({ address }) => address))
-    const end = this.#prepare('SELECT max(no) FROM actor').pluck().get() as number | null
-    const rows = this.#prepare(
-      "SELECT address FROM actor WHERE no > ? AND no <= ? AND (status = 'error' OR owes = 1)",
-    )
-    for (let no = 0; no < (end ?? 0); no += SLICE_ROWS) {
-      for (const address of rows.pluck().all(no, no + SLICE_ROWS) as Address[]) addresses.add(address)
+    const end = this.#db.value<number>('SELECT max(no) FROM actor') ?? 0
+    const sql = "SELECT address FROM actor WHERE no > ? AND no <= ? AND (status = 'error' OR owes = 1)"
+    for (let no = 0; no < end; no += SLICE_ROWS) {
+      for (const address of this.#db.values<Address>(sql, no, no + SLICE_ROWS)) addresses.add(address)
       yield
     }
     const found: CausedOccurrence[] = []

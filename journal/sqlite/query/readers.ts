@@ -12,13 +12,12 @@ import { applyPatch, baseIn, isPatched, recordHead, unpackRecord, withoutPatch }
 import { contentsOf, entryAt, keptIndexes, recordsIn, tailOf } from '../../segment/segment.js'
 import { unmaterializedSegments } from '../memtable/load.js'
 import { MemTables } from '../memtable/memtables.js'
-import { ActorTable, type Damage, MaterializedStates } from '../tables/actor-table.js'
+import { ActorTable, type Damage } from '../tables/actor-table.js'
 import { AuditTable } from '../tables/audit-table.js'
-import { AttributeProgress, FingerprintTable, MetadataRow } from '../tables/facts.js'
 import { IdTable } from '../tables/id-table.js'
 import { type KeptSegment, SegmentTable } from '../tables/segment-table.js'
 import { ActorIndex } from './actor-index.js'
-import { Letters, LetterTable } from './dead-letters.js'
+import { Letters } from './dead-letters.js'
 import { Derived } from './derived.js'
 import { Due } from './due.js'
 import { HistoryTable } from './history.js'
@@ -41,39 +40,31 @@ export class Readers {
   readonly ids: IdTable
   readonly problems: ProblemIndex
   readonly suggestions: SuggestionIndex
-  readonly fingerprints: FingerprintTable
-  readonly metadataRow: MetadataRow
-  readonly attributeProgress: AttributeProgress
-  readonly #states: MaterializedStates
   memTables: MemTables
 
   constructor(db: Connection, onDamage: (damage: Damage) => void) {
     const memTables = () => this.memTables
     db.function('hidden', { directOnly: true }, address => (this.memTables.has(address as string) ? 1 : 0))
     this.db = db
-    this.segments = new SegmentTable(db, db.name)
-    this.actors = new ActorTable(db, db.name, onDamage)
-    this.#states = new MaterializedStates(db)
-    this.memTables = new MemTables(this.#states, this.actors)
-    this.records = new Records(this.actors, this.#states, memTables, db.readonly)
+    this.segments = new SegmentTable(db)
+    this.actors = new ActorTable(db, onDamage)
+    this.memTables = new MemTables(this.actors)
+    this.records = new Records(this.actors, memTables, db.readonly)
     this.history = new HistoryTable(db, this.segments, memTables)
     this.due = new Due(db, memTables)
     const derived = new Derived(db, this.segments)
     const times = new TimeIndex(db, derived, memTables)
     this.lists = new Lists(this.actors, new ActorIndex(db, times), times, memTables)
-    this.letters = new Letters(new LetterTable(db), memTables)
+    this.letters = new Letters(db, memTables)
     this.audit = new AuditTable(db)
     this.ids = new IdTable(db)
     this.problems = new ProblemIndex(db, derived, this.letters, memTables)
     this.suggestions = new SuggestionIndex(db, this.actors, memTables)
-    this.fingerprints = new FingerprintTable(db)
-    this.metadataRow = new MetadataRow(db)
-    this.attributeProgress = new AttributeProgress(db)
   }
 
   /** Loads the commits that are not yet materialized. Call it within a transaction. */
   load(): void {
-    this.memTables = new MemTables(this.#states, this.actors)
+    this.memTables = new MemTables(this.actors)
     for (const segment of unmaterializedSegments(this.db, this.segments))
       this.memTables.add(segment, contentsOf(segment))
     this.due.reset()

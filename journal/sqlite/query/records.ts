@@ -8,34 +8,22 @@ import { SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import { unpackRecord } from '../../segment/rows.js'
 import type { MemTableActor } from '../memtable/memtable.js'
 import type { MemTables } from '../memtable/memtables.js'
-import type { ActorTable, MaterializedStates } from '../tables/actor-table.js'
+import type { ActorTable } from '../tables/actor-table.js'
 
 /** Memory of the filter of absent actors; with too many actors, more lookups go to the file. */
 export const ADDRESS_FILTER_BYTES_MAX = 4 * 1024 * 1024
 
 export class Records {
+  readonly filter: AddressFilter | undefined
   readonly #table: ActorTable
-  readonly #states: MaterializedStates
   readonly #memTables: () => MemTables
-  readonly #filter: AddressFilter | undefined
 
   /** @param isReadOnly a read-only journal has no address filter, which would miss the writer's commits. */
-  constructor(
-    table: ActorTable,
-    states: MaterializedStates,
-    memTables: () => MemTables,
-    isReadOnly: boolean,
-  ) {
+  constructor(table: ActorTable, memTables: () => MemTables, isReadOnly: boolean) {
     this.#table = table
-    this.#states = states
     this.#memTables = memTables
     if (!isReadOnly)
-      this.#filter = new AddressFilter(table, () => memTables().actors(), ADDRESS_FILTER_BYTES_MAX)
-  }
-
-  /** Call for each commit, with the actors that it has added to the active memtable. */
-  noteAdded(addresses: readonly Address[]): void {
-    for (const address of addresses) this.#filter?.add(address)
+      this.filter = new AddressFilter(table, () => memTables().actors(), ADDRESS_FILTER_BYTES_MAX)
   }
 
   read(address: Address): StoredRecord | undefined {
@@ -48,7 +36,7 @@ export class Records {
   stateOf(address: Address): StateAt | undefined {
     const actor = this.#memTables().find(address)
     if (actor !== undefined) return actor.stateAt
-    return this.#memTables().isRemoved(address) ? undefined : this.#states.find(address)
+    return this.#memTables().isRemoved(address) ? undefined : this.#table.stateOf(address)
   }
 
   /** The newest record, persisted snapshot or base of a pruned history at or before `seq`. */
@@ -77,9 +65,9 @@ export class Records {
   }
 
   #fromTable(address: Address): StoredRecord | undefined {
-    if (this.#filter?.isAbsent(address) || this.#memTables().isRemoved(address)) return undefined
+    if (this.filter?.isAbsent(address) || this.#memTables().isRemoved(address)) return undefined
     const stored = this.#table.read(address)
-    if (stored === undefined) this.#filter?.missed()
+    if (stored === undefined) this.filter?.missed()
     return stored
   }
 
@@ -107,7 +95,7 @@ const BITS_PER_WORD = 32
  * A Bloom filter over all addresses that are or were in the journal. Creating an actor looks up an absent address, and
  * that SQLite query is the most expensive part of creation.
  *
- * It is built lazily: each failed lookup loads a batch of rows, and starts a rebuild if the filter has become too
+ * It is built lazily: each failed lookup loads a page of rows, and starts a rebuild if the filter has become too
  * small. A journal without failed lookups has no filter.
  *
  * Invariant: a complete filter has no false negatives. Every actor was in a row or a memtable when the build began, or

@@ -3,7 +3,7 @@
 import { type Address, encodeToken, idOf, parentOf } from '../../../actors/model/address.js'
 import { type Attributes, type Comparable, comparable } from '../../../actors/model/attributes.js'
 import { joinedSuggestions, type Suggested, type SuggestionQuery } from '../../../actors/model/summaries.js'
-import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import type { MemTables } from '../memtable/memtables.js'
 import type { ActorTable } from '../tables/actor-table.js'
 
@@ -13,12 +13,12 @@ const LAST = '\u{10ffff}'
 type Range = readonly [from: unknown, to: unknown]
 
 export class SuggestionIndex {
-  readonly #prepare: (sql: string) => Statement
+  readonly #db: Connection
   readonly #actors: ActorTable
   readonly #memTables: () => MemTables
 
   constructor(db: Connection, actors: ActorTable, memTables: () => MemTables) {
-    this.#prepare = statementCache(db)
+    this.#db = db
     this.#actors = actors
     this.#memTables = memTables
   }
@@ -47,12 +47,10 @@ export class SuggestionIndex {
   }
 
   #roots(start: string, limit: number): Address[] {
-    const next = this.#prepare(
-      'SELECT address FROM actor WHERE address >= ? AND address < ? ORDER BY address LIMIT 1',
-    )
+    const sql = 'SELECT address FROM actor WHERE address >= ? AND address < ? ORDER BY address LIMIT 1'
     const roots: Address[] = []
     for (let from = start; roots.length < limit; ) {
-      const address = next.pluck().get(from, `${start}\x7f`) as Address | undefined
+      const address = this.#db.value<Address>(sql, from, `${start}\x7f`)
       if (address === undefined) break
       const parent = parentOf(address)
       if (parent === undefined && !this.#memTables().has(address)) roots.push(address)
@@ -65,11 +63,11 @@ export class SuggestionIndex {
   #names(type: string, prefix: string, limit: number): string[] {
     const names: string[] = []
     for (let [from, beyond] = [type + prefix, '>=']; names.length < limit; beyond = '>') {
-      const name = this.#prepare(
+      const name = this.#db.value<string>(
         `SELECT name FROM actor_by_attribute WHERE name ${beyond} ? AND name < ? AND NOT hidden(address) ORDER BY name LIMIT 1`,
+        from,
+        type + prefix + LAST,
       )
-        .pluck()
-        .get(from, type + prefix + LAST) as string | undefined
       // Half a surrogate pair does not come back as it is stored.
       if (name === undefined || (name === from && beyond === '>')) break
       names.push(name.slice(type.length))
@@ -82,10 +80,13 @@ export class SuggestionIndex {
   #attributes(name: string, [first, to]: Range, limit: number): Attributes[] {
     const found: Attributes[] = []
     for (let [from, beyond] = [first, '>=']; found.length < limit; beyond = '>') {
-      const row = this.#prepare(
+      const row = this.#db.get(
         `SELECT value, address FROM actor_by_attribute
          WHERE name = ? AND value ${beyond} ? AND value < ? AND NOT hidden(address) ORDER BY value LIMIT 1`,
-      ).get(name, from, to) as { readonly value: unknown; readonly address: Address } | undefined
+        name,
+        from,
+        to,
+      ) as { readonly value: unknown; readonly address: Address } | undefined
       if (row === undefined) break
       found.push(this.#actors.listed(row.address)?.attributes ?? {})
       from = row.value

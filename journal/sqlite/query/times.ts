@@ -1,9 +1,8 @@
 /** Reads when root actors started and entered their states, and finds their rows by these times. */
 
-import type { Address } from '../../../actors/model/address.js'
 import type { SortKey, TimeOrder } from '../../../actors/model/list.js'
 import type { ActorTimes, ListedActor, ListFilter } from '../../../actors/ports/journal.js'
-import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import type { MemTables } from '../memtable/memtables.js'
 import { type AddressSource, addressesIn } from './address-source.js'
 import { type Derived, timesIn } from './derived.js'
@@ -28,14 +27,15 @@ export function startRange(kinds: readonly number[], { startedFrom, startedUntil
 
 const IN_RANGE = 'kind IN (SELECT value FROM json_each(?)) AND started_at BETWEEN ? AND ?'
 const OF_ADDRESS = 'no = (SELECT no FROM actor WHERE address = ?)'
+const SELECT_TIMES = `SELECT started_at AS startedAt, entered_at AS enteredAt FROM actor_time WHERE ${OF_ADDRESS}`
 
 export class TimeIndex {
-  readonly #prepare: (sql: string) => Statement
+  readonly #db: Connection
   readonly #derived: Derived
   readonly #memTables: () => MemTables
 
   constructor(db: Connection, derived: Derived, memTables: () => MemTables) {
-    this.#prepare = statementCache(db)
+    this.#db = db
     this.#derived = derived
     this.#memTables = memTables
   }
@@ -49,26 +49,27 @@ export class TimeIndex {
     const actor = this.#memTables().find(address)
     const { startedAt, enteredAt } = actor ? timesIn(actor, this.#memTables().entriesOf(address)) : NO_TIMES
     if (startedAt !== undefined) return { startedAt, enteredAt: enteredAt! }
-    const sql = `SELECT started_at AS startedAt, entered_at AS enteredAt FROM actor_time WHERE ${OF_ADDRESS}`
-    const row =
-      (this.#prepare(sql).get(address) as ActorTimes | undefined) ?? this.#derived.storedTimes(address, at)
+    const row = this.#db.get<ActorTimes>(SELECT_TIMES, address) ?? this.#derived.storedTimes(address, at)
     return { startedAt: row.startedAt, enteredAt: enteredAt ?? row.enteredAt }
   }
 
   /** The earliest time at which an active actor of a kind entered its state, without shadowed rows. */
   oldest(kind: number): number | undefined {
-    return this.#prepare(
+    return this.#db.value<number>(
       'SELECT entered_at FROM actor_time WHERE kind = ? AND is_active = 1 AND NOT hidden(address) ORDER BY entered_at LIMIT 1',
+      kind,
     )
-      .pluck()
-      .get(kind) as number | undefined
   }
 
   /** Number of rows in the range, up to `max`; with shadowed ones. */
   count({ kinds, from, to }: StartRange, max: number): number {
-    return this.#prepare(`SELECT count(*) FROM (SELECT 1 FROM actor_time WHERE ${IN_RANGE} LIMIT ?)`)
-      .pluck()
-      .get(JSON.stringify(kinds), from, to, Number.isFinite(max) ? Math.ceil(max) : -1) as number
+    return this.#db.value(
+      `SELECT count(*) FROM (SELECT 1 FROM actor_time WHERE ${IN_RANGE} LIMIT ?)`,
+      JSON.stringify(kinds),
+      from,
+      to,
+      Number.isFinite(max) ? Math.ceil(max) : -1,
+    ) as number
   }
 
   /** Number of rows in the range that the memtables shadow. */
@@ -77,15 +78,14 @@ export class TimeIndex {
     const addresses = new Set(memTables.removedRoots())
     for (const { address } of memTables.actors()) addresses.add(address)
     const sql = `SELECT kind FROM actor_time WHERE ${OF_ADDRESS} AND started_at BETWEEN ? AND ?`
-    const [kindOf, wanted] = [this.#prepare(sql).pluck(), new Set<unknown>(kinds)]
-    return [...addresses].filter(address => wanted.has(kindOf.get(address, from, to))).length
+    const wanted = new Set<unknown>(kinds)
+    return [...addresses].filter(address => wanted.has(this.#db.value(sql, address, from, to))).length
   }
 
   /** Reads the whole range for each page. */
   source({ kinds, from, to }: StartRange): AddressSource {
     const sql = `SELECT address FROM actor_time WHERE ${IN_RANGE} AND address > ? ORDER BY address LIMIT ?`
-    const next = this.#prepare(sql).pluck()
-    return addressesIn((after, limit) => next.all(JSON.stringify(kinds), from, to, after, limit) as Address[])
+    return addressesIn((after, limit) => this.#db.values(sql, JSON.stringify(kinds), from, to, after, limit))
   }
 
   /** The rows after the list's position, exactly in its order. @param range is asked for each time slice, since kinds are added */
@@ -93,11 +93,9 @@ export class TimeIndex {
     const [beyond, before, direction] = order.isDescending ? ['<', '>', 'DESC'] : ['>', '<', 'ASC']
     const isByStart = order.attribute === 'startedAt'
     const [time, only] = isByStart ? ['started_at', ''] : ['entered_at', 'AND is_active = 1']
-    const next = this.#prepare(
-      `SELECT ${time} AS value, address FROM actor_time
+    const sql = `SELECT ${time} AS value, address FROM actor_time
        WHERE kind = ? ${only} AND (${time}, address) ${beyond} (?, ?) AND (${time}, address) ${before} (?, ?)
-       ORDER BY ${time} ${direction}, address ${direction} LIMIT ${SORTED_ROWS}`,
-    )
+       ORDER BY ${time} ${direction}, address ${direction} LIMIT ${SORTED_ROWS}`
     const { from, to } = isByStart ? range() : startRange([], {})
     // Addresses are ASCII.
     const bounds = [
@@ -110,7 +108,7 @@ export class TimeIndex {
       let rows: SortKey[] = []
       for (const kind of range().kinds) {
         const end = rows[SORTED_ROWS - 1] ?? last
-        const found = next.all(kind, cursor.value, cursor.address, end.value, end.address) as SortKey[]
+        const found = this.#db.all<SortKey>(sql, kind, cursor.value, cursor.address, end.value, end.address)
         if (found.length > 0)
           rows = [...rows, ...found].sort((a, b) => order.compare(a, b)).slice(0, SORTED_ROWS)
       }

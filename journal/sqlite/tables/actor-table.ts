@@ -13,7 +13,7 @@ import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ActorCount, EndedActor, ListedActor, StoredRecord } from '../../../actors/ports/journal.js'
 import { type DeadLetterLocation, letterId, listedActor } from '../../common/query.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
-import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import { decompressed } from '../../segment/compression.js'
 import { baseIn, unpackRecord } from '../../segment/rows.js'
 import { readAttributes } from './attribute-text.js'
@@ -60,6 +60,9 @@ const VISIBLE = 'NOT hidden(address)'
 /** Matches addresses without a child path. */
 const IS_ROOT = "instr(substr(address, instr(address, '/') + 1), '/') = 0"
 
+/** Matches `@root` and its children. '0' follows '/' in ASCII. */
+export const IN_FAMILY = "(address = @root OR (address > @root || '/' AND address < @root || '0'))"
+
 /**
  * SQL for the rows that belong to given roots or their children. Takes the roots as a JSON array; '0' follows '/' in
  * ASCII.
@@ -70,57 +73,34 @@ export function inFamilies(table: string): string {
 }
 
 export class ActorTable {
-  readonly #file: string
+  readonly #db: Connection
   readonly #report: (damage: Damage) => void
-  readonly #record: Statement
-  readonly #snapshots: Statement
-  readonly #lastSeq: Statement
-  readonly #pendingWork: Statement
-  readonly #addresses: Statement
-  readonly #newest: Statement
-  readonly #listed: Statement
-  /** Statements by SQL text; there are only a few. */
-  readonly #prepare: (sql: string) => Statement
 
-  constructor(db: Connection, file: string, report: (damage: Damage) => void) {
-    this.#prepare = statementCache(db)
-    this.#file = file
+  constructor(db: Connection, report: (damage: Damage) => void) {
+    this.#db = db
     this.#report = report
-    this.#record = db.prepare('SELECT no, seq, checksum, record FROM actor WHERE address = ?')
-    this.#snapshots = db.prepare(
-      `WITH kept AS (SELECT seq, checksum, record FROM snapshot
-         WHERE actor = (SELECT no FROM actor WHERE address = @address) AND seq < @before)
-       SELECT seq, checksum, record FROM kept
-       WHERE seq <= @seq AND (seq >= ${MILESTONE_ENTRIES}
-         OR (SELECT count(*) FROM kept AS newer WHERE newer.seq > kept.seq) < @newest)
-       ORDER BY seq DESC LIMIT ${SNAPSHOTS_KEPT}`,
-    )
-    this.#lastSeq = db.prepare('SELECT last FROM page WHERE actor = ? ORDER BY seq DESC LIMIT 1').pluck()
-    this.#pendingWork = db.prepare(
-      'SELECT no, address, seq, checksum, record FROM actor WHERE owes = 1 AND address > ? ORDER BY address LIMIT ?',
-    )
-    this.#addresses = db
-      .prepare('SELECT address FROM actor WHERE address > ? ORDER BY address LIMIT ?')
-      .pluck()
-    this.#newest = db.prepare('SELECT max(no) FROM actor').pluck()
-    this.#listed = db.prepare(
-      `SELECT address, value, tags, status, version, seq, at, quarantined, retrying, attributes FROM actor
-       WHERE address = ?`,
-    )
   }
 
   addresses(after: Address, limit: number): Address[] {
-    return this.#addresses.all(after, limit) as Address[]
+    return this.#db.values<Address>(
+      'SELECT address FROM actor WHERE address > ? ORDER BY address LIMIT ?',
+      after,
+      limit,
+    )
   }
 
   /** An upper bound on the number of rows. */
   addressesMax(): number {
-    return (this.#newest.get() as number | null) ?? 0
+    return this.#db.value<number>('SELECT max(no) FROM actor') ?? 0
   }
 
   read(address: Address): StoredRecord | undefined {
-    const row = this.#record.get(address) as RecordRow | undefined
+    const row = recordRow(this.#db, address)
     return row && this.#open(row, address)
+  }
+
+  stateOf(address: Address): StateAt | undefined {
+    return materializedState(this.#db, address)
   }
 
   #open(row: RecordRow, address: Address): StoredRecord {
@@ -128,7 +108,8 @@ export class ActorTable {
     if (typeof record !== 'string') return { record }
     const older = this.older(address, row.seq, record)
     // The seq of a damaged row cannot be trusted, so it is taken from the history.
-    const seq = (this.#lastSeq.get(row.no) as number | undefined) ?? row.seq
+    const sql = 'SELECT last FROM page WHERE actor = ? ORDER BY seq DESC LIMIT 1'
+    const seq = this.#db.value<number>(sql, row.no) ?? row.seq
     return { record: older, stale: { seq, reason: record } }
   }
 
@@ -145,7 +126,7 @@ export class ActorTable {
 
   /** The newest record or persisted snapshot at or before `seq`. */
   recordAt(address: Address, seq: number): ActorRecord | undefined {
-    const row = this.#record.get(address) as RecordRow | undefined
+    const row = recordRow(this.#db, address)
     if (row === undefined) return undefined
     if (row.seq <= seq) {
       const record = decodeRow(row, address)
@@ -157,49 +138,59 @@ export class ActorTable {
 
   /** Includes shadowed rows. The caller filters them, so that its cursor moves past them only once. */
   pendingWork(after: Address, limit: number): PendingWorkRow[] {
-    const rows = this.#pendingWork.all(after, limit) as (RecordRow & { readonly address: Address })[]
+    const rows = this.#db.all(
+      'SELECT no, address, seq, checksum, record FROM actor WHERE owes = 1 AND address > ? ORDER BY address LIMIT ?',
+      after,
+      limit,
+    ) as (RecordRow & { readonly address: Address })[]
     return rows.map(row => ({ address: row.address, read: () => this.#open(row, row.address) }))
   }
 
   /** Root actors of a type that ended at or before `until`, oldest first, without shadowed rows. */
   ended(type: string, until: number, limit: number, from: number): Omit<EndedActor, 'hasActiveChild'>[] {
-    return this.#prepare(
+    return this.#db.all<EndedActor>(
       `SELECT address, at, position, status FROM actor
        WHERE substr(address, 1, instr(address, '/')) = ? AND at BETWEEN ? AND ?
          AND status <> 'active' AND ${IS_ROOT} AND ${VISIBLE}
        ORDER BY at LIMIT ?`,
-    ).all(`${encodeToken(type)}/`, from, until, limit) as EndedActor[]
+      `${encodeToken(type)}/`,
+      from,
+      until,
+      limit,
+    )
   }
 
   /** The descendants of a root whose rows are active. */
   activeBelow(root: Address): Address[] {
     // '0' is the character after '/'.
     const sql = "SELECT address FROM actor WHERE address > ? AND address < ? AND +status = 'active'"
-    return this.#prepare(sql).pluck().all(`${root}/`, `${root}0`) as Address[]
+    return this.#db.values<Address>(sql, `${root}/`, `${root}0`)
   }
 
   /** The record after the last pruned entry, if that is at or before `seq`. */
   baseAt(address: Address, seq: number): ActorRecord | undefined {
     const sql = `SELECT seq, checksum, record FROM history_base
       WHERE actor = (SELECT no FROM actor WHERE address = ?) AND seq <= ?`
-    return this.#firstIntact(this.#prepare(sql).all(address, seq) as StoredRow[], address)
+    return this.#firstIntact(this.#db.all<StoredRow>(sql, address, seq), address)
   }
 
   /** The kind (actor-index.ts) of each row of these roots and their children. */
   kindsOf(roots: readonly Address[]): number[] {
-    return this.#prepare(`SELECT kind FROM ${inFamilies('actor')}`)
-      .pluck()
-      .all(JSON.stringify(roots)) as number[]
+    return this.#db.values<number>(`SELECT kind FROM ${inFamilies('actor')}`, JSON.stringify(roots))
   }
 
   /** Ids of the materialized dead letters of these roots and their children. */
   lettersOf(roots: readonly Address[]): string[] {
     const sql = `SELECT segment AS "commit", ordinal FROM ${inFamilies('dead_letter')}`
-    return (this.#prepare(sql).all(JSON.stringify(roots)) as DeadLetterLocation[]).map(letterId)
+    return this.#db.all<DeadLetterLocation>(sql, JSON.stringify(roots)).map(letterId)
   }
 
   listed(address: Address): ListedActor | undefined {
-    const row = this.#listed.get(address) as ListedRow | undefined
+    const row = this.#db.get<ListedRow>(
+      `SELECT address, value, tags, status, version, seq, at, quarantined, retrying, attributes FROM actor
+       WHERE address = ?`,
+      address,
+    )
     if (row === undefined) return undefined
     const { value, tags, quarantined, retrying, attributes } = row
     return listedActor(row, {
@@ -215,17 +206,15 @@ export class ActorTable {
   /** The kind under which the actor's row is counted. */
   kind(address: Address): ActorKind | undefined {
     const sql = 'SELECT version, status FROM actor WHERE address = ?'
-    const row = this.#prepare(sql).get(address) as Omit<ActorKind, 'type'> | undefined
+    const row = this.#db.get(sql, address) as Omit<ActorKind, 'type'> | undefined
     return row && { type: idOf(address).type, ...row }
   }
 
   /** Counts the rows of root actors, including shadowed ones. */
   counts(): ActorCount[] {
-    const rows = this.#prepare(
-      `SELECT type, version, status, sum(count) AS count FROM
+    const rows = this.#db.all<ActorCount>(`SELECT type, version, status, sum(count) AS count FROM
          (SELECT type, version, status, count FROM actor_kind WHERE root = 1 UNION ALL SELECT * FROM actor_count)
-       GROUP BY type, version, status`,
-    ).all() as ActorCount[]
+       GROUP BY type, version, status`)
     return rows.map(row => ({ ...row, type: decodeToken(row.type) }))
   }
 
@@ -235,7 +224,13 @@ export class ActorTable {
     seq: number,
     { before, newest }: { before: number; newest: number } = EVERY_SNAPSHOT,
   ): ActorRecord | undefined {
-    return this.#firstIntact(this.#snapshots.all({ address, seq, before, newest }) as StoredRow[], address)
+    const sql = `WITH kept AS (SELECT seq, checksum, record FROM snapshot
+        WHERE actor = (SELECT no FROM actor WHERE address = @address) AND seq < @before)
+      SELECT seq, checksum, record FROM kept
+      WHERE seq <= @seq AND (seq >= ${MILESTONE_ENTRIES}
+        OR (SELECT count(*) FROM kept AS newer WHERE newer.seq > kept.seq) < @newest)
+      ORDER BY seq DESC LIMIT ${SNAPSHOTS_KEPT}`
+    return this.#firstIntact(this.#db.all(sql, { address, seq, before, newest }), address)
   }
 
   #firstIntact(rows: readonly StoredRow[], address: Address): ActorRecord | undefined {
@@ -250,8 +245,8 @@ export class ActorTable {
   #corrupt(address: Address, reason: string): SetupError {
     return new SetupError(
       'JournalCorrupt',
-      `${this.#file}: the record of ${address} is damaged (${reason}), and it has no intact persisted snapshot`,
-      { file: this.#file, address, reason },
+      `${this.#db.name}: the record of ${address} is damaged (${reason}), and it has no intact persisted snapshot`,
+      { file: this.#db.name, address, reason },
     )
   }
 }
@@ -269,18 +264,17 @@ function decodeRow(row: StoredRow, address: Address): ActorRecord | string {
   return record.address === address ? record : `it belongs to ${record.address}`
 }
 
-/** Reads states from the `actor` table, as bases for the first patches in a memtable. */
-export class MaterializedStates {
-  readonly #record: Statement
+function recordRow(db: Connection, address: Address): RecordRow | undefined {
+  return db.get('SELECT no, seq, checksum, record FROM actor WHERE address = ?', address)
+}
 
-  constructor(db: Connection) {
-    this.#record = db.prepare('SELECT seq, checksum, record FROM actor WHERE address = ?')
-  }
+/** The state in an actor's row, as the base of its first patch in a memtable. Undefined if there is none, or it is damaged. */
+export function materializedState(db: Connection, address: Address): StateAt | undefined {
+  const row = recordRow(db, address)
+  const bytes = row && recordIn(row)
+  return row && bytes && baseIn(bytes, row.seq)
+}
 
-  /** Undefined when there is none, or it is damaged. */
-  find(address: Address): StateAt | undefined {
-    const row = this.#record.get(address) as StoredRow | undefined
-    const bytes = row && recordIn(row)
-    return row && bytes && baseIn(bytes, row.seq)
-  }
+export function rowNumberOf(db: Connection, address: Address): number | undefined {
+  return db.value('SELECT no FROM actor WHERE address = ?', address)
 }

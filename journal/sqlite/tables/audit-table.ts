@@ -7,17 +7,17 @@ import {
   auditIdAt,
   type StoredAuditRecord,
 } from '../../../actors/model/audit.js'
-import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 
 /** Expired rows that one materialization deletes, besides as many as it writes. */
 const EXPIRED_ROWS_MAX = 2_000
 const FILTERS = ['actor', 'caller', 'type'] as const
 
 export class AuditTable {
-  readonly #prepare: (sql: string) => Statement
+  readonly #db: Connection
 
   constructor(db: Connection) {
-    this.#prepare = statementCache(db)
+    this.#db = db
   }
 
   /** Writes records in the order of their commits, within the caller's transaction, and deletes rows from before `expiredAt`. */
@@ -26,22 +26,29 @@ export class AuditTable {
       if (record.operation === 'erase') this.#erase(record.actor)
       this.insert(record)
     }
-    this.#prepare(
+    this.#db.run(
       'DELETE FROM audit WHERE id IN (SELECT id FROM audit WHERE id < ? ORDER BY id LIMIT ?)',
-    ).run(auditIdAt(expiredAt), records.length + EXPIRED_ROWS_MAX)
+      auditIdAt(expiredAt),
+      records.length + EXPIRED_ROWS_MAX,
+    )
   }
 
   insert({ id, ...record }: StoredAuditRecord): void {
     const { actor, caller = null, type } = record
-    this.#prepare(
+    this.#db.run(
       'INSERT OR REPLACE INTO audit (id, actor, caller, type, record) VALUES (?, ?, ?, ?, ?)',
-    ).run(id, actor, caller, type, encode(record))
+      id,
+      actor,
+      caller,
+      type,
+      encode(record),
+    )
   }
 
   #erase(actor: string): void {
     for (const record of this.#rows({ actor, since: 0 })) {
       const kept = afterErasure(record)
-      if (kept === undefined) this.#prepare('DELETE FROM audit WHERE id = ?').run(record.id)
+      if (kept === undefined) this.#db.run('DELETE FROM audit WHERE id = ?', record.id)
       else this.insert(kept)
     }
   }
@@ -78,12 +85,10 @@ export class AuditTable {
     const filters = FILTERS.filter(name => query[name] !== undefined)
     // `+` keeps SQLite to the index of the most selective filter.
     const conditions = filters.map((name, index) => `${index === 0 ? '' : '+'}${name} = ? AND `).join('')
-    const select = this.#prepare(
-      `SELECT id, record FROM audit WHERE ${conditions} id >= ? AND id < ? ORDER BY id DESC LIMIT ?`,
-    )
+    const select = `SELECT id, record FROM audit WHERE ${conditions} id >= ? AND id < ? ORDER BY id DESC LIMIT ?`
     for (let before = query.before ?? '~'; ; ) {
       const values = [...filters.map(name => query[name]), auditIdAt(query.since), before, limit]
-      const rows = select.all(...values) as { readonly id: string; readonly record: Buffer }[]
+      const rows = this.#db.all<{ readonly id: string; readonly record: Buffer }>(select, ...values)
       for (const { id, record } of rows) yield { ...(decode(record) as StoredAuditRecord), id }
       if (rows.length < limit) return
       before = rows.at(-1)!.id

@@ -1,129 +1,109 @@
 /**
- * Small tables beside commits and actors. `fact` is a key-value table that holds the journal's metadata, the base of a
- * checkpoint and the progress of backfills; `fingerprint` has a row for each version of a type.
+ * Small tables beside commits and actors. `fact` is a key-value table; `fingerprint` has the fingerprint with which each
+ * version of a type was first run.
  */
 
 import type { Address } from '../../../actors/model/address.js'
 import type { AttributeIndexProgress } from '../../../actors/ports/journal.js'
-import { emptyMetadata, type JournalMetadata } from '../../common/journal-metadata.js'
-import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import { emptyMetadata, type JournalMetadata } from '../../common/commits.js'
+import type { Connection } from '../../files/database.js'
 
-const METADATA_FACT = 'place'
+/** The stored names of facts. */
+export const FACT = {
+  /** `JournalMetadata` as JSON, written with each commit that changes it. */
+  metadata: 'place',
+  /** The number of the last materialized commit, its encoded pending commands, and their checksum. */
+  materialized: 'settled',
+  pending: 'pending',
+  pendingCrc: 'pending_crc',
+  /** The commit after which the hash chain starts, in a journal created from a checkpoint. */
+  checkpointBase: 'image',
+  /** `Journal.rebuiltUpTo`. */
+  rebuiltUpTo: 'rebuilt',
+  /** The number of the last materialized commit with an erasure, until a compaction. */
+  erasure: 'erasure',
+  /** The time of the first materialized commit that removed actors after the last erasure. */
+  removal: 'removal',
+  /** Two times that decide which ids are deleted (id-table.ts). */
+  idsCutoff: 'ids_cutoff',
+  idsNextCutoff: 'ids_next_cutoff',
+  /** The address after which rows may have no kind yet (writer/legacy-backfill.ts). */
+  kindsAfter: 'kinds',
+} as const
 
-/** Stores the journal's metadata in a `fact` row, written with each commit that changes it. */
-export class MetadataRow {
-  readonly #read: Statement
-  readonly #write: Statement
-
-  constructor(db: Connection) {
-    this.#read = db.prepare('SELECT value FROM fact WHERE name = ?').pluck()
-    this.#write = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
-  }
-
-  read(): JournalMetadata {
-    const written = this.#read.get(METADATA_FACT) as string | undefined
-    if (written === undefined) return emptyMetadata
-    // Earlier releases did not store `losses`.
-    return { ...emptyMetadata, ...(JSON.parse(written) as Partial<JournalMetadata>) }
-  }
-
-  write(metadata: JournalMetadata): void {
-    this.#write.run(METADATA_FACT, JSON.stringify(metadata))
-  }
+export function readFact<Value = number>(db: Connection, name: string): Value | undefined {
+  return db.value<Value>('SELECT value FROM fact WHERE name = ?', name)
 }
 
-const CHECKPOINT_FACT = 'image'
-
-/** The commit after which the hash chain starts, in a journal created from a checkpoint; 0 if the chain is complete. */
-export function readCheckpointBase(db: Connection): number {
-  return readNumber(db, CHECKPOINT_FACT)
+export function writeFact(db: Connection, name: string, value: string | number | Uint8Array | null): void {
+  db.run('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)', name, value)
 }
 
-export function writeCheckpointBase(db: Connection, number: number): void {
-  writeNumber(db, CHECKPOINT_FACT, number)
+export function readMetadata(db: Connection): JournalMetadata {
+  const written = readFact<string>(db, FACT.metadata)
+  // Earlier releases did not store `losses`.
+  return written === undefined ? emptyMetadata : { ...emptyMetadata, ...(JSON.parse(written) as object) }
 }
 
-const REBUILT_FACT = 'rebuilt'
-
-/** `Journal.rebuiltUpTo`. */
-export function readRebuiltEnd(db: Connection): number {
-  return readNumber(db, REBUILT_FACT)
+export function writeMetadata(db: Connection, metadata: JournalMetadata): void {
+  writeFact(db, FACT.metadata, JSON.stringify(metadata))
 }
 
-export function writeRebuiltEnd(db: Connection, position: number): void {
-  writeNumber(db, REBUILT_FACT, position)
+export function readRemovalMark(db: Connection): number {
+  return readFact(db, FACT.removal) ?? Number.POSITIVE_INFINITY
 }
 
-function readNumber(db: Connection, name: string): number {
-  return (db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(name) as number | undefined) ?? 0
+/** Call once the files contain no data that was erased up to commit `upTo`. */
+export function clearErasureMark(db: Connection, upTo: number): void {
+  db.run('DELETE FROM fact WHERE name = ? AND value <= ?', FACT.erasure, upTo)
 }
 
-function writeNumber(db: Connection, name: string, value: number): void {
-  db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)').run(name, value)
+/** Notes where a rebuilt journal has events of a root that are in no history, so that an erasure finds them. One fact for each segment. */
+export function addDetachedEvents(db: Connection, root: Address, position: number): void {
+  writeFact(db, `events ${root} ${position}`, position)
 }
 
-/** Where a rebuilt journal has events of a root that are in no history, so that an erasure finds them. One `fact` row for each segment. */
-export class DetachedEvents {
-  readonly #prepare: (sql: string) => Statement
-
-  constructor(db: Connection) {
-    this.#prepare = statementCache(db)
-  }
-
-  add(root: Address, position: number): void {
-    this.#prepare('INSERT INTO fact (name, value) VALUES (?, ?)').run(`events ${root} ${position}`, position)
-  }
-
-  /** Deletes the rows of a root, and returns their positions. '!' follows the space in ASCII. */
-  take(root: Address): number[] {
-    return this.#prepare('DELETE FROM fact WHERE name > ? AND name < ? RETURNING value')
-      .pluck()
-      .all(`events ${root} `, `events ${root}!`) as number[]
-  }
+/** Deletes those facts of a root, and returns their positions. '!' follows the space in ASCII. */
+export function takeDetachedEvents(db: Connection, root: Address): number[] {
+  const sql = 'DELETE FROM fact WHERE name > ? AND name < ? RETURNING value'
+  return db.values<number>(sql, `events ${root} `, `events ${root}!`)
 }
 
-/** Progress of the attribute backfill, stored as one `fact` row per type and version. */
-export class AttributeProgress {
-  readonly #read: Statement
-  readonly #write: Statement
-
-  constructor(db: Connection) {
-    this.#read = db.prepare('SELECT value FROM fact WHERE name = ?').pluck()
-    this.#write = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
-  }
-
-  read(type: string, version: string): AttributeIndexProgress | undefined {
-    const written = this.#read.get(nameOf(type, version)) as string | undefined
-    if (written === undefined) return undefined
-    const { by, to } = JSON.parse(written) as AttributeIndexProgress
-    return { by, to }
-  }
-
-  write(type: string, version: string, entered: AttributeIndexProgress): void {
-    this.#write.run(nameOf(type, version), JSON.stringify(entered))
-  }
+export function readAttributeProgress(
+  db: Connection,
+  type: string,
+  version: string,
+): AttributeIndexProgress | undefined {
+  const written = readFact<string>(db, attributesFact(type, version))
+  if (written === undefined) return undefined
+  const { by, to } = JSON.parse(written) as AttributeIndexProgress
+  return { by, to }
 }
 
-function nameOf(type: string, version: string): string {
+export function writeAttributeProgress(
+  db: Connection,
+  type: string,
+  version: string,
+  progress: AttributeIndexProgress,
+): void {
+  writeFact(db, attributesFact(type, version), JSON.stringify(progress))
+}
+
+function attributesFact(type: string, version: string): string {
   return `attributes ${type}@${version}`
 }
 
-/** Stores the fingerprint with which each version of a type was first run. */
-export class FingerprintTable {
-  readonly #find: Statement
-  readonly #insert: Statement
+export interface FingerprintRow {
+  readonly type: string
+  readonly version: string
+  readonly fingerprint: string
+}
 
-  constructor(db: Connection) {
-    this.#find = db.prepare('SELECT fingerprint FROM fingerprint WHERE type = ? AND version = ?').pluck()
-    this.#insert = db.prepare('INSERT INTO fingerprint VALUES (?, ?, ?)')
-  }
+export function readFingerprint(db: Connection, type: string, version: string): string | undefined {
+  return db.value('SELECT fingerprint FROM fingerprint WHERE type = ? AND version = ?', type, version)
+}
 
-  find(type: string, version: string): string | undefined {
-    return this.#find.get(type, version) as string | undefined
-  }
-
-  /** Returns the number of rows written. */
-  record(type: string, version: string, fingerprint: string): number {
-    return this.#insert.run(type, version, fingerprint).changes
-  }
+/** Returns the number of rows written. */
+export function writeFingerprint(db: Connection, { type, version, fingerprint }: FingerprintRow): number {
+  return db.run('INSERT INTO fingerprint VALUES (?, ?, ?)', type, version, fingerprint).changes
 }

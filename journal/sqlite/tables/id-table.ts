@@ -1,7 +1,7 @@
 /**
  * The index of ids: commands that have moved out of their actors' records, each until it expires or its actor is removed.
  *
- * A journal that a previous release may get back lacks the table (schema.ts). It gets it with its first id, which only a commit of
+ * A journal that a previous release may get back lacks the table (legacy-schemas.ts). It gets it with its first id, which only a commit of
  * format 6 can hold.
  */
 
@@ -9,10 +9,11 @@ import { decode, encode } from '../../../actors/codec/codec.js'
 import { digest } from '../../../actors/codec/digest.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { IndexedId } from '../../../actors/model/command-id.js'
-import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import { recentRow } from '../../segment/rows.js'
 import { inFamilies } from './actor-table.js'
-import { addIdTable, hasIdTable } from './schema.js'
+import { FACT, readFact, writeFact } from './facts.js'
+import { addIdTable, hasIdTable } from './legacy-schemas.js'
 
 /** A shorter id is its own key, so that ids which count upwards share pages. */
 const KEY_CHARS_MAX = 40
@@ -24,9 +25,6 @@ export const DELETED_IDS_MAX = 256
  * meanwhile still find the ids that were valid before it.
  */
 const GRACE_MS = 10 * 60_000
-/** Names of facts: the times of the last two commits that were that far apart. */
-const CUTOFF_FACT = 'ids_cutoff'
-const NEXT_CUTOFF_FACT = 'ids_next_cutoff'
 
 export interface IdRow {
   readonly address: Address
@@ -37,21 +35,17 @@ export interface IdRow {
 
 export class IdTable {
   readonly #db: Connection
-  readonly #prepare: (sql: string) => Statement
   #isKnownToExist = false
 
   constructor(db: Connection) {
     this.#db = db
-    this.#prepare = statementCache(db)
   }
 
   find(address: Address, commandId: string): IndexedId | undefined {
     this.#isKnownToExist ||= hasIdTable(this.#db)
     if (!this.#isKnownToExist) return undefined
-    const select = this.#prepare(
-      'SELECT expires_at AS expiresAt, outcome FROM command_id WHERE address = ? AND id = ?',
-    )
-    const row = select.get(address, keyOf(commandId)) as IdRow | undefined
+    const sql = 'SELECT expires_at AS expiresAt, outcome FROM command_id WHERE address = ? AND id = ?'
+    const row = this.#db.get<IdRow>(sql, address, keyOf(commandId))
     if (row === undefined) return undefined
     const command = recentRow.unpack([commandId, ...(decode(row.outcome) as unknown[])])
     return { address, command, expiresAt: row.expiresAt }
@@ -59,7 +53,7 @@ export class IdTable {
 
   all(): Iterable<IdRow> {
     const sql = 'SELECT address, id, expires_at AS expiresAt, outcome FROM command_id'
-    return this.#db.prepare(sql).iterate() as Iterable<IdRow>
+    return this.#db.iterate<IdRow>(sql)
   }
 
   /** This and the following methods work within the caller's transaction. */
@@ -72,12 +66,7 @@ export class IdTable {
   }
 
   insert({ address, id, expiresAt, outcome }: IdRow): void {
-    this.#prepare('INSERT OR REPLACE INTO command_id VALUES (?, ?, ?, ?)').run(
-      address,
-      id,
-      expiresAt,
-      outcome,
-    )
+    this.#db.run('INSERT OR REPLACE INTO command_id VALUES (?, ?, ?, ?)', address, id, expiresAt, outcome)
   }
 
   /** Deletes some ids of these roots and their children, and returns their number. */
@@ -88,7 +77,7 @@ export class IdTable {
   /** Whether an id has expired by then. */
   mayExpire(at: number): boolean {
     const sql = 'SELECT 1 FROM command_id WHERE expires_at <= ? LIMIT 1'
-    return hasIdTable(this.#db) && this.#prepare(sql).get(at) !== undefined
+    return hasIdTable(this.#db) && this.#db.has(sql, at)
   }
 
   /** Deletes some expired ids, and returns their number. @param at time of the newest commit */
@@ -96,24 +85,24 @@ export class IdTable {
     return this.#delete('command_id WHERE expires_at <= ?', this.#cutoff(at))
   }
 
+  /** The two facts are the times of the last two commits that were `GRACE_MS` apart. */
   #cutoff(at: number): number {
-    const read = this.#prepare('SELECT value FROM fact WHERE name = ?').pluck()
-    const next = (read.get(NEXT_CUTOFF_FACT) as number | undefined) ?? 0
-    if (at >= next && at < next + GRACE_MS) return (read.get(CUTOFF_FACT) as number | undefined) ?? 0
+    const next = readFact(this.#db, FACT.idsNextCutoff) ?? 0
+    if (at >= next && at < next + GRACE_MS) return readFact(this.#db, FACT.idsCutoff) ?? 0
     // The clock may have been set back.
     const cutoff = Math.min(next, at)
-    const write = this.#prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
-    write.run(CUTOFF_FACT, cutoff)
-    write.run(NEXT_CUTOFF_FACT, at)
+    writeFact(this.#db, FACT.idsCutoff, cutoff)
+    writeFact(this.#db, FACT.idsNextCutoff, at)
     return cutoff
   }
 
   #delete(rows: string, value: unknown): number {
     if (!hasIdTable(this.#db)) return 0
-    return this.#prepare(
+    return this.#db.run(
       `DELETE FROM command_id WHERE (address, id) IN
          (SELECT address, command_id.id FROM ${rows} LIMIT ${DELETED_IDS_MAX})`,
-    ).run(value).changes
+      value,
+    ).changes
   }
 }
 

@@ -16,7 +16,8 @@
  */
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
-import { type Connection, type Statement, statementCache } from '../../files/database.js'
+import { required } from '../../../actors/util/invariant.js'
+import type { Connection } from '../../files/database.js'
 import { compressed, decompressed } from '../../segment/compression.js'
 import { patched, patchOf } from '../../segment/patch.js'
 import {
@@ -27,16 +28,15 @@ import {
   type SegmentHeader,
   sha256,
 } from '../../segment/segment.js'
-import { readCheckpointBase } from './facts.js'
-import { mayCompress } from './schema.js'
+import { FACT, readFact } from './facts.js'
+import { mayCompress, segmentSources } from './legacy-schemas.js'
 
 /** Segments whose entries are cached. Reading a history visits the same few segments repeatedly. */
 const ENTRIES_CACHED_MAX = 8
 const COLUMNS = 'number, first, last, at, entries_hash AS entriesHash, records_hash AS recordsHash, hash'
 
 const STORED = 'number, first, last, at, entries_hash, records_hash, hash'
-/** Stands for `new_segment` in a journal of an earlier schema. */
-const NO_NEW_SEGMENTS = `(SELECT ${STORED}, NULL AS base, NULL AS entries, NULL AS records FROM segment WHERE 0)`
+const INSERT_OLD = `INSERT INTO segment (${STORED}, live) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`
 
 /** Rows on each side that one merge looks at. */
 const MERGED_MAX = 256
@@ -88,91 +88,86 @@ export class RecordPatches {
   }
 }
 
+function queriesFor(db: Connection) {
+  const { keptHash, newSegments } = segmentSources(db)
+  const inBoth = (columns: string, where: string) =>
+    `SELECT ${columns} FROM segment WHERE ${where} UNION ALL SELECT ${columns} FROM ${newSegments} WHERE ${where}`
+  const before = `FROM (${inBoth('number, hash', 'number < own.number')} ORDER BY number DESC LIMIT 1)`
+  return {
+    byNumber: inBoth(COLUMNS, 'number = @number'),
+    oldByPosition: `SELECT ${COLUMNS} FROM segment WHERE last >= ? ORDER BY last, number LIMIT 1`,
+    newFrom: `SELECT ${COLUMNS} FROM ${newSegments} WHERE number >= ? ORDER BY number LIMIT 1`,
+    newest: `${inBoth(COLUMNS, 'true')} ORDER BY number DESC LIMIT 1`,
+    linked: `SELECT *, (SELECT number ${before}) AS beforeNumber, (SELECT hash ${before}) AS beforeHash
+      FROM (SELECT ${COLUMNS}, ${keptHash} AS keptHash FROM segment WHERE number >= @from
+        UNION ALL SELECT ${COLUMNS}, NULL FROM ${newSegments} WHERE number >= @from ORDER BY number LIMIT 1) AS own`,
+    entries: `SELECT bytes, ${keptHash} AS keptHash FROM segment_entries JOIN segment USING (number) WHERE number = @number
+      UNION ALL SELECT entries, NULL FROM ${newSegments} WHERE number = @number`,
+    records: `SELECT bytes, NULL AS base FROM segment_records WHERE number = @number
+      UNION ALL SELECT records, (SELECT records FROM ${newSegments} WHERE number = own.base)
+      FROM ${newSegments} AS own WHERE number = @number`,
+  }
+}
+
 export class SegmentTable {
-  readonly #file: string
+  readonly #db: Connection
+  readonly #sql: ReturnType<typeof queriesFor>
   /** Whether commits are written as one row, and compressed. */
   readonly #isCurrent: boolean
-  readonly #newSegments: string
-  readonly #byNumber: Statement
-  readonly #byPosition: Statement
-  readonly #newest: Statement
-  readonly #linked: Statement
-  readonly #prepare: (sql: string) => Statement
-  readonly #entries: Statement
-  readonly #records: Statement
   /** Number of the commit that the chain begins after. */
   readonly #base: number
-  #cache = new Map<number, Buffer>()
+  readonly #cache = new Map<number, Buffer>()
 
-  constructor(db: Connection, file: string) {
-    this.#file = file
-    this.#base = readCheckpointBase(db)
+  constructor(db: Connection) {
+    this.#db = db
+    this.#base = readFact(db, FACT.checkpointBase) ?? 0
     this.#isCurrent = mayCompress(db)
-    this.#prepare = statementCache(db)
-    // Readers and backups open journals of earlier schemas as they are.
-    const has = (table: string, column: string) =>
-      this.#prepare('SELECT 1 FROM pragma_table_info(?) WHERE name = ?').get(table, column) !== undefined
-    const keptHash = `${has('segment', 'kept_hash') ? 'kept_hash' : 'NULL'} AS keptHash`
-    const newSegments = has('new_segment', 'number') ? 'new_segment' : NO_NEW_SEGMENTS
-    this.#newSegments = newSegments
-    const inBoth = (columns: string, where: string) =>
-      `SELECT ${columns} FROM segment WHERE ${where} UNION ALL SELECT ${columns} FROM ${newSegments} WHERE ${where}`
-    this.#byNumber = db.prepare(inBoth(COLUMNS, 'number = @number'))
-    this.#byPosition = db.prepare(
-      `SELECT ${COLUMNS} FROM segment WHERE last >= ? ORDER BY last, number LIMIT 1`,
-    )
-    this.#newest = db.prepare(`${inBoth(COLUMNS, 'true')} ORDER BY number DESC LIMIT 1`)
-    const before = `FROM (${inBoth('number, hash', 'number < own.number')} ORDER BY number DESC LIMIT 1)`
-    this.#linked = db.prepare(
-      `SELECT *, (SELECT number ${before}) AS beforeNumber, (SELECT hash ${before}) AS beforeHash
-       FROM (SELECT ${COLUMNS}, ${keptHash} FROM segment WHERE number >= @from
-         UNION ALL SELECT ${COLUMNS}, NULL FROM ${newSegments} WHERE number >= @from ORDER BY number LIMIT 1) AS own`,
-    )
-    this.#entries = db.prepare(
-      `SELECT bytes, ${keptHash} FROM segment_entries JOIN segment USING (number) WHERE number = @number
-       UNION ALL SELECT entries, NULL FROM ${newSegments} WHERE number = @number`,
-    )
-    this.#records = db.prepare(
-      `SELECT bytes, NULL AS base FROM segment_records WHERE number = @number
-       UNION ALL SELECT records, (SELECT records FROM ${newSegments} WHERE number = own.base)
-       FROM ${newSegments} AS own WHERE number = @number`,
-    )
+    this.#sql = queriesFor(db)
   }
 
   insert(segment: Segment, patches?: RecordPatches): void {
     const { number, first, last, at, entriesHash, recordsHash, hash, entries, records } = segment
     if (this.#isCurrent) {
-      const insert = this.#prepare('INSERT INTO new_segment VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)')
+      const sql = 'INSERT INTO new_segment VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)'
       const { base, bytes } = patches?.of(segment) ?? { base: null, bytes: compressed(records, true) }
-      insert.run(number, first, last, at, entriesHash, recordsHash, hash, base, compressed(entries), bytes)
+      this.#db.run(
+        sql,
+        number,
+        first,
+        last,
+        at,
+        entriesHash,
+        recordsHash,
+        hash,
+        base,
+        compressed(entries),
+        bytes,
+      )
       return
     }
     this.insertMaterialized(segment)
-    this.#prepare('INSERT INTO segment_records VALUES (?, ?)').run(number, records)
+    this.#db.run('INSERT INTO segment_records VALUES (?, ?)', number, records)
   }
 
   /** Omits the records. For a segment that is materialized in the same transaction, after all earlier ones. */
   insertMaterialized(segment: Segment): void {
     const { number, first, last, at, entriesHash, recordsHash, hash, entries } = segment
-    const insert = this.#prepare(`INSERT INTO segment (${STORED}, live) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`)
-    insert.run(number, first, last, at, entriesHash, recordsHash, hash, last - first + 1)
-    this.#prepare('INSERT INTO segment_entries VALUES (?, ?)').run(number, this.#stored(entries))
+    this.#db.run(INSERT_OLD, number, first, last, at, entriesHash, recordsHash, hash, last - first + 1)
+    this.#db.run('INSERT INTO segment_entries VALUES (?, ?)', number, this.#stored(entries))
   }
 
   /** Copies the new segments up to a number into the tables that keep them, unless they are there. */
   keepUpTo(number: number): void {
     const rows =
       'FROM new_segment WHERE number > (SELECT coalesce(max(number), 0) FROM segment) AND number <= ?'
-    this.#prepare(`INSERT INTO segment_entries SELECT number, entries ${rows}`).run(number)
-    this.#prepare(`INSERT INTO segment (${STORED}, live) SELECT ${STORED}, last - first + 1 ${rows}`).run(
-      number,
-    )
+    this.#db.run(`INSERT INTO segment_entries SELECT number, entries ${rows}`, number)
+    this.#db.run(`INSERT INTO segment (${STORED}, live) SELECT ${STORED}, last - first + 1 ${rows}`, number)
   }
 
   /** For segments that are materialized. */
   dropRecordsUpTo(number: number): void {
-    this.#prepare('DELETE FROM new_segment WHERE number <= ?').run(number)
-    this.#prepare('DELETE FROM segment_records WHERE number <= ?').run(number)
+    this.#db.run('DELETE FROM new_segment WHERE number <= ?', number)
+    this.#db.run('DELETE FROM segment_records WHERE number <= ?', number)
   }
 
   #stored(bytes: Buffer): Buffer {
@@ -180,7 +175,7 @@ export class SegmentTable {
   }
 
   header(number: number): SegmentHeader | undefined {
-    return this.#byNumber.get({ number }) as SegmentHeader | undefined
+    return this.#db.get<SegmentHeader>(this.#sql.byNumber, { number })
   }
 
   /** The commit after which the chain starts; undefined if the chain is complete. */
@@ -189,12 +184,12 @@ export class SegmentTable {
   }
 
   newest(): SegmentHeader | undefined {
-    return this.#newest.get() as SegmentHeader | undefined
+    return this.#db.get<SegmentHeader>(this.#sql.newest)
   }
 
   /** The segment an entry is in; undefined past the end. */
   at(position: number): SegmentHeader | undefined {
-    const find = () => this.#byPosition.get(position) as SegmentHeader | undefined
+    const find = () => this.#db.get<SegmentHeader>(this.#sql.oldByPosition, position)
     const old = find()
     if (old !== undefined) return old
     const found = this.#newAt(position)
@@ -204,15 +199,13 @@ export class SegmentTable {
 
   /** A binary search, since an index would cost each commit another page. */
   #newAt(position: number): SegmentHeader | undefined {
-    const firstFrom = this.#prepare(
-      `SELECT ${COLUMNS} FROM ${this.#newSegments} WHERE number >= ? ORDER BY number LIMIT 1`,
-    )
-    const oldest = firstFrom.get(0) as SegmentHeader | undefined
+    const firstFrom = (number: number) => this.#db.get<SegmentHeader>(this.#sql.newFrom, number)
+    const oldest = firstFrom(0)
     let found = this.newest()
     if (oldest === undefined || found === undefined || found.last < position) return undefined
     for (let [from, to] = [oldest.number, found.number]; from < to; ) {
       const middle = Math.floor((from + to) / 2)
-      const header = firstFrom.get(middle) as SegmentHeader | undefined
+      const header = firstFrom(middle)
       if (header !== undefined && header.last < position) from = middle + 1
       else [to, found] = [middle, header]
     }
@@ -225,12 +218,8 @@ export class SegmentTable {
     if (cached !== undefined) return cached
     const bytes = this.readEntries(header)
     if (bytes === undefined) return undefined
-    if (this.#cache.size >= ENTRIES_CACHED_MAX) {
-      for (const oldest of this.#cache.keys()) {
-        this.#cache.delete(oldest)
-        break
-      }
-    }
+    const [oldest] = this.#cache.keys()
+    if (oldest !== undefined && this.#cache.size >= ENTRIES_CACHED_MAX) this.#cache.delete(oldest)
     this.#cache.set(header.number, bytes)
     return bytes
   }
@@ -253,7 +242,7 @@ export class SegmentTable {
    * @throws SetupError `JournalCorrupt` when it does not follow from the row before it.
    */
   next(from: number): LinkedHeader | undefined {
-    const header = this.#linked.get({ from: Math.max(from, this.#base + 1) }) as LinkedHeader | undefined
+    const header = this.#db.get<LinkedHeader>(this.#sql.linked, { from: Math.max(from, this.#base + 1) })
     if (header === undefined) return undefined
     const before = header.beforeHash ?? chainStart
     if ((header.beforeNumber ?? 0) < header.number - 1) {
@@ -266,7 +255,8 @@ export class SegmentTable {
 
   /** Replaces a segment's entries by the `live` ones that remain. */
   rewrite(header: SegmentHeader, entries: Buffer, live: number): void {
-    this.#prepare('UPDATE segment_entries SET bytes = ? WHERE number = ?').run(
+    this.#db.run(
+      'UPDATE segment_entries SET bytes = ? WHERE number = ?',
       this.#stored(entries),
       header.number,
     )
@@ -283,9 +273,10 @@ export class SegmentTable {
     const from = this.#endOfEmpty('DESC', this.#base + 1, number)
     const to = this.#endOfEmpty('ASC', number, materialized)
     if (from === undefined || to === undefined || from === to) return number
-    const [first, last] = [this.next(from)!, this.next(to)!]
+    const first = required(this.next(from), 'an empty segment has a row')
+    const last = required(this.next(to), 'an empty segment has a row')
     this.#deleteEntries(from, to)
-    this.#prepare('DELETE FROM segment WHERE number >= ? AND number < ?').run(from, to)
+    this.#db.run('DELETE FROM segment WHERE number >= ? AND number < ?', from, to)
     this.#mark(last, 0, gapHash(first.beforeHash ?? chainStart, last))
     return to
   }
@@ -293,7 +284,7 @@ export class SegmentTable {
   #endOfEmpty(order: 'ASC' | 'DESC', from: number, to: number): number | undefined {
     const sql = `SELECT number, live FROM segment WHERE number BETWEEN ? AND ? ORDER BY number ${order} LIMIT ${MERGED_MAX}`
     let end: number | undefined
-    for (const row of this.#prepare(sql).iterate(from, to) as Iterable<{ number: number; live: number }>) {
+    for (const row of this.#db.iterate<{ number: number; live: number }>(sql, from, to)) {
       if (row.live > 0) break
       end = row.number
     }
@@ -301,18 +292,16 @@ export class SegmentTable {
   }
 
   #deleteEntries(from: number, to: number): void {
-    this.#prepare('DELETE FROM segment_entries WHERE number BETWEEN ? AND ?').run(from, to)
+    this.#db.run('DELETE FROM segment_entries WHERE number BETWEEN ? AND ?', from, to)
   }
 
   #mark({ number }: SegmentHeader, live: number, keptHash: Buffer | null): void {
-    this.#prepare('UPDATE segment SET live = ?, kept_hash = ? WHERE number = ?').run(live, keptHash, number)
+    this.#db.run('UPDATE segment SET live = ?, kept_hash = ? WHERE number = ?', live, keptHash, number)
   }
 
   /** Like `entries`, without the cache. */
   readEntries(header: SegmentHeader): Buffer | undefined {
-    const row = this.#entries.get({ number: header.number }) as
-      | { bytes: Buffer; keptHash: Buffer | null }
-      | undefined
+    const row = this.#db.get<EntriesRow>(this.#sql.entries, { number: header.number })
     if (row === undefined) return undefined
     const bytes = decompressed(row.bytes)
     const isIntact =
@@ -323,7 +312,7 @@ export class SegmentTable {
   }
 
   #readRecords(header: SegmentHeader): Buffer | undefined {
-    const stored = this.#records.get({ number: header.number }) as RecordsRow | undefined
+    const stored = this.#db.get<RecordsRow>(this.#sql.records, { number: header.number })
     if (stored === undefined) return undefined
     const bytes = recordsOf(stored)
     if (bytes === undefined || !sha256(bytes).equals(header.recordsHash))
@@ -334,10 +323,15 @@ export class SegmentTable {
   corrupt({ number, first, last }: SegmentHeader, reason: string): SetupError {
     return new SetupError(
       'JournalCorrupt',
-      `${this.#file}: the commit of positions ${first} to ${last} is damaged: ${reason}`,
-      { file: this.#file, segment: number, from: first, to: last, reason },
+      `${this.#db.name}: the commit of positions ${first} to ${last} is damaged: ${reason}`,
+      { file: this.#db.name, segment: number, from: first, to: last, reason },
     )
   }
+}
+
+interface EntriesRow {
+  readonly bytes: Buffer
+  readonly keptHash: Buffer | null
 }
 
 interface RecordsRow {

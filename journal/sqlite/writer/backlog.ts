@@ -1,247 +1,251 @@
 /**
- * The writer's memtables: an active one that receives commits, and at most one that is being materialized in slices.
+ * The commits that are durable but not yet in the tables: an active memtable that receives them, and at most one that
+ * is being materialized in slices.
  *
- * Invariants: a slice counts only once its transaction has committed. Together the two memtables hold at most twice the
- * `unsettled…Max` limits.
+ * Invariants: a slice counts only once its transaction has committed. Together the two memtables hold at most twice
+ * what pacing.ts allows for one.
  */
 
-import type { Limits } from '../../../actors/limits/limits.js'
-import { contentsOf, type PackedSegment } from '../../segment/segment.js'
-import { MemTable, type StatesBefore } from '../memtable/memtable.js'
+import { required } from '../../../actors/util/invariant.js'
+import type { JournalMetadata } from '../../common/commits.js'
+import type { Connection } from '../../files/database.js'
+import { contentsOf, type PackedSegment, type Segment } from '../../segment/segment.js'
+import { readMaterialized, unmaterializedSegments } from '../memtable/load.js'
+import { MemTable, type MemTableActor, type StatesBefore } from '../memtable/memtable.js'
+import { materializedState } from '../tables/actor-table.js'
+import type { CommitStore, Transaction } from './commit-store.js'
 import { GROUP_ROWS_MAX } from './grouped-insert.js'
+import type { Report } from './journal-writer.js'
 import type { Materializer } from './materializer.js'
-import { RowQueue } from './row-queue.js'
-import type { RemovalStep } from './row-removal.js'
+import type { PreparedRow } from './prepared-rows.js'
+import type { Step } from './row-removal.js'
 
-/** Bytes of commits that may wait to be materialized; beyond that, a commit materializes first. The file keeps their space. */
-export const BACKLOG_BYTES_MAX = 6 * 1024 * 1024
+/** Segments that are loaded at a time: a few milliseconds of work, and more than a commit adds, so loading catches up. */
+const SEGMENTS_LOADED_AT_ONCE = 2
 
-export type JournalLimits = Pick<
-  Limits,
-  | 'unsettledSegmentsMax'
-  | 'unsettledSharedBytesMax'
-  | 'unsettledStatesBytesMax'
-  | 'settleSliceEntriesMax'
-  | 'walBytesMax'
-  | 'walPauseBytesMax'
-  | 'markSyncCommitsMax'
-  | 'copyHeldCommitsMax'
-  | 'copyHeldBytesMax'
-  | 'copyHeldMs'
-  | 'compactFreeBytesMin'
-  | 'compactInPlaceBytesMax'
-  | 'blobUnusedMs'
-  | 'auditRetainMs'
->
-
-export type BacklogLimits = Pick<
-  Limits,
-  'unsettledSegmentsMax' | 'unsettledSharedBytesMax' | 'unsettledStatesBytesMax' | 'settleSliceEntriesMax'
->
-
-/**
- * Removed roots at which materialization begins if the writer is free, and at which commits wait for it. Until then,
- * each adds a row lookup to every count.
- */
-const REMOVED_DUE = 512
-const REMOVED_MAX = 16_384
-
-/** The longest slice, in multiples of `settleSliceEntriesMax`. */
-const SLICE_PARTS_MAX = 16
-
-/**
- * Under load a memtable is written evenly while the next one fills from the first to the second of these fractions. Before
- * that, rows are prepared. A faster pace would delay commits, with the writer idle afterwards.
- */
-const PACE_FROM = 0.05
-const PACE_TO = 0.85
+/** Entries whose rows are kept in memory at a time, when a whole memtable is written in one transaction. */
+const PART_ENTRIES = 4_096
 
 /** An actor's columns and index entries, besides its record. */
 const ACTOR_ROW_BYTES = 512
 
-interface Materializing {
-  readonly memTable: MemTable
-  readonly rows: RowQueue
-  /** The first `stepsBefore` are done before the actors are written, the others after. */
-  readonly steps: readonly RemovalStep[]
-  readonly stepsBefore: number
-  readonly cursor: Cursor
-}
-
-/** The numbers of steps and rows that are done. */
-interface Cursor {
-  readonly step: number
-  readonly row: number
-}
-
-/** The result of a slice; valid once its transaction has committed. */
-export type Progress = Cursor | 'finished'
-
 export class Backlog {
-  readonly #limits: BacklogLimits
-  readonly #journals: () => number
+  active: MemTable
+  materialization: Materialization | undefined
+  /** Number of the last materialized commit. */
+  materializedUpTo: number
+  readonly #store: CommitStore
+  readonly #materializer: Materializer
+  readonly #notify: (report: Report) => void
   readonly #before: StatesBefore
-  #active: MemTable
-  #materializing: Materializing | undefined
+  /** The segments that the journal was opened with. They are loaded gradually, so the first commits need not wait. */
+  #unloaded: Iterator<Segment> | undefined
 
-  /**
-   * @param materialized reads an actor's state from its row
-   * @param journals the number of journals that currently share the process-wide limit
-   */
-  constructor(limits: BacklogLimits, materialized: StatesBefore['materialized'], journals: () => number) {
-    this.#limits = limits
-    this.#journals = journals
-    this.#before = { older: address => this.#materializing?.memTable.get(address), materialized }
-    this.#active = new MemTable(this.#before)
+  constructor(
+    db: Connection,
+    store: CommitStore,
+    materializer: Materializer,
+    notify: (report: Report) => void,
+  ) {
+    this.#store = store
+    this.#materializer = materializer
+    this.#notify = notify
+    this.#before = {
+      older: address => this.materialization?.memTable.get(address),
+      materialized: address => materializedState(db, address),
+    }
+    this.active = new MemTable(this.#before)
+    this.materializedUpTo = readMaterialized(db).number
+    this.#unloaded = unmaterializedSegments(db, store.segments)
+  }
+
+  /** `waiting`: there are commits, and their materialization has not begun. */
+  get state(): 'loading' | 'empty' | 'waiting' | 'materializing' {
+    if (this.#unloaded !== undefined) return 'loading'
+    if (this.materialization !== undefined) return 'materializing'
+    return this.active.segments.length === 0 ? 'empty' : 'waiting'
+  }
+
+  get rowBytes(): number {
+    return rowBytesOf(this.active) + (this.materialization ? rowBytesOf(this.materialization.memTable) : 0)
   }
 
   add(segment: PackedSegment): void {
-    this.#active.add(segment, contentsOf(segment))
+    this.active.add(segment, contentsOf(segment))
   }
 
-  /** A separate memtable for commits that are materialized immediately. The backlog must be empty. */
-  memTableOf(segments: readonly PackedSegment[]): MemTable {
-    const memTable = new MemTable(this.#before)
-    for (const segment of segments) memTable.add(segment, contentsOf(segment))
-    return memTable
+  load(segmentsMax = SEGMENTS_LOADED_AT_ONCE): void {
+    for (let count = 0; count < segmentsMax && this.#unloaded !== undefined; count++) {
+      const { value, done } = this.#unloaded.next()
+      if (done === true) this.#unloaded = undefined
+      else this.add(value)
+    }
   }
 
-  get isEmpty(): boolean {
-    return this.#materializing === undefined && this.#active.segments.length === 0
+  loadAll(): void {
+    this.load(Number.POSITIVE_INFINITY)
+  }
+
+  /** Begins to materialize the active memtable. The state must be `waiting`. */
+  begin(): void {
+    this.#store.patches.forget()
+    this.materialization = new Materialization(this.active, this.#materializer)
+    this.active = new MemTable(this.#before)
+    this.#notify({ kind: 'begun' })
   }
 
   /**
-   * A generous estimate of the bytes that the rows of both memtables take: a history as JSON is larger than its
-   * segments.
+   * Continues the materialization in one transaction. Returns whether that has ended it.
+   * @param parts the number of entries to write in each part of the slice.
    */
-  get rowBytes(): number {
-    return rowBytesOf(this.#active) + (this.#materializing ? rowBytesOf(this.#materializing.memTable) : 0)
+  slice(parts: Iterable<number>): boolean {
+    const materialization = required(this.materialization, 'a slice is part of a materialization')
+    if (!materialization.slice(parts, this.#store.unsynced)) return false
+    this.materialization = undefined
+    this.materializedUpTo = required(
+      materialization.memTable.segments.at(-1),
+      'a memtable has commits',
+    ).number
+    return true
   }
 
-  /** Whether materialization must begin before more commits are added. */
-  get isFull(): boolean {
-    return this.#fill >= 1 || (!this.isMaterializing && this.#active.removed.size >= REMOVED_DUE)
-  }
-
-  /** The size of the active memtable, as a fraction of the nearest limit. */
-  get #fill(): number {
-    const { segments, bytes, statesBytes, removed } = this.#active
-    const limits = this.#limits
-    const journals = this.#journals()
-    return Math.max(
-      segments.length / limits.unsettledSegmentsMax,
-      bytes / BACKLOG_BYTES_MAX,
-      removed.size / REMOVED_MAX,
-      statesBytes / limits.unsettledStatesBytesMax,
-      journals > 1 ? ((bytes + statesBytes) * journals) / limits.unsettledSharedBytesMax : 0,
+  /** Writes commits together with their rows. The state must be `empty`. */
+  bypass(segments: readonly Segment[], metadata: JournalMetadata | undefined): void {
+    const materializer = this.#materializer
+    const memTable = memTableOf(segments, this.#before)
+    materializer.kinds.forgetOnRollback(() =>
+      this.#store.appendWithRows(segments, metadata, materializer.keepsRecords(), () =>
+        new Materialization(memTable, materializer).writeAll(),
+      ),
     )
-  }
-
-  get isMaterializing(): boolean {
-    return this.#materializing !== undefined
-  }
-
-  /** Whether materialization lags its pace. */
-  get isBehind(): boolean {
-    return this.#materializing !== undefined && this.#isBehindAt(this.#materializing.cursor)
-  }
-
-  #isBehindAt({ step, row }: Cursor): boolean {
-    const { rows, steps } = this.#materializing!
-    const due = (this.#fill - PACE_FROM) / (PACE_TO - PACE_FROM)
-    return rows.actorsBefore(row) + step < (rows.actorCount + steps.length) * due
-  }
-
-  /** Whether rows are still to be deleted. Counts and the cleaner wait for that. */
-  get hasRemovals(): boolean {
-    const memTable = this.#materializing?.memTable
-    return this.#active.removed.size + (memTable ? memTable.removed.size + memTable.bases.size : 0) > 0
-  }
-
-  /** Freezes the active memtable for materialization. No other may be in progress. */
-  begin(materializer: Materializer): void {
-    const { removal } = materializer
-    const memTable = this.#active
-    this.#active = new MemTable(this.#before)
-    const rows = new RowQueue(memTable.keptActors(), materializer.preparer)
-    const removals = removal.removals(memTable)
-    const steps = [
-      ...removals,
-      ...removal.prunings(memTable),
-      ...materializer.idSteps(memTable),
-      ...materializer.segmentSteps(memTable),
-    ]
-    const cursor = { step: 0, row: 0 }
-    this.#materializing = { memTable, rows, steps, stepsBefore: removals.length, cursor }
-  }
-
-  /** Prepares rows until `isAwaited`, at most those of the longest slice. Returns whether more could be prepared. */
-  prepare(isAwaited: () => boolean): boolean {
-    const { rows } = this.#materializing!
-    while (rows.cost < SLICE_PARTS_MAX * this.#limits.settleSliceEntriesMax && rows.prepareNext())
-      if (isAwaited()) return true
-    return false
-  }
-
-  /** Writes rows for about `entriesMax` entries. Call it in a transaction, and `materialized` after that. */
-  materialize(
-    materializer: Materializer,
-    entriesMax: number,
-    cursor = this.#materializing!.cursor,
-  ): Progress {
-    const { memTable, rows, steps, stepsBefore } = this.#materializing!
-    let { step, row } = cursor
-    let budget = entriesMax
-    const stepUpTo = (end: number) => {
-      while (step < end && budget > 0) {
-        const done = steps[step]!()
-        budget -= done.rows + 1
-        if (done.isDone) step++
-      }
-    }
-    stepUpTo(stepsBefore)
-    while (!rows.endsAt(row)) {
-      if (budget <= 0) return { step, row }
-      const group = rows.from(row, GROUP_ROWS_MAX, budget)
-      materializer.write(group)
-      for (const { cost } of group) budget -= cost
-      row += group.length
-    }
-    stepUpTo(steps.length)
-    if (step < steps.length) return { step, row }
-    materializer.finish(memTable)
-    return 'finished'
-  }
-
-  /**
-   * As `materialize`, but goes on while it is behind or has time. Each transaction writes the pages that it changed,
-   * and many rows share pages of the indexes.
-   */
-  materializeLong(materializer: Materializer, hasTime: () => boolean): Progress {
-    const entriesMax = this.#limits.settleSliceEntriesMax
-    let progress = this.materialize(materializer, entriesMax)
-    for (let parts = 1; parts < SLICE_PARTS_MAX && progress !== 'finished'; parts++) {
-      if (!hasTime() && !this.#isBehindAt(progress)) break
-      progress = this.materialize(materializer, entriesMax, progress)
-    }
-    return progress
-  }
-
-  /** Records a committed slice. If it was the last, returns the number of the last materialized commit. */
-  materialized(progress: Progress): number | undefined {
-    const materializing = this.#materializing!
-    if (progress !== 'finished') {
-      materializing.rows.dropBefore(progress.row)
-      this.#materializing = { ...materializing, cursor: progress }
-      return undefined
-    }
-    this.#materializing = undefined
-    return materializing.memTable.segments.at(-1)?.number
+    this.materializedUpTo = this.#store.number
   }
 }
 
-function rowBytesOf(memTable: MemTable): number {
+export function memTableOf(segments: Iterable<PackedSegment>, before: StatesBefore): MemTable {
+  const memTable = new MemTable(before)
+  for (const segment of segments) memTable.add(segment, contentsOf(segment))
+  return memTable
+}
+
+/** A generous estimate of the bytes that a memtable's rows take: a history as JSON is larger than its segments. */
+export function rowBytesOf(memTable: MemTable): number {
   const entriesBytes = memTable.segments.reduce((sum, { entries }) => sum + entries.length, 0)
   const recordsBytes = Math.max(memTable.bytes - entriesBytes, memTable.statesBytes)
   return 2 * entriesBytes + recordsBytes + memTable.keptActors().length * ACTOR_ROW_BYTES
+}
+
+/**
+ * Writes one memtable: its removals, then its actors, then its other steps. Each row is prepared once, ahead of time or
+ * when it is needed, and kept until the transaction that wrote it has committed.
+ */
+class Materialization {
+  readonly memTable: MemTable
+  readonly #materializer: Materializer
+  readonly #actors: readonly MemTableActor[]
+  /** The first `#stepsBeforeActors` are the removals. */
+  readonly #steps: readonly Step[]
+  readonly #stepsBeforeActors: number
+  #stepsDone = 0
+  /** The open transaction has written the first `#rowsWritten`. */
+  readonly #rows: PreparedRow[] = []
+  #rowsWritten = 0
+  /** For each of the rows, `#actorsPrepared` before it. */
+  readonly #actorsBefore: number[] = []
+  /** The sum of the costs of the rows. */
+  #cost = 0
+  /** Indexes of the actor and its entry with which the next prepared row begins. */
+  #actor = 0
+  #entry = 0
+
+  constructor(memTable: MemTable, materializer: Materializer) {
+    const removals = materializer.removal.removals(memTable)
+    this.memTable = memTable
+    this.#materializer = materializer
+    this.#actors = memTable.keptActors()
+    this.#steps = [...removals, ...materializer.stepsAfterActors(memTable)]
+    this.#stepsBeforeActors = removals.length
+  }
+
+  /** Whether less than that fraction of the actors and steps is written. */
+  isBelow(fraction: number): boolean {
+    const actors = this.#actorsBefore[this.#rowsWritten] ?? this.#actorsPrepared
+    return actors + this.#stepsDone < (this.#actors.length + this.#steps.length) * fraction
+  }
+
+  /** Prepares one more row, unless those that are prepared cost `costMax` entries. Returns whether it did. */
+  prepare(costMax = Number.POSITIVE_INFINITY): boolean {
+    const actor = this.#actors[this.#actor]
+    if (actor === undefined || this.#cost >= costMax) return false
+    const row = this.#materializer.preparer.row(actor, this.#entry)
+    this.#rows.push(row)
+    this.#actorsBefore.push(this.#actorsPrepared)
+    this.#cost += row.cost
+    this.#entry = row.end < actor.entryCount ? row.end : 0
+    if (this.#entry === 0) this.#actor++
+    return true
+  }
+
+  /** Returns whether all is written. */
+  slice(parts: Iterable<number>, transaction: Transaction): boolean {
+    const stepsDone = this.#stepsDone
+    const write = () => {
+      for (const entries of parts) if (this.#write(entries)) return true
+      return false
+    }
+    try {
+      const isDone = this.#materializer.kinds.forgetOnRollback(() => transaction(write))
+      this.#dropWritten()
+      return isDone
+    } catch (error) {
+      this.#stepsDone = stepsDone
+      this.#rowsWritten = 0
+      throw error
+    }
+  }
+
+  /** Works within the caller's transaction, and cannot continue after a rollback. */
+  writeAll(): void {
+    while (!this.#write(PART_ENTRIES)) this.#dropWritten()
+  }
+
+  /** A part of a history counts as a fraction. */
+  get #actorsPrepared(): number {
+    return this.#entry === 0 ? this.#actor : this.#actor + this.#entry / this.#actors[this.#actor]!.entryCount
+  }
+
+  /** Writes about that many entries. Returns whether all is written. */
+  #write(entries: number): boolean {
+    let budget = this.#stepUpTo(this.#stepsBeforeActors, entries)
+    while (this.#rowsWritten < this.#rows.length || this.#actor < this.#actors.length) {
+      if (budget <= 0) return false
+      const from = this.#rowsWritten
+      while (budget > 0 && this.#rowsWritten - from < GROUP_ROWS_MAX) {
+        if (this.#rowsWritten === this.#rows.length && !this.prepare()) break
+        budget -= this.#rows[this.#rowsWritten++]!.cost
+      }
+      this.#materializer.write(this.#rows.slice(from, this.#rowsWritten))
+    }
+    this.#stepUpTo(this.#steps.length, budget)
+    if (this.#stepsDone < this.#steps.length) return false
+    this.#materializer.finish(this.memTable)
+    return true
+  }
+
+  /** Returns what is left of the budget. */
+  #stepUpTo(end: number, budget: number): number {
+    let left = budget
+    while (this.#stepsDone < end && left > 0) {
+      const { rows, isDone } = this.#steps[this.#stepsDone]!()
+      left -= rows + 1
+      if (isDone) this.#stepsDone++
+    }
+    return left
+  }
+
+  #dropWritten(): void {
+    for (const { cost } of this.#rows.splice(0, this.#rowsWritten)) this.#cost -= cost
+    this.#actorsBefore.splice(0, this.#rowsWritten)
+    this.#rowsWritten = 0
+  }
 }

@@ -1,13 +1,38 @@
 /**
- * The interface between a journal and its writer, whether that runs in the same thread or another. Reports arrive in
- * the order of the writer's actions.
+ * The interface between a journal and its writer, whether that runs in the same thread or another, and the messages
+ * that carry it between threads. Reports arrive in the order of the writer's actions.
  */
 
+import type { MessagePort } from 'node:worker_threads'
+import type { Limits } from '../../../actors/limits/limits.js'
 import type { AttributeIndexBatch } from '../../../actors/ports/journal.js'
-import type { JournalMetadata } from '../../common/journal-metadata.js'
+import type { JournalMetadata } from '../../common/commits.js'
+import type { Durability } from '../../files/database.js'
+import type { JournalFiles } from '../../files/directory.js'
 import type { PackedSegment } from '../../segment/segment.js'
+import type { Failure } from '../../threads/result.js'
 import type { Damage } from '../tables/actor-table.js'
+import type { FingerprintRow } from '../tables/facts.js'
 import type { BlobTask } from './blob-rows.js'
+import type { CopierTask } from './wal-copier.js'
+
+export type JournalLimits = Pick<
+  Limits,
+  | 'unsettledSegmentsMax'
+  | 'unsettledSharedBytesMax'
+  | 'unsettledStatesBytesMax'
+  | 'settleSliceEntriesMax'
+  | 'walBytesMax'
+  | 'walPauseBytesMax'
+  | 'markSyncCommitsMax'
+  | 'copyHeldCommitsMax'
+  | 'copyHeldBytesMax'
+  | 'copyHeldMs'
+  | 'compactFreeBytesMin'
+  | 'compactInPlaceBytesMax'
+  | 'blobUnusedMs'
+  | 'auditRetainMs'
+>
 
 export type Report =
   /** This commit and all earlier ones are durable. */
@@ -32,37 +57,27 @@ export type Report =
 export type MaintenanceTask =
   /** Only writes the buffered commits, as happens before every task. */
   | { readonly kind: 'catch-up' }
-  | { readonly kind: 'attributes'; readonly entry: AttributeIndexBatch }
+  | { readonly kind: 'attributes'; readonly page: AttributeIndexBatch }
   | { readonly kind: 'blob'; readonly task: BlobTask }
   /** Compacts the file in place. The result is 0 when a reader kept the write-ahead log from being emptied. */
   | { readonly kind: 'vacuum'; readonly upTo: number }
-  | {
-      readonly kind: 'fingerprint'
-      readonly type: string
-      readonly version: string
-      readonly fingerprint: string
-    }
+  | ({ readonly kind: 'fingerprint' } & FingerprintRow)
 
 export interface JournalWriter {
   /**
-   * Starts writing a commit; the outcome is reported as `committed` or `refused`. Only one may be pending, unless
-   * `mayWait` is set. The call implies that the caller knows all earlier commits to be durable, so they may be
-   * materialized.
-   * @param metadata the journal's metadata after the commit, if it changes.
-   * @param mayWait the commit is durable in the log: it may be written together with later ones, and is kept for a
-   *   retry if the disk is full.
+   * Starts writing commits; the outcome is reported as `committed` or `refused`, and only then may the next call follow.
+   * The call implies that the caller knows all earlier commits to be durable, so they may be materialized.
+   * @param metadata the journal's metadata after the commits, if it changes.
    */
-  commit(segment: PackedSegment, metadata: JournalMetadata | undefined, mayWait: boolean): void
-  /** Writes buffered commits now. The outcome is reported as `committed` or `refused`. */
-  write(): void
+  commit(segments: readonly PackedSegment[], metadata: JournalMetadata | undefined): void
   /** Materializes all commits when the writer has time. No commit may be pending. */
   materialize(): void
   /** Runs a task synchronously and returns the number of affected items. */
-  run(maintenanceTask: MaintenanceTask): number
+  run(task: MaintenanceTask): number
   /** Runs a task after all earlier requests, without blocking. */
-  runAsync(maintenanceTask: MaintenanceTask): Promise<void>
+  runAsync(task: MaintenanceTask): Promise<void>
   /** Runs a task soon, without reporting its result. */
-  runLater(maintenanceTask: MaintenanceTask): void
+  runLater(task: MaintenanceTask): void
   /**
    * Once the commits up to `upTo` are materialized, applies their removals to segments and reports `cleaned`. From then
    * until `endCompaction`, segments stay as they were committed.
@@ -79,3 +94,61 @@ export interface JournalWriter {
    */
   close(then: () => void): void
 }
+
+/** Sent to the thread to open a journal. */
+export interface ThreadSetup {
+  readonly files: JournalFiles
+  readonly durability: Durability
+  readonly bytesMax: number | undefined
+  readonly limits: JournalLimits
+  readonly port: MessagePort
+  /** A counter that is incremented with each reply, for `Atomics.wait`. */
+  readonly signal: Int32Array
+  /** The number of requests that were sent and not yet taken, which the thread reads during its work. */
+  readonly requests: Int32Array
+}
+
+/** A `PackedSegment`, whose entries and records follow each other in the request's `bytes`. A list is cloned faster. */
+export type SentSegment = readonly [
+  number: number,
+  first: number,
+  last: number,
+  at: number,
+  hasLetters: boolean | undefined,
+  entriesBytes: number,
+  recordsBytes: number,
+]
+
+export interface CommitRequest {
+  readonly kind: 'commit'
+  /** Consecutive segments, in the order of their bytes. */
+  readonly segments: readonly SentSegment[]
+  readonly bytes: Uint8Array
+  readonly metadata: JournalMetadata | undefined
+  readonly mode: CommitMode
+}
+
+/**
+ * - `sync`: the caller waits until they are durable.
+ * - `copy`: they are durable in the log. If the disk is full, they are kept and retried with the next request.
+ * - `copy-as-rows`: the same, and they are materialized in the same transaction.
+ */
+export type CommitMode = 'sync' | 'copy' | 'copy-as-rows'
+
+export type WriterRequest =
+  | CommitRequest
+  /** Retries the commits that did not fit on the disk. */
+  | { readonly kind: 'retry' }
+  | { readonly kind: 'materialize' }
+  | { readonly kind: 'run' | 'run-later' | 'run-async'; readonly task: MaintenanceTask }
+  | { readonly kind: 'begin-compaction'; readonly upTo: number }
+  | { readonly kind: 'end-compaction' | 'disconnect' | 'connect' | 'close' }
+
+export type Message =
+  | Exclude<Report, { error: unknown }>
+  | { readonly kind: 'refused' | 'failed' | 'stalled'; readonly failure: Failure }
+  | { readonly kind: 'start-copier'; readonly task: CopierTask }
+  /** The end of the oldest `run-async`. */
+  | { readonly kind: 'done'; readonly failure?: Failure }
+  | { readonly kind: 'reply'; readonly value: number }
+  | { readonly kind: 'reply'; readonly failure: Failure }

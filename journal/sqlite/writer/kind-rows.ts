@@ -2,13 +2,12 @@
  * Assigns kinds to actor rows. A kind is a combination of the columns that lists filter by, shared by many actors.
  * Triggers maintain the count of each kind (schema.ts).
  *
- * Invariants: every cached kind is in the database, so `forget` must be called after a rollback. There are at most
+ * Invariants: every cached kind is in the database, so a rollback must clear the cache. There are at most
  * `KINDS_MAX` kinds, plus catch-all kinds that match any state, per type, version and status.
  */
 import type { Address } from '../../../actors/model/address.js'
-import { isRetrying } from '../../../actors/model/record.js'
-import type { Connection, Statement } from '../../files/database.js'
-import { unpackRecord } from '../../segment/rows.js'
+import { required } from '../../../actors/util/invariant.js'
+import type { Connection } from '../../files/database.js'
 
 /** Bounded because every query reads all kinds. */
 const KINDS_MAX = 4_096
@@ -30,28 +29,24 @@ export interface KindOf {
 }
 
 export class KindRows {
-  readonly #all: Statement
-  readonly #insert: Statement
-  readonly #dropUnused: Statement
+  readonly #db: Connection
   /** Keyed by `nameOf`. */
   #ids: Map<string, number> | undefined
   /** Calls left until the next scan for unused kinds. */
   #skips = 0
 
   constructor(db: Connection) {
-    this.#all = db.prepare('SELECT * FROM actor_kind')
-    this.#insert = db
-      .prepare(
-        `INSERT INTO actor_kind (type, root, version, status, quarantined, retrying, value, tags)
-         VALUES (@type, @root, @version, @status, @quarantined, @retrying, @value, @tags) RETURNING id`,
-      )
-      .pluck()
-    this.#dropUnused = db.prepare('DELETE FROM actor_kind WHERE count = 0')
+    this.#db = db
   }
 
-  /** Clears the cache after a rollback. */
-  forget(): void {
-    this.#ids = undefined
+  /** Wraps each transaction that assigns kinds. */
+  forgetOnRollback<Result>(transaction: () => Result): Result {
+    try {
+      return transaction()
+    } catch (error) {
+      this.#ids = undefined
+      throw error
+    }
   }
 
   /**
@@ -60,7 +55,7 @@ export class KindRows {
    */
   makeSpace(): void {
     if (this.#ids === undefined || this.#ids.size < KINDS_MAX || this.#skips-- > 0) return
-    if (this.#dropUnused.run().changes > 0) this.#ids = undefined
+    if (this.#db.run('DELETE FROM actor_kind WHERE count = 0').changes > 0) this.#ids = undefined
     this.#skips = SKIPS
   }
 
@@ -70,27 +65,26 @@ export class KindRows {
     const type = address.slice(0, typeEnd)
     const root = address.includes('/', typeEnd + 1) ? 0 : 1
     const kind: KindColumns = { type, root, version, status, quarantined, retrying, value, tags }
-    const name = nameOf(kind)
     this.#ids ??= this.#read()
-    return this.#ids.get(name) ?? this.#added(name, kind)
-  }
-
-  #added(name: string, kind: KindColumns): number {
-    const isLong = (kind.value?.length ?? 0) + (kind.tags?.length ?? 0) > STATE_CHARS_MAX
-    if (!isLong && this.#ids!.size < KINDS_MAX) return this.#write(name, kind)
+    const ids = this.#ids
+    const id = ids.get(nameOf(kind))
+    if (id !== undefined) return id
+    const isLong = (value?.length ?? 0) + tags.length > STATE_CHARS_MAX
+    if (!isLong && ids.size < KINDS_MAX) return this.#add(ids, kind)
     const ofAnyState = { ...kind, value: null, tags: null }
-    const nameOfAny = nameOf(ofAnyState)
-    return this.#ids!.get(nameOfAny) ?? this.#write(nameOfAny, ofAnyState)
+    return ids.get(nameOf(ofAnyState)) ?? this.#add(ids, ofAnyState)
   }
 
-  #write(name: string, kind: KindColumns): number {
-    const id = this.#insert.get(kind) as number
-    this.#ids!.set(name, id)
+  #add(ids: Map<string, number>, kind: KindColumns): number {
+    const sql = `INSERT INTO actor_kind (type, root, version, status, quarantined, retrying, value, tags)
+      VALUES (@type, @root, @version, @status, @quarantined, @retrying, @value, @tags) RETURNING id`
+    const id = required(this.#db.value<number>(sql, kind), 'an inserted kind has an id')
+    ids.set(nameOf(kind), id)
     return id
   }
 
   #read(): Map<string, number> {
-    const rows = this.#all.all() as (KindColumns & { readonly id: number })[]
+    const rows = this.#db.all<KindColumns & { readonly id: number }>('SELECT * FROM actor_kind')
     return new Map(rows.map(({ id, ...kind }) => [nameOf(kind), id]))
   }
 }
@@ -104,74 +98,4 @@ interface KindColumns extends Omit<KindOf, 'address' | 'tags'> {
 
 function nameOf({ type, root, quarantined, retrying, status, version, value, tags }: KindColumns): string {
   return `${type}/${root}${quarantined}${retrying}${status}/${version}/${value}${tags}`
-}
-
-/** Takes 1–2 ms, which a concurrent commit has to wait. */
-const ROWS = 64
-
-interface OldRow extends Omit<KindOf, 'retrying'> {
-  readonly no: number
-  readonly kind: number | null
-  /** Loaded only if the actor may be waiting for a retry. */
-  readonly record: Buffer | null
-}
-
-/**
- * Assigns kinds to rows written by an earlier release, in batches. Until it finishes, lists scan every actor. Progress
- * is stored with each batch, so it resumes after a crash or restore.
- */
-export class KindBackfill {
-  readonly #kinds: KindRows
-  readonly #from: Statement
-  readonly #rows: Statement
-  readonly #update: Statement
-  readonly #move: Statement
-  readonly #end: Statement
-  #isDone: boolean
-
-  constructor(db: Connection, kinds: KindRows) {
-    this.#kinds = kinds
-    this.#from = db.prepare("SELECT value FROM fact WHERE name = 'kinds'").pluck()
-    this.#rows = db.prepare(
-      `SELECT no, address, status, version, quarantined, value, tags, kind,
-         iif(kind IS NULL AND retry_due_at IS NOT NULL, record, NULL) AS record
-       FROM actor WHERE address > ? ORDER BY address LIMIT ${ROWS}`,
-    )
-    this.#update = db.prepare('UPDATE actor SET kind = ?, retrying = ? WHERE no = ?')
-    this.#move = db.prepare("UPDATE fact SET value = ? WHERE name = 'kinds'")
-    this.#end = db.prepare("DELETE FROM fact WHERE name = 'kinds'")
-    this.#isDone = this.#from.get() === undefined
-  }
-
-  get isDone(): boolean {
-    return this.#isDone
-  }
-
-  /** Processes one batch within the caller's transaction. Returns true if it was the last. */
-  next(): boolean {
-    this.#kinds.makeSpace()
-    const from = this.#from.get() as Address
-    const rows = this.#rows.all(from) as OldRow[]
-    for (const row of rows) {
-      if (row.kind !== null) continue
-      const retrying = row.record !== null && isRetryingIn(row.record) ? 1 : 0
-      this.#update.run(this.#kinds.idOf({ ...row, retrying }), retrying, row.no)
-    }
-    if (rows.length < ROWS) this.#end.run()
-    else this.#move.run(rows.at(-1)!.address)
-    return rows.length < ROWS
-  }
-
-  ended(): void {
-    this.#isDone = true
-  }
-}
-
-/** Ignores a damaged record, which is reported when the actor is read. */
-function isRetryingIn(record: Buffer): boolean {
-  try {
-    return isRetrying(unpackRecord(record))
-  } catch {
-    return false
-  }
 }

@@ -8,67 +8,68 @@
 import { crc32 } from 'node:zlib'
 import type { Address } from '../../../actors/model/address.js'
 import type { AttributeIndexBatch } from '../../../actors/ports/journal.js'
+import { required } from '../../../actors/util/invariant.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
-import type { Connection, Statement } from '../../files/database.js'
-import { ERASURE_FACT, REMOVAL_FACT, readRemovalMark } from '../../files/file-space.js'
+import type { Connection } from '../../files/database.js'
 import { type PackedSegment, pendingBytes } from '../../segment/segment.js'
 import { blobHoldsIn } from '../memtable/blob-holds.js'
-import { materializedFact } from '../memtable/load.js'
 import type { MemTable } from '../memtable/memtable.js'
+import { deleteLetter, insertLetter } from '../query/dead-letters.js'
+import { rowNumberOf } from '../tables/actor-table.js'
 import { writeAttributes } from '../tables/attribute-text.js'
 import { AuditTable } from '../tables/audit-table.js'
-import { AttributeProgress } from '../tables/facts.js'
-import { IdTable } from '../tables/id-table.js'
-import { mayCompress } from '../tables/schema.js'
+import {
+  FACT,
+  readAttributeProgress,
+  readRemovalMark,
+  writeAttributeProgress,
+  writeFact,
+} from '../tables/facts.js'
+import { DELETED_IDS_MAX, IdTable } from '../tables/id-table.js'
+import { mayCompress } from '../tables/legacy-schemas.js'
 import type { SegmentTable } from '../tables/segment-table.js'
-import { BlobRows } from './blob-rows.js'
-import { GROUP_ROWS_MAX, GroupedInsert } from './grouped-insert.js'
-import { idSteps } from './id-rows.js'
-import type { KindRows } from './kind-rows.js'
+import { writeBlobReferences } from './blob-rows.js'
+import { GroupedInsert } from './grouped-insert.js'
+import type { JournalLimits } from './journal-writer.js'
+import { KindRows } from './kind-rows.js'
 import { type PreparedRow, RowPreparer } from './prepared-rows.js'
-import { type LetterRows, type RemovalStep, RowRemoval } from './row-removal.js'
+import { RowRemoval, type Step } from './row-removal.js'
 import { SummaryRows, type WrittenActor } from './summary-rows.js'
 
+/** Limits of one step. */
+const STEP_ROOTS_MAX = 256
+const STEP_IDS_MAX = 128
 const SEGMENT_STEP_BYTES = 256 * 1024
 /** Handling this many bytes of a segment's entries takes about as long as materializing an entry. */
 const SEGMENT_BYTES_PER_ROW = 4 * 1024
 
+const DROP_SNAPSHOTS = `DELETE FROM snapshot WHERE actor = @no AND seq <
+    (SELECT seq FROM snapshot WHERE actor = @no ORDER BY seq DESC LIMIT 1 OFFSET ${SNAPSHOTS_KEPT - 1})
+  AND (seq < ${MILESTONE_ENTRIES} OR EXISTS (SELECT 1 FROM snapshot AS older WHERE older.actor = @no
+    AND older.seq < snapshot.seq AND older.seq / ${MILESTONE_ENTRIES} = snapshot.seq / ${MILESTONE_ENTRIES}))`
+
 export class Materializer {
   readonly removal: RowRemoval
-  readonly blobs: BlobRows
+  readonly kinds: KindRows
   readonly summaries: SummaryRows
   readonly preparer: RowPreparer
   /** Whether materialized segments keep their records, because a compaction has to copy them. */
-  keepsRecords = false
+  readonly keepsRecords: () => boolean
+  readonly #db: Connection
+  readonly #segments: SegmentTable
+  readonly #auditRetainMs: number
   readonly #actors: GroupedInsert
   readonly #pages: GroupedInsert
-  readonly #numberOf: Statement
-  readonly #writeSnapshot: Statement
-  readonly #dropSnapshots: Statement
-  readonly #letters: LetterRows
-  readonly #kinds: KindRows
-  readonly #segments: SegmentTable
-  readonly #audit: AuditTable
-  readonly #auditRetainMs: number
-  readonly #ids: IdTable
-  readonly #writeFact: Statement
-  readonly #removalMark: () => number
 
-  constructor(
-    db: Connection,
-    segments: SegmentTable,
-    letters: LetterRows,
-    kinds: KindRows,
-    auditRetainMs: number,
-  ) {
-    this.#audit = new AuditTable(db)
-    this.#auditRetainMs = auditRetainMs
-    this.#ids = new IdTable(db)
-    this.removal = new RowRemoval(db, letters)
-    this.blobs = new BlobRows(db)
-    this.summaries = new SummaryRows(db)
-    this.#letters = letters
-    this.#kinds = kinds
+  constructor(db: Connection, segments: SegmentTable, limits: JournalLimits, keepsRecords: () => boolean) {
+    this.removal = new RowRemoval(db)
+    this.kinds = new KindRows(db)
+    this.summaries = new SummaryRows(db, segments)
+    this.preparer = new RowPreparer(mayCompress(db))
+    this.keepsRecords = keepsRecords
+    this.#db = db
+    this.#segments = segments
+    this.#auditRetainMs = limits.auditRetainMs
     this.#actors = new GroupedInsert(db, `(${['address', ...COLUMNS].fill('?').join(', ')})`, upsertOf)
     this.#pages = new GroupedInsert(
       db,
@@ -76,46 +77,36 @@ export class Materializer {
       rows => `INSERT OR FAIL INTO page (actor, seq, last, entries) VALUES ${rows}
         ON CONFLICT (actor, seq) DO UPDATE SET last = excluded.last, entries = excluded.entries`,
     )
-    this.#numberOf = db.prepare('SELECT no FROM actor WHERE address = ?').pluck()
-    this.#writeSnapshot = db.prepare(
-      'INSERT OR REPLACE INTO snapshot (actor, seq, checksum, record) VALUES (?, ?, ?, ?)',
-    )
-    this.#dropSnapshots = db.prepare(
-      `DELETE FROM snapshot WHERE actor = @no AND seq <
-         (SELECT seq FROM snapshot WHERE actor = @no ORDER BY seq DESC LIMIT 1 OFFSET ${SNAPSHOTS_KEPT - 1})
-       AND (seq < ${MILESTONE_ENTRIES} OR EXISTS (SELECT 1 FROM snapshot AS older WHERE older.actor = @no
-         AND older.seq < snapshot.seq AND older.seq / ${MILESTONE_ENTRIES} = snapshot.seq / ${MILESTONE_ENTRIES}))`,
-    )
-    this.#segments = segments
-    this.preparer = new RowPreparer(mayCompress(db))
-    this.#writeFact = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
-    this.#removalMark = () => readRemovalMark(db)
   }
 
-  writeAll(memTable: MemTable): void {
-    for (const step of this.removal.removals(memTable)) while (!step().isDone);
-    const rows: PreparedRow[] = []
-    for (const actor of memTable.keptActors()) {
-      let from = 0
-      do {
-        const row = this.preparer.row(actor, from)
-        if (rows.push(row) === GROUP_ROWS_MAX) this.write(rows.splice(0))
-        from = row.end
-      } while (from < actor.entryCount)
+  stepsAfterActors(memTable: MemTable): Step[] {
+    return [...this.removal.prunings(memTable), ...this.#idSteps(memTable), ...this.#segmentSteps(memTable)]
+  }
+
+  /** Steps that update the index of ids. Removed actors come first, since their addresses may be in use again. */
+  #idSteps(memTable: MemTable): Step[] {
+    const at = memTable.segments.at(-1)?.at
+    if (at === undefined) return []
+    const table = new IdTable(this.#db)
+    const deleting = (work: () => number) => () => {
+      const rows = work()
+      return { rows, isDone: rows < DELETED_IDS_MAX }
     }
-    this.write(rows)
-    for (const step of [...this.removal.prunings(memTable), ...this.idSteps(memTable)])
-      while (!step().isDone);
-    this.finish(memTable)
-  }
-
-  idSteps(memTable: MemTable): RemovalStep[] {
-    return idSteps(this.#ids, memTable)
+    return [
+      ...chunksOf([...memTable.removed.keys()], STEP_ROOTS_MAX).map(roots =>
+        deleting(() => table.deleteFamilies(roots)),
+      ),
+      ...chunksOf(memTable.keptIds(), STEP_IDS_MAX).map(ids => () => {
+        table.add(ids)
+        return { rows: ids.length, isDone: true }
+      }),
+      ...(table.mayExpire(at) ? [deleting(() => table.deleteExpired(at))] : []),
+    ]
   }
 
   /** Steps that copy the memtable's segments to their tables and search them for blobs, which leaves little for `finish`. */
-  segmentSteps({ segments }: MemTable): RemovalStep[] {
-    const steps: RemovalStep[] = []
+  #segmentSteps({ segments }: MemTable): Step[] {
+    const steps: Step[] = []
     let some: PackedSegment[] = []
     let bytes = 0
     for (const segment of segments) {
@@ -140,25 +131,21 @@ export class Materializer {
     const pages: unknown[] = []
     for (const { actor, page } of rows) {
       if (page === undefined) continue
-      pages.push(
-        numbers.get(actor.address) ?? this.#numberOf.get(actor.address),
-        page.seq,
-        page.last,
-        page.json,
-      )
+      const no = numbers.get(actor.address) ?? rowNumberOf(this.#db, actor.address)
+      pages.push(required(no, 'an actor is written before its history'), page.seq, page.last, page.json)
     }
     this.#pages.run(pages)
   }
 
   /** Returns their row numbers. */
   #writeActors(rows: readonly PreparedRow[]): ReadonlyMap<Address, number> {
-    this.#kinds.makeSpace()
+    this.kinds.makeSpace()
     const values: unknown[] = []
     const written: WrittenActor[] = []
     for (const { actor, columns } of rows) {
       if (columns === undefined) continue
       const { index } = actor
-      const kind = this.#kinds.idOf(columns)
+      const kind = this.kinds.idOf(columns)
       written.push({ actor, kind, times: columns.times })
       values.push(
         actor.address,
@@ -184,9 +171,10 @@ export class Materializer {
     const numbers = new Map(this.#actors.run(values) as [Address, number][])
     for (const { actor } of written) {
       if (actor.snapshots.length === 0) continue
-      const no = numbers.get(actor.address)
-      for (const { seq, record } of actor.snapshots) this.#writeSnapshot.run(no, seq, crc32(record), record)
-      this.#dropSnapshots.run({ no })
+      const no = required(numbers.get(actor.address), 'a written actor has a row')
+      const sql = 'INSERT OR REPLACE INTO snapshot (actor, seq, checksum, record) VALUES (?, ?, ?, ?)'
+      for (const { seq, record } of actor.snapshots) this.#db.run(sql, no, seq, crc32(record), record)
+      this.#db.run(DROP_SNAPSHOTS, { no })
     }
     this.summaries.writeActors(written, numbers)
     return numbers
@@ -196,22 +184,23 @@ export class Materializer {
   finish(memTable: MemTable): void {
     const last = memTable.segments.at(-1)
     if (last === undefined) return
-    this.blobs.materialize(memTable)
+    const db = this.#db
+    writeBlobReferences(db, memTable)
     for (const letter of memTable.deadLetters.values()) {
-      this.#letters.insert(letter)
+      insertLetter(db, letter)
       this.summaries.addLetter(letter)
     }
-    for (const id of memTable.settledLetters) this.#letters.delete(id)
-    this.#audit.materialize(memTable.audit, last.at - this.#auditRetainMs)
+    for (const id of memTable.settledLetters) deleteLetter(db, id)
+    new AuditTable(db).materialize(memTable.audit, last.at - this.#auditRetainMs)
     const pending = pendingBytes(last.records)
     this.#segments.keepUpTo(last.number)
-    if (!this.keepsRecords) this.#segments.dropRecordsUpTo(last.number)
-    if (memTable.erasure > 0) this.#writeFact.run(ERASURE_FACT, memTable.erasure)
+    if (!this.keepsRecords()) this.#segments.dropRecordsUpTo(last.number)
+    if (memTable.erasure > 0) writeFact(db, FACT.erasure, memTable.erasure)
     if (memTable.erasure > 0 || memTable.removed.size > 0)
-      this.#writeFact.run(REMOVAL_FACT, finite(memTable.removedSinceAfter(this.#removalMark())))
-    this.#writeFact.run(materializedFact.number, last.number)
-    this.#writeFact.run(materializedFact.pending, pending)
-    this.#writeFact.run(materializedFact.pendingCrc, crc32(pending))
+      writeFact(db, FACT.removal, finite(memTable.removedSinceAfter(readRemovalMark(db))))
+    writeFact(db, FACT.materialized, last.number)
+    writeFact(db, FACT.pending, pending)
+    writeFact(db, FACT.pendingCrc, crc32(pending))
   }
 }
 
@@ -245,23 +234,22 @@ function finite(dueAt: number | undefined): number | null {
   return dueAt === undefined || dueAt === Number.POSITIVE_INFINITY ? null : dueAt
 }
 
-/** Writes backfilled attributes to actor rows, within the caller's transaction. */
-export class AttributeRows {
-  readonly #progress: AttributeProgress
-  readonly #update: Statement
+function chunksOf<Item>(items: readonly Item[], size: number): Item[][] {
+  return Array.from({ length: Math.ceil(items.length / size) }, (_, index) =>
+    items.slice(index * size, (index + 1) * size),
+  )
+}
 
-  constructor(db: Connection) {
-    this.#progress = new AttributeProgress(db)
-    this.#update = db.prepare('UPDATE actor SET attributes = ? WHERE address = ? AND seq = ?')
-  }
-
-  /** Returns the number of actors; 0 if the previous page of the backfill was not written. */
-  enter({ type, version, from, entered, actors }: AttributeIndexBatch): number {
-    const found = this.#progress.read(type, version)
-    if (found?.by !== from?.by || found?.to !== from?.to) return 0
-    for (const { address, seq, attributes } of actors)
-      this.#update.run(writeAttributes(attributes), address, seq)
-    this.#progress.write(type, version, entered)
-    return actors.length
-  }
+/**
+ * Writes a page of backfilled attributes, within the caller's transaction. Returns the number of actors; 0 if the
+ * previous page was not written.
+ */
+export function backfillAttributes(db: Connection, page: AttributeIndexBatch): number {
+  const { type, version, from, entered, actors } = page
+  const found = readAttributeProgress(db, type, version)
+  if (found?.by !== from?.by || found?.to !== from?.to) return 0
+  const sql = 'UPDATE actor SET attributes = ? WHERE address = ? AND seq = ?'
+  for (const { address, seq, attributes } of actors) db.run(sql, writeAttributes(attributes), address, seq)
+  writeAttributeProgress(db, type, version, entered)
+  return actors.length
 }

@@ -8,72 +8,74 @@
  * Invariant: a damaged segment gets no new hash; it is reported and left unchanged.
  */
 import { SetupError } from '../../../actors/errors/errors.js'
-import type { Connection, Statement } from '../../files/database.js'
+import type { Connection } from '../../files/database.js'
 import { entryHead } from '../../segment/rows.js'
 import { entryBytesAt, keptIndexes, type SegmentHeader, withEntriesAt } from '../../segment/segment.js'
-import { materializedFact } from '../memtable/load.js'
-import type { Damage } from '../tables/actor-table.js'
 import type { SegmentTable } from '../tables/segment-table.js'
+import type { CommitStore } from './commit-store.js'
+import type { Report } from './journal-writer.js'
 
 /** Limits of one slice, for which a commit may have to wait. */
 const SLICE_SEGMENTS_MAX = 12
 const SLICE_ENTRIES_MAX = 512
 
+/** One walk through the queues. */
+interface Pass {
+  /** The last materialized commit when it began. */
+  readonly upTo: number
+  /** The position that it has reached. */
+  after: number
+}
+
 export class SegmentCleaner {
+  /** The removals of all commits up to this number are applied to segments. */
+  cleanedUpTo = -1
+  readonly #db: Connection
+  readonly #store: CommitStore
   readonly #segments: SegmentTable
-  readonly #report: (damage: Damage) => void
-  readonly #any: Statement
-  readonly #materialized: Statement
-  readonly #nextPosition: Statement
-  readonly #takePositions: Statement
-  readonly #takeUnchecked: Statement
-  readonly #firstPosition: Statement
-  /** The position that the current pass has reached. */
-  #after = 0
+  readonly #notify: (report: Report) => void
+  #pass: Pass | undefined
 
-  constructor(db: Connection, segments: SegmentTable, report: (damage: Damage) => void) {
-    this.#segments = segments
-    this.#report = report
-    this.#any = db.prepare('SELECT 1 FROM removed_entry UNION ALL SELECT 1 FROM segment_to_check LIMIT 1')
-    this.#materialized = db
-      .prepare(`SELECT value FROM fact WHERE name = '${materializedFact.number}'`)
-      .pluck()
-    this.#nextPosition = db.prepare('SELECT min(position) FROM removed_entry WHERE position > ?').pluck()
-    this.#takePositions = db
-      .prepare('DELETE FROM removed_entry WHERE position BETWEEN ? AND ? RETURNING position')
-      .pluck()
-    this.#takeUnchecked = db
-      .prepare(
-        `DELETE FROM segment_to_check WHERE number = (SELECT min(number) FROM segment_to_check) AND number <= ?
-         RETURNING number`,
-      )
-      .pluck()
-    this.#firstPosition = db
-      .prepare(
-        `SELECT entries ->> '$[0][1]' FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?)
-         ORDER BY seq LIMIT 1`,
-      )
-      .pluck()
+  constructor(db: Connection, store: CommitStore, notify: (report: Report) => void) {
+    this.#db = db
+    this.#store = store
+    this.#segments = store.segments
+    this.#notify = notify
   }
 
-  get hasWork(): boolean {
-    return this.#any.get() !== undefined
+  /**
+   * Cleans some segments in one transaction. Returns false if nothing was queued.
+   * @param materialized the number of the last materialized commit.
+   */
+  slice(materialized: number): boolean {
+    const queued = 'SELECT 1 FROM removed_entry UNION ALL SELECT 1 FROM segment_to_check LIMIT 1'
+    if (this.#pass === undefined && !this.#db.has(queued)) {
+      this.cleanedUpTo = materialized
+      return false
+    }
+    this.#pass ??= { upTo: materialized, after: 0 }
+    const pass = this.#pass
+    try {
+      if (!this.#store.unsynced(() => this.#clean(pass, materialized))) return true
+    } catch (error) {
+      pass.after = 0
+      throw error
+    }
+    this.cleanedUpTo = pass.upTo
+    this.#pass = undefined
+    this.#notify({ kind: 'freed' })
+    return true
   }
 
-  /** The next slice begins a pass. */
-  rewind(): void {
-    this.#after = 0
-  }
-
-  /** Cleans some segments, in the caller's transaction. Returns whether the pass has ended. */
-  slice(): boolean {
-    const materialized = (this.#materialized.get() as number | undefined) ?? 0
+  /** Returns whether the pass has ended. */
+  #clean(pass: Pass, materialized: number): boolean {
     // A compaction may have left them, with the entries that are removed here.
     this.#segments.dropRecordsUpTo(materialized)
     const emptied: number[] = []
     let isEnd = false
     for (let count = 0, entries = 0; count < SLICE_SEGMENTS_MAX && entries < SLICE_ENTRIES_MAX; count++) {
-      const handled = this.#cleanQueued(materialized, emptied) ?? this.#cleanUnchecked(materialized, emptied)
+      const handled =
+        this.#cleanQueued(pass, materialized, emptied) ?? this.#cleanUnchecked(materialized, emptied)
       isEnd = handled === undefined
       if (handled === undefined) break
       entries += handled
@@ -84,29 +86,36 @@ export class SegmentCleaner {
         this.#unlessDamaged(() => {
           mergedTo = this.#segments.mergeEmpty(number, materialized)
         })
-    if (isEnd) this.rewind()
     return isEnd
   }
 
   /** Returns the number of entries looked at; undefined when nothing is queued. */
-  #cleanQueued(materialized: number, emptied: number[]): number | undefined {
-    const position = this.#nextPosition.get(this.#after) as number | null
-    const header = position === null ? undefined : this.#segments.at(position)
+  #cleanQueued(pass: Pass, materialized: number, emptied: number[]): number | undefined {
+    const position = this.#db.value<number>(
+      'SELECT min(position) FROM removed_entry WHERE position > ?',
+      pass.after,
+    )
+    const header = position === undefined ? undefined : this.#segments.at(position)
     if (header === undefined || header.number > materialized) return undefined
-    const removed = new Set(this.#takePositions.all(position, header.last) as number[])
-    this.#after = header.last
+    const take = 'DELETE FROM removed_entry WHERE position BETWEEN ? AND ? RETURNING position'
+    const removed = new Set(this.#db.values<number>(take, position, header.last))
+    pass.after = header.last
     return this.#rewrite(header, emptied, at => !removed.has(at))
   }
 
   /** For a segment whose removed entries are unknown: determines them from the actors' histories. */
   #cleanUnchecked(materialized: number, emptied: number[]): number | undefined {
-    const number = this.#takeUnchecked.get(materialized) as number | undefined
+    const take = `DELETE FROM segment_to_check
+      WHERE number = (SELECT min(number) FROM segment_to_check) AND number <= ? RETURNING number`
+    const number = this.#db.value<number>(take, materialized)
     if (number === undefined) return undefined
     const header = this.#segments.header(number)
     if (header === undefined) return 0
+    const firstPosition = `SELECT entries ->> '$[0][1]' FROM page
+      WHERE actor = (SELECT no FROM actor WHERE address = ?) ORDER BY seq LIMIT 1`
     return this.#rewrite(header, emptied, (position, entries) => {
       const { address } = entryHead(entryBytesAt(entries, position - header.first))
-      const first = this.#firstPosition.get(address) as number | undefined
+      const first = this.#db.value<number>(firstPosition, address)
       return first !== undefined && first <= position
     })
   }
@@ -133,7 +142,7 @@ export class SegmentCleaner {
       work()
     } catch (error) {
       if (!(error instanceof SetupError)) throw error
-      this.#report({ what: 'segment', reason: error.message })
+      this.#notify({ kind: 'damaged', damage: { what: 'segment', reason: error.message } })
     }
   }
 }

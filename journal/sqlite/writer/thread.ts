@@ -4,20 +4,20 @@
  * written and materialized in one transaction.
  */
 import { type MessagePort, parentPort, receiveMessageOnPort } from 'node:worker_threads'
-import { isJournalFull } from '../../../actors/errors/errors.js'
-import type { JournalMetadata } from '../../common/journal-metadata.js'
-import { type Connection, connect, translated } from '../../files/database.js'
+import type { JournalMetadata } from '../../common/commits.js'
+import { type Connection, connect, isDiskFull } from '../../files/database.js'
 import type { PackedSegment } from '../../segment/segment.js'
-import type { MaintenanceTask, Report } from './journal-writer.js'
-import {
-  type CommitRequest,
-  failureOf,
-  type Message,
-  type SentSegment,
-  type ThreadSetup,
-  type WriterRequest,
-} from './messages.js'
-import { Pauses, QUIET_MS } from './pauses.js'
+import { failureOf } from '../../threads/result.js'
+import type {
+  CommitMode,
+  CommitRequest,
+  MaintenanceTask,
+  Message,
+  Report,
+  ThreadSetup,
+  WriterRequest,
+} from './journal-writer.js'
+import { Pauses, QUIET_MS } from './pacing.js'
 import type { CopierTask } from './wal-copier.js'
 import { Writer } from './writer.js'
 
@@ -40,7 +40,7 @@ class WrittenJournal {
   readonly #port: MessagePort
   #db: Connection
   #writer: Writer
-  /** `mayWait` commits that did not fit on the disk, and the metadata after them. */
+  /** Commits of a copy that did not fit on the disk, and the metadata after them. */
   #waiting: PackedSegment[] = []
   #metadata: JournalMetadata | undefined
   #hasEnded = false
@@ -58,14 +58,8 @@ class WrittenJournal {
   }
 
   #connect(): Connection {
-    const { files, durability, bytesMax, preparesLazily } = this.#setup
-    return connect(files.journal, {
-      readOnly: false,
-      durability,
-      bytesMax,
-      preparesLazily,
-      cacheKib: CACHE_KIB,
-    })
+    const { files, durability, bytesMax } = this.#setup
+    return connect(files.journal, { readOnly: false, durability, bytesMax, cacheKib: CACHE_KIB })
   }
 
   #newWriter(): Writer {
@@ -85,13 +79,13 @@ class WrittenJournal {
     })
   }
 
-  /** Materializes one slice. Returns whether there is more to do. */
+  /** Does one slice of background work. Returns whether there is more to do. */
   work(): boolean {
-    // Asked first: the pause may become long during the work.
+    // Read before the slice, which may take so long that no commit is expected afterwards. The timer would then be missed.
     const { expectsCommit } = this.#pauses
     let isMore = false
     this.#orFail(() => {
-      isMore = this.#db.open && this.#materializeSlice()
+      isMore = this.#db.open && this.#orStall(() => this.#writer.work()) === true
     })
     if (!isMore && expectsCommit && this.#writer.isMaterializing)
       this.#quietTimer = this.#quietTimer?.refresh() ?? setTimeout(() => materializeLater(this), QUIET_MS)
@@ -112,20 +106,22 @@ class WrittenJournal {
     Atomics.sub(this.#setup.requests, 0, 1)
     switch (request.kind) {
       case 'commit':
-        return this.#commit(request)
-      case 'write':
-        return this.#write()
+        this.#waiting.push(...packedIn(request))
+        this.#metadata = request.metadata ?? this.#metadata
+        return this.#commit(request.mode)
+      case 'retry':
+        return this.#retry()
       case 'materialize':
-        this.#write()
+        this.#retry()
         // It may have been sent while the reply to `disconnect` was awaited.
         return this.#db.open ? this.#writer.materialize() : undefined
       case 'run':
-        this.#write()
-        return this.#reply(() => this.#writer.run(request.maintenanceTask))
+        this.#retry()
+        return this.#reply(() => this.#writer.run(request.task))
       case 'run-later':
-        return this.#ignoringDiskFull(() => this.#writer.run(request.maintenanceTask))
+        return void this.#orStall(() => this.#writer.run(request.task))
       case 'run-async':
-        return this.#runAsync(request.maintenanceTask)
+        return this.#runAsync(request.task)
       case 'begin-compaction':
         return this.#writer.beginCompaction(request.upTo)
       case 'end-compaction':
@@ -139,62 +135,47 @@ class WrittenJournal {
         this.#writer = this.#newWriter()
         return
       case 'close':
-        this.#write()
+        this.#retry()
         return this.#close()
     }
   }
 
-  /** Writes these commits atomically, together with any that wait for disk space. */
-  #commit({ segments, bytes, metadata, mayWait, asRows }: CommitRequest): void {
+  /** Writes all waiting commits atomically. */
+  #commit(mode: CommitMode): void {
     this.#pauses.end()
-    this.#waiting.push(...packedIn(segments, bytes))
-    this.#metadata = metadata ?? this.#metadata
     try {
-      if (asRows) this.#writer.commitAsRows(this.#waiting, this.#metadata)
+      if (mode === 'copy-as-rows') this.#writer.commitAsRows(this.#waiting, this.#metadata)
       else this.#writer.commit(this.#waiting, this.#metadata)
-      this.#forgetWaiting()
     } catch (error) {
-      if (!mayWait || !isJournalFull(translated(error, this.#setup.files.journal))) this.#forgetWaiting()
       this.#notify({ kind: 'refused', error })
+      if (mode !== 'sync' && isDiskFull(error, this.#setup.files.journal)) return
     }
-  }
-
-  #runAsync(maintenanceTask: MaintenanceTask): void {
-    try {
-      this.#writer.run(maintenanceTask)
-      this.#port.postMessage({ kind: 'done' } satisfies Message)
-    } catch (error) {
-      this.#port.postMessage({
-        kind: 'done',
-        failure: failureOf(error, this.#setup.files.journal),
-      } satisfies Message)
-    }
-  }
-
-  /** Retries the commits that wait for disk space. */
-  #write(): void {
-    if (this.#waiting.length > 0) this.#commit(EMPTY_COMMIT_REQUEST)
-  }
-
-  #forgetWaiting(): void {
     this.#waiting = []
     this.#metadata = undefined
   }
 
-  #materializeSlice(): boolean {
-    let isMore = false
-    this.#ignoringDiskFull(() => {
-      isMore = this.#writer.work()
-    })
-    return isMore
+  #retry(): void {
+    if (this.#waiting.length > 0) this.#commit('copy')
   }
 
-  #ignoringDiskFull(work: () => void): void {
+  #runAsync(task: MaintenanceTask): void {
+    let done: Message = { kind: 'done' }
     try {
-      work()
+      this.#writer.run(task)
     } catch (error) {
-      if (!isJournalFull(translated(error, this.#setup.files.journal))) throw error
+      done = { kind: 'done', failure: failureOf(error, this.#setup.files.journal) }
+    }
+    this.#port.postMessage(done)
+  }
+
+  /** Reports a full disk instead of throwing. */
+  #orStall<Result>(work: () => Result): Result | undefined {
+    try {
+      return work()
+    } catch (error) {
+      if (!isDiskFull(error, this.#setup.files.journal)) throw error
       this.#notify({ kind: 'stalled', error })
+      return undefined
     }
   }
 
@@ -203,7 +184,7 @@ class WrittenJournal {
     this.#hasEnded = true
     this.#reply(() => {
       try {
-        this.#writer.close()
+        this.#writer.finish()
       } finally {
         this.#db.close()
       }
@@ -220,7 +201,7 @@ class WrittenJournal {
       this.#hasEnded = true
       this.#notify({ kind: 'failed', error })
       flushReports()
-      this.#wake()
+      wake(this.#setup)
       this.#port.close()
       this.#db.close()
     }
@@ -250,17 +231,18 @@ class WrittenJournal {
     // Earlier reports must arrive before the reply.
     flushReports()
     this.#port.postMessage(reply)
-    this.#wake()
-  }
-
-  #wake(): void {
-    Atomics.add(this.#setup.signal, 0, 1)
-    Atomics.notify(this.#setup.signal, 0)
+    wake(this.#setup)
   }
 }
 
+/** Wakes the main thread, if it is blocked for a reply. */
+function wake({ signal }: ThreadSetup): void {
+  Atomics.add(signal, 0, 1)
+  Atomics.notify(signal, 0)
+}
+
 /** A transferred Buffer arrives as a plain Uint8Array. */
-function packedIn(segments: readonly SentSegment[], bytes: Uint8Array): PackedSegment[] {
+function packedIn({ segments, bytes }: CommitRequest): PackedSegment[] {
   let end = bytes.byteOffset
   const next = (length: number) => {
     end += length
@@ -275,15 +257,6 @@ function packedIn(segments: readonly SentSegment[], bytes: Uint8Array): PackedSe
     entries: next(entriesBytes),
     records: next(recordsBytes),
   }))
-}
-
-const EMPTY_COMMIT_REQUEST: CommitRequest = {
-  kind: 'commit',
-  segments: [],
-  bytes: new Uint8Array(),
-  metadata: undefined,
-  mayWait: true,
-  asRows: false,
 }
 
 function flushReports(): void {
@@ -313,10 +286,9 @@ function open(setup: ThreadSetup): void {
   try {
     new WrittenJournal(setup)
   } catch (error) {
-    const { files, port, signal } = setup
+    const { files, port } = setup
     port.postMessage({ kind: 'failed', failure: failureOf(error, files.journal) } satisfies Message)
-    Atomics.add(signal, 0, 1)
-    Atomics.notify(signal, 0)
+    wake(setup)
     port.close()
   }
 }

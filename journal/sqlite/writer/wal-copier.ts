@@ -1,16 +1,15 @@
 /**
- * Copies the write-ahead log into the database in a thread of its own, while commits continue. The writer's checkpoint
- * then covers only what was written meanwhile. That checkpoint is still what makes the log reusable, so a copier that is
+ * Copies the write-ahead log into the database in a thread of its own, while commits continue. The writer's WAL checkpoint
+ * then covers only what was written meanwhile. That is still what makes the log reusable, so a copier that is
  * slow or absent costs only time.
  *
  * The two threads share one number, the state. The copier has a connection only while the state is `COPYING`.
  */
-import { isJournalFull } from '../../../actors/errors/errors.js'
-import { type Connection, openDatabase, translated } from '../../files/database.js'
+import { type Connection, isDiskFull, openDatabase } from '../../files/database.js'
 
 const [ABSENT, STARTING, READY, COPYING, COPIED, FAILED] = [0, 1, 2, 3, 4, 5]
 
-/** The thread is started once checkpoints follow each other within this time, and ends when it has had no work for `IDLE_MS`. */
+/** The thread is started once WAL checkpoints follow each other within this time, and ends when it has had no work for `IDLE_MS`. */
 const BUSY_MS = 1_000
 const IDLE_MS = 10_000
 const COPY_MS_MAX = 60_000
@@ -37,7 +36,7 @@ export class WalCopier {
     this.#start = start
   }
 
-  /** For a log that is long. Returns whether the thread is copying it, so that the checkpoint should wait. */
+  /** For a log that is long. Returns whether the thread is copying it, so that the WAL checkpoint should wait. */
   copies(): boolean {
     const { state } = this.#task
     const before = Atomics.compareExchange(state, 0, READY, COPYING)
@@ -99,7 +98,7 @@ function copy(journal: string): boolean {
     return true
   } catch (error) {
     const isOfDisk = /^SQLITE_IOERR/.test(String((error as { code?: unknown }).code))
-    return !isOfDisk || isJournalFull(translated(error, journal))
+    return !isOfDisk || isDiskFull(error, journal)
   } finally {
     db?.close()
   }

@@ -5,9 +5,8 @@
  * grown during a long read, such as a backup, shrinks in steps, since freeing it at once would hold up commits. Under
  * load another thread does most of the copying (wal-copier.ts).
  */
-import { isJournalFull } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import { type Connection, checkpoint, type Statement, translated } from '../../files/database.js'
+import { type Connection, checkpointWal, isDiskFull, type Statement } from '../../files/database.js'
 import { fileBytes } from '../../files/directory.js'
 import type { WalCopier } from './wal-copier.js'
 
@@ -16,13 +15,13 @@ const SHRINK_BYTES = 4 * 1024 * 1024
 type Frames = [busy: number, frames: number, copied: number]
 
 export class WriteAheadLog {
+  readonly copier: WalCopier | undefined
   readonly #db: Connection
   readonly #file: string
   readonly #limits: Pick<Limits, 'walBytesMax' | 'walPauseBytesMax'>
-  readonly #copier: WalCopier | undefined
   readonly #frames: Statement
   readonly #pageBytes: number
-  /** Length of the log after the last checkpoint. */
+  /** Length of the log after the last WAL checkpoint. */
   #leftBytes = 0
 
   constructor(
@@ -31,7 +30,7 @@ export class WriteAheadLog {
     limits: Pick<Limits, 'walBytesMax' | 'walPauseBytesMax'>,
     copier?: WalCopier,
   ) {
-    this.#copier = copier
+    this.copier = copier
     this.#db = db
     this.#file = `${journal}-wal`
     this.#limits = limits
@@ -44,18 +43,18 @@ export class WriteAheadLog {
     // SQLite restarts a checkpointed log by itself once the readers are gone.
     if (used < this.#leftBytes) this.#leftBytes = 0
     if (used - this.#leftBytes >= this.#limits.walBytesMax) return true
-    this.#copier?.forget()
+    this.copier?.forget()
     return false
   }
 
   /** For a long log: asks another thread to copy it. Returns true while that runs, unless the log has outgrown it. */
   isLeftToCopier(): boolean {
     return (
-      this.#copier?.copies() === true && this.#usedBytes() - this.#leftBytes < 4 * this.#limits.walBytesMax
+      this.copier?.copies() === true && this.#usedBytes() - this.#leftBytes < 4 * this.#limits.walBytesMax
     )
   }
 
-  /** Whether a checkpoint would take several times as long as usual. */
+  /** Whether a WAL checkpoint would take several times as long as usual. */
   get isFarBehind(): boolean {
     const [, frames, copied] = this.#frames.get() as Frames
     return (frames - copied) * this.#pageBytes > 4 * this.#limits.walBytesMax
@@ -72,21 +71,21 @@ export class WriteAheadLog {
 
   /** Checkpoints the log and truncates its file. Returns false if a reader or a full disk prevented that. */
   empty(): boolean {
-    this.#copier?.finish()
-    return this.#tried(checkpoint(this.#db))
+    this.copier?.finish()
+    return this.#tried(checkpointWal(this.#db))
   }
 
   /** As `empty`, but keeps the file for the next commits. */
   restart(): boolean {
-    this.#copier?.finish()
-    if (!checkpoint(this.#db, 'RESTART')) return this.#tried(false)
+    this.copier?.finish()
+    if (!checkpointWal(this.#db, 'RESTART')) return this.#tried(false)
     const keptBytes = Math.max(2 * this.#limits.walBytesMax, fileBytes(this.#file) - SHRINK_BYTES)
     this.#db.pragma(`journal_size_limit = ${keptBytes}`)
     try {
       // The first write invalidates the old frames. Until then, a log that lost its end would bring old pages back.
       this.#db.pragma(`user_version = ${this.#db.pragma('user_version', { simple: true })}`)
     } catch (error) {
-      if (!isJournalFull(translated(error, this.#db.name))) throw error
+      if (!isDiskFull(error, this.#db.name)) throw error
       return this.empty()
     } finally {
       // Otherwise a log that SQLite restarts by itself would be cut to this size at once, however large it is by then.

@@ -272,7 +272,6 @@ describe('a thread that writes several journals', () => {
       assert.equal(again.verifyChain(), 20)
       again.close()
     }
-    await shared.end()
   })
 
   slowTest('shares one limit on unmaterialized bytes among all its journals', async () => {
@@ -293,7 +292,6 @@ describe('a thread that writes several journals', () => {
     for (let round = 0; round < commits; round++) await append(sides[0]!)
     assert.ok(sides[0]!.journal.backlog().bytes > unsettledSharedBytesMax, 'alone it shares with nobody')
     sides[0]!.journal.close()
-    await shared.end()
   })
 
   slowTest('keeps writing the other journals when one fails', async () => {
@@ -310,13 +308,12 @@ describe('a thread that writes several journals', () => {
     assert.equal(whole.read('order/1')?.record.seq, 2)
     broken.close()
     whole.close()
-    await shared.end()
   })
 
   slowTest('that exits fails all its journals; journals opened later get a new thread', async () => {
     const journals = ['a', 'b'].map(openedBeside)
     await Promise.all(journals.map(one => one.append(new CommitMaker().make([{ address: 'order/1' }]))))
-    await shared.end()
+    await shared.running().terminate()
     for (const one of journals) {
       await assert.rejects(
         one.append(new CommitMaker().make([])),
@@ -327,7 +324,6 @@ describe('a thread that writes several journals', () => {
     const again = openedBeside('a')
     assert.equal(again.position, 1)
     again.close()
-    await shared.end()
   })
 })
 

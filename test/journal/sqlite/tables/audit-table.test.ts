@@ -52,19 +52,12 @@ test('the audit log is read from memtables and rows alike, by an index, and expi
 
   const db = connect(join(path, 'journal.db'), { readOnly: true, durability: 'normal', bytesMax: undefined })
   const plans: string[] = []
-  const prepare = (sql: string) => ({
-    all(...values: unknown[]) {
-      plans.push(
-        db
-          .prepare(`EXPLAIN QUERY PLAN ${sql}`)
-          .all(...values)
-          .map(row => Object(row).detail)
-          .join(),
-      )
-      return []
-    },
-  })
-  const table = new AuditTable({ prepare } as never)
+  const all = (sql: string, ...values: unknown[]) => {
+    const steps = db.all<{ detail: string }>(`EXPLAIN QUERY PLAN ${sql}`, ...values)
+    plans.push(steps.map(({ detail }) => detail).join())
+    return []
+  }
+  const table = new AuditTable({ all } as never)
   for (const filter of [{}, { type: 'a' }, { caller: 'a', type: 'a' }, { actor: 'a', caller: 'a' }])
     table.page({ since: 0, limit: 9, ...filter }, [])
   db.close()

@@ -5,7 +5,7 @@ import { limits } from '../../../../actors/limits/limits.js'
 import { connect } from '../../../../journal/files/database.js'
 import { journalFiles } from '../../../../journal/files/directory.js'
 import { packSegment } from '../../../../journal/segment/segment.js'
-import { migrate } from '../../../../journal/sqlite/tables/schema.js'
+import { migrate } from '../../../../journal/sqlite/tables/migrate.js'
 import { Writer, type WriterDeps } from '../../../../journal/sqlite/writer/writer.js'
 import { CommitMaker, noise } from '../../../support/journal-commits.js'
 import { openForTest, temporaryDirectory, walSize } from '../../../support/journal-files.js'
@@ -20,7 +20,7 @@ function opened(t: TestContext, options: Partial<WriterDeps>) {
   migrate(db, files.journal, false)
   const writer = new Writer({ ...files, db, limits, durability: 'normal', notify: () => {}, ...options })
   t.after(() => {
-    writer.close()
+    writer.finish()
     db.close()
     remove()
   })

@@ -1,0 +1,71 @@
+/** Brings a journal's file to the current schema when it is opened. */
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Connection } from '../../files/database.js'
+import {
+  addStandIns,
+  alignWithMark,
+  markOf,
+  resetSummaries,
+  SCHEMA_WITHOUT_IDS,
+  schemaOf,
+} from './legacy-schemas.js'
+import { migrations, schemaVersion } from './schema.js'
+
+/** 'Perd' in ASCII: lets `file` and other tools identify the database. */
+const APPLICATION_ID = 0x50657264
+
+/**
+ * Migrates the database to the current schema.
+ * @param downgradeTo the schema of a release that must still be able to open the file, 11 or 12. The file keeps that number and gets no
+ *   table of ids. A release of schema 11 ignores the tables of blobs, and none are stored while it may come back.
+ * @throws SetupError `JournalTooNew` if a later release wrote it, `JournalTooOld` if a read-only connection would need
+ *   a migration, `JournalCorrupt` if it is not a journal.
+ */
+export function migrate(db: Connection, file: string, readOnly: boolean, downgradeTo?: number): void {
+  const marked = markOf(db)
+  const found = schemaOf(db)
+  const mark = Math.max(marked, downgradeTo ?? schemaVersion)
+  const target = Math.max(mark, SCHEMA_WITHOUT_IDS)
+  const owner = db.pragma('application_id', { simple: true }) as number
+  const empty = db.value('SELECT count(*) FROM sqlite_schema') === 0
+  if (owner !== APPLICATION_ID && !(empty && owner === 0 && !readOnly))
+    throw new SetupError('JournalCorrupt', `${file} is a SQLite database, but not a Perdure journal`, {
+      file,
+      owner,
+    })
+  if (found > schemaVersion)
+    throw new SetupError(
+      'JournalTooNew',
+      `${file} has schema ${found}, but this version of Perdure supports schemas up to ${schemaVersion}: upgrade Perdure`,
+      { file, found, known: schemaVersion },
+    )
+  // It was not closed since it was opened with `downgradeTo`.
+  if (found !== marked) resetSummaries(db, readOnly)
+  if (found === target && (readOnly || marked === mark)) return
+  if (readOnly && addStandIns(db, found)) return
+  if (readOnly)
+    throw new SetupError(
+      'JournalTooOld',
+      `${file} has schema ${found} and cannot be migrated to ${schemaVersion} while it is open read-only: start a runtime on it once`,
+      { file, found, known: schemaVersion },
+    )
+  db.transaction(() => {
+    for (const migration of migrations.slice(found, target)) db.exec(migration)
+    db.pragma(`application_id = ${APPLICATION_ID}`)
+    db.pragma(`user_version = ${mark}`)
+  }).immediate()
+}
+
+/** For a journal that was opened with `downgradeTo` and is closed now. Without `downgradeTo` it makes the migration final. */
+export function settleSchema(open: () => Connection, downgradeTo: number | undefined): void {
+  let db: Connection | undefined
+  try {
+    db = open()
+    alignWithMark(db, downgradeTo)
+    if (downgradeTo === undefined) migrate(db, db.name, false)
+  } catch {
+    // As after a crash, the journal stays as it was opened, which both releases can use.
+  } finally {
+    db?.close()
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * Makes commits durable: chains them by hash, writes them and moves the high-water mark. All other transactions of the
+ * write connection pass through here too, so this file decides what is synced.
+ *
+ * Invariants: a commit is one transaction with one fsync, which SQLite performs on the WAL at COMMIT under
+ * `synchronous = full`. The mark is never ahead of the disk.
+ */
+
+import type { JournalMetadata } from '../../common/commits.js'
+import type { Connection, Durability } from '../../files/database.js'
+import { syncFile } from '../../files/directory.js'
+import { HighWaterFile, type HighWaterMark } from '../../files/high-water.js'
+import { type PackedSegment, type Segment, sealSegment } from '../../segment/segment.js'
+import { endOf } from '../memtable/load.js'
+import { clearErasureMark, writeMetadata } from '../tables/facts.js'
+import { RecordPatches, SegmentTable } from '../tables/segment-table.js'
+import type { JournalLimits, Report } from './journal-writer.js'
+import { type CopierTask, WalCopier } from './wal-copier.js'
+import { WriteAheadLog } from './write-ahead-log.js'
+
+export interface CommitStoreDeps {
+  readonly db: Connection
+  readonly journal: string
+  readonly highWater: string
+  readonly durability: Durability
+  readonly limits: JournalLimits
+  readonly notify: (report: Report) => void
+  /** Starts a thread that copies the WAL. Default: WAL checkpoints do all the work. */
+  readonly startCopier?: (task: CopierTask) => void
+}
+
+/** Runs `work` in a transaction. */
+export type Transaction = <Result>(work: () => Result) => Result
+
+export class CommitStore {
+  readonly segments: SegmentTable
+  readonly patches = new RecordPatches()
+  readonly wal: WriteAheadLog
+  readonly #deps: CommitStoreDeps
+  readonly #mark: HighWaterFile
+  readonly #transaction: Transaction
+  #end: HighWaterMark
+  #synchronous: Durability
+
+  constructor(deps: CommitStoreDeps) {
+    const { db, journal, limits, startCopier } = deps
+    this.#deps = deps
+    this.segments = new SegmentTable(db)
+    this.wal = new WriteAheadLog(db, journal, limits, startCopier && new WalCopier(journal, startCopier))
+    this.#transaction = db.transaction((work: () => unknown) => work()).immediate as Transaction
+    this.#synchronous = deps.durability
+    this.#end = endOf(this.segments.newest())
+    this.#mark = new HighWaterFile(deps.highWater, this.#end, limits.markSyncCommitsMax)
+  }
+
+  /** Number of the last commit. */
+  get number(): number {
+    return this.#end.number
+  }
+
+  /** Chains consecutive commits to the last one. */
+  seal(packed: readonly PackedSegment[]): readonly Segment[] {
+    let end = this.#end
+    return packed.map(one => {
+      const { number, position } = end
+      if (one.number !== number + 1 || one.first !== position + 1)
+        throw new Error(
+          `commit ${one.number} begins at position ${one.first}: expected ${number + 1} at ${position + 1}`,
+        )
+      const segment = sealSegment(one, end.hash)
+      end = endOf(segment)
+      return segment
+    })
+  }
+
+  /**
+   * Writes sealed commits in one transaction. With durability `full`, the fsync happens when that transaction commits,
+   * before the mark is written.
+   */
+  append(segments: readonly Segment[], metadata: JournalMetadata | undefined): void {
+    try {
+      this.synced(() => {
+        for (const segment of segments) this.segments.insert(segment, this.patches)
+        if (metadata !== undefined) writeMetadata(this.#deps.db, metadata)
+      })
+    } catch (error) {
+      this.patches.forget()
+      throw error
+    }
+    this.#end = endOf(segments.at(-1))
+    if (this.#deps.durability === 'full') this.#markEnd()
+  }
+
+  /**
+   * Writes sealed commits that are already durable elsewhere, in one transaction with their rows. Their records are
+   * stored only with `keepsRecords`.
+   */
+  appendWithRows(
+    segments: readonly Segment[],
+    metadata: JournalMetadata | undefined,
+    keepsRecords: boolean,
+    writeRows: () => void,
+  ): void {
+    this.unsynced(() => {
+      for (const segment of segments)
+        if (keepsRecords) this.segments.insert(segment)
+        else this.segments.insertMaterialized(segment)
+      if (metadata !== undefined) writeMetadata(this.#deps.db, metadata)
+      writeRows()
+    })
+    this.#end = endOf(segments.at(-1))
+  }
+
+  /** A transaction that is as durable as a commit. */
+  readonly synced: Transaction = work => {
+    this.#setSynchronous(this.#deps.durability)
+    return this.#transaction(work)
+  }
+
+  /** A transaction for what can be derived again after a crash. */
+  readonly unsynced: Transaction = work => {
+    this.#setSynchronous('normal')
+    return this.#transaction(work)
+  }
+
+  /** A WAL checkpoint that keeps the file for the next commits. */
+  restartWal(): void {
+    this.#setSynchronous('normal')
+    if (this.wal.restart()) this.#markEnd()
+  }
+
+  /** A WAL checkpoint that truncates the file. */
+  emptyWal(): void {
+    if (this.wal.empty()) this.#markEnd()
+  }
+
+  syncMark(): void {
+    this.#mark.sync()
+  }
+
+  /** Compacts the file in place. Returns false if a reader kept the WAL from being emptied. */
+  vacuum(upTo: number): boolean {
+    const { db } = this.#deps
+    this.wal.copier?.finish()
+    db.exec('VACUUM')
+    if (!this.wal.empty()) return false
+    // A log whose truncation is lost in a power failure would bring the bytes back.
+    syncFile(`${db.name}-wal`)
+    clearErasureMark(db, upTo)
+    return true
+  }
+
+  close(): void {
+    this.wal.copier?.stop()
+    this.#mark.close()
+  }
+
+  /** Sets `PRAGMA synchronous` for the following transactions. It does not sync anything itself. */
+  #setSynchronous(durability: Durability): void {
+    if (this.#synchronous === durability) return
+    this.#deps.db.exec(`PRAGMA synchronous = ${durability}`)
+    this.#synchronous = durability
+  }
+
+  /** From now on, a shorter journal is detected as truncated. */
+  #markEnd(): void {
+    try {
+      this.#mark.write(this.#end)
+    } catch (error) {
+      // The commit is still durable, and a lagging mark is safe.
+      this.#deps.notify({ kind: 'damaged', damage: { what: 'high-water', reason: String(error) } })
+    }
+  }
+}

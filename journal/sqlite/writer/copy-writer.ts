@@ -1,0 +1,207 @@
+/**
+ * The writer of a journal that is a copy of a cluster's log. Its commits are already durable there, so they are visible
+ * immediately, and are buffered to be written together: only each actor's last record then becomes a row.
+ *
+ * The buffer is bounded in commits, bytes and time. So is the lag of the file; beyond that, `append` waits.
+ */
+import { isJournalFull } from '../../../actors/errors/errors.js'
+import { required } from '../../../actors/util/invariant.js'
+import type { JournalMetadata } from '../../common/commits.js'
+import type { PackedSegment } from '../../segment/segment.js'
+import type { CommitMode, JournalLimits, Report, WriterRequest } from './journal-writer.js'
+import { type JournalThread, ThreadWriter, type WriterSetup } from './thread-writer.js'
+
+/** An idle journal writes its buffer once no further commit has come for this long. */
+const IDLE_FLUSH_MS = 100
+
+/** The fractional parts of its multiples are evenly spread, for any number of journals. */
+const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2
+
+interface CommitBuffer {
+  readonly segments: PackedSegment[]
+  metadata: JournalMetadata
+  bytes: number
+  timer: NodeJS.Timeout
+  isHastened: boolean
+}
+
+export class CopyWriter extends ThreadWriter {
+  readonly lag: CopyLag
+  readonly #limits: JournalLimits
+  readonly #notify: (report: Report) => void
+  /** Undefined while it is empty. */
+  #buffer: CommitBuffer | undefined
+  #sentAt: number | undefined
+  /** Number of the last commit that was added. */
+  #last: number | undefined
+  /** Materialization was requested, and no commit has arrived since. */
+  #isIdle = false
+
+  constructor(setup: WriterSetup, notify: (report: Report) => void, thread?: JournalThread) {
+    super(setup, notify, thread)
+    this.lag = new CopyLag(setup.limits)
+    this.#limits = setup.limits
+    this.#notify = notify
+  }
+
+  override commit(segments: readonly PackedSegment[], metadata: JournalMetadata | undefined): void {
+    this.#isIdle = false
+    super.commit(segments, metadata)
+  }
+
+  /** Takes a commit that is durable in the log. If the disk is full, it is kept for a retry. */
+  add(segment: PackedSegment, metadata: JournalMetadata): void {
+    const { copyHeldCommitsMax, copyHeldBytesMax, copyHeldMs } = this.#limits
+    this.expect(segment.number)
+    this.#isIdle = false
+    const before = this.#buffer
+    // Before adding: the caller has only the earlier commits in its memtable yet.
+    if (before && (before.segments.length >= copyHeldCommitsMax || before.bytes >= copyHeldBytesMax))
+      this.write()
+    // The first interval is shortened by a different amount for each journal, which staggers the writes of one process.
+    const share = this.#sentAt === undefined ? (this.turn * GOLDEN_RATIO) % 1 || 1 : 1
+    this.#buffer ??= {
+      segments: [],
+      metadata,
+      bytes: 0,
+      timer: this.#writeIn(copyHeldMs * share),
+      isHastened: false,
+    }
+    this.#buffer.segments.push(segment)
+    this.#buffer.metadata = metadata
+    this.#buffer.bytes += segment.entries.length + segment.records.length
+    this.#last = segment.number
+    this.lag.sent(segment)
+  }
+
+  /** Writes the buffer now, or else retries the commits that were refused. The outcome is reported as for a commit. */
+  write(): void {
+    if (this.failure !== undefined) return
+    if (!this.lag.isNone) this.expect(this.#last)
+    if (this.#buffer === undefined) return this.send({ kind: 'retry' })
+    this.#notify({ kind: 'begun' })
+    this.#sendBuffer('copy-as-rows')
+    if (this.#isIdle) super.materialize()
+  }
+
+  /** Shortens the buffer's wait, unless one was written recently: a shard with little load has many pauses. */
+  override materialize(): void {
+    const buffer = this.#buffer
+    this.#isIdle = true
+    if (buffer === undefined) return super.materialize()
+    const isRecent = this.#sentAt !== undefined && performance.now() - this.#sentAt < this.#limits.copyHeldMs
+    if (buffer.isHastened || isRecent) return
+    clearTimeout(buffer.timer)
+    buffer.timer = this.#writeIn(IDLE_FLUSH_MS)
+    buffer.isHastened = true
+  }
+
+  override beginCompaction(upTo: number): void {
+    this.write()
+    super.beginCompaction(upTo)
+  }
+
+  protected override call(request: WriterRequest): number {
+    if (this.#buffer === undefined) return super.call(request)
+    // The caller is blocked, so buffered commits are materialized only on close.
+    this.#sendBuffer(request.kind === 'close' ? 'copy-as-rows' : 'copy')
+    try {
+      return super.call(request)
+    } finally {
+      // An idle journal would have materialized them when the buffer was due.
+      if (this.#isIdle && request.kind === 'run') super.materialize()
+    }
+  }
+
+  #sendBuffer(mode: CommitMode): void {
+    const { segments, metadata, timer } = required(this.#buffer, 'commits are buffered')
+    clearTimeout(timer)
+    this.#buffer = undefined
+    this.#sentAt = performance.now()
+    this.sendCommits(segments, metadata, mode)
+  }
+
+  #writeIn(ms: number): NodeJS.Timeout {
+    return setTimeout(() => this.write(), ms).unref()
+  }
+}
+
+type LagLimits = Pick<JournalLimits, 'copyHeldCommitsMax' | 'copyHeldBytesMax'>
+
+interface Behind {
+  readonly number: number
+  readonly bytes: number
+}
+
+interface Waiting {
+  readonly resolve: () => void
+  readonly reject: (error: unknown) => void
+}
+
+/** How far the file lags behind the memtables. */
+export class CopyLag {
+  readonly #limits: LagLimits
+  #behind: Behind[] = []
+  #bytes = 0
+  /** Whether the last write was refused, as on a full disk. */
+  #isRefused = false
+  #waiting: Waiting | undefined
+
+  constructor(limits: LagLimits) {
+    this.#limits = limits
+  }
+
+  get isNone(): boolean {
+    return this.#behind.length === 0
+  }
+
+  /** The bound is twice the write buffer, so one buffer can fill while another is written. */
+  get isLong(): boolean {
+    const { copyHeldCommitsMax, copyHeldBytesMax } = this.#limits
+    return (
+      this.#isRefused || this.#behind.length >= 2 * copyHeldCommitsMax || this.#bytes >= 2 * copyHeldBytesMax
+    )
+  }
+
+  sent({ number, entries, records }: PackedSegment): void {
+    const bytes = entries.length + records.length
+    this.#behind.push({ number, bytes })
+    this.#bytes += bytes
+  }
+
+  /** Resolves when the lag is within bounds again. Rejects with the writer's error if the disk is still full. */
+  shorter(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#waiting = { resolve, reject }
+    })
+  }
+
+  /** All commits up to `number` are in the file. */
+  written(number: number): void {
+    this.#isRefused = false
+    this.#behind = this.#behind.filter(one => one.number > number)
+    this.#bytes = this.#behind.reduce((sum, { bytes }) => sum + bytes, 0)
+    if (!this.isLong) this.#end()?.resolve()
+  }
+
+  /**
+   * Records a refused write, and returns the error if it is fatal. Returns undefined if there is no lag, or if the disk
+   * is full, in which case the write is retried.
+   */
+  refused(error: unknown): unknown {
+    if (this.isNone) return undefined
+    this.#isRefused = true
+    return isJournalFull(error) ? undefined : error
+  }
+
+  /** Rejects the waiting `append`, if any. */
+  reject(error: unknown): void {
+    this.#end()?.reject(error)
+  }
+
+  #end(): Waiting | undefined {
+    const waiting = this.#waiting
+    this.#waiting = undefined
+    return waiting
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * Enters rows that earlier releases have written into the tables that those lacked: first it gives actors their kinds
+ * (schema 9), then it derives their times and problems (schemas up to 11). Until it ends, lists scan every actor.
+ * Progress is stored with each slice, so it resumes after a crash or restore.
+ */
+
+import { type Address, parentOf } from '../../../actors/model/address.js'
+import { isRetrying } from '../../../actors/model/record.js'
+import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
+import type { Connection } from '../../files/database.js'
+import { unpackRecord } from '../../segment/rows.js'
+import { lettersBetween } from '../query/dead-letters.js'
+import { FACT, readFact, writeFact } from '../tables/facts.js'
+import type { CommitStore } from './commit-store.js'
+import type { KindOf } from './kind-rows.js'
+import type { Materializer } from './materializer.js'
+import type { ActorRow } from './summary-rows.js'
+
+/** The work of one slice takes 1–2 ms, which a concurrent commit has to wait: rows that get kinds, entries read, or dead letters. */
+const SLICE_ROWS = 64
+const SLICE_ENTRIES = 1_024
+const SLICE_LETTERS = 32
+const ENTRIES_PER_ROW = 12
+
+interface RowWithoutKind extends Omit<KindOf, 'retrying'> {
+  readonly no: number
+  readonly kind: number | null
+  /** Loaded only if the actor may be waiting for a retry. */
+  readonly record: Buffer | null
+}
+
+export class Backfill {
+  readonly #db: Connection
+  readonly #store: CommitStore
+  readonly #rows: Pick<Materializer, 'kinds' | 'summaries'>
+  #hasKinds: boolean
+
+  constructor(db: Connection, store: CommitStore, rows: Pick<Materializer, 'kinds' | 'summaries'>) {
+    this.#db = db
+    this.#store = store
+    this.#rows = rows
+    this.#hasKinds = readFact(db, FACT.kindsAfter) === undefined
+  }
+
+  /** Does one transaction. Returns false if nothing is left to do. */
+  slice(): boolean {
+    const { kinds, summaries } = this.#rows
+    if (!this.#hasKinds)
+      this.#hasKinds = kinds.forgetOnRollback(() => this.#store.unsynced(() => this.#addKinds()))
+    else if (!summaries.derived.isComplete) this.#store.unsynced(() => this.#addSummaries())
+    else return false
+    return true
+  }
+
+  /** Returns true after the last row. */
+  #addKinds(): boolean {
+    const db = this.#db
+    const { kinds } = this.#rows
+    kinds.makeSpace()
+    const sql = `SELECT no, address, status, version, quarantined, value, tags, kind,
+        iif(kind IS NULL AND retry_due_at IS NOT NULL, record, NULL) AS record
+      FROM actor WHERE address > ? ORDER BY address LIMIT ${SLICE_ROWS}`
+    const rows = db.all<RowWithoutKind>(sql, readFact<Address>(db, FACT.kindsAfter))
+    for (const row of rows) {
+      if (row.kind !== null) continue
+      const retrying = row.record !== null && isRetryingIn(row.record) ? 1 : 0
+      const kind = kinds.idOf({ ...row, retrying })
+      db.run('UPDATE actor SET kind = ?, retrying = ? WHERE no = ?', kind, retrying, row.no)
+    }
+    const last = rows[SLICE_ROWS - 1]
+    if (last === undefined) db.run('DELETE FROM fact WHERE name = ?', FACT.kindsAfter)
+    else writeFact(db, FACT.kindsAfter, last.address)
+    return last === undefined
+  }
+
+  #addSummaries(): void {
+    const db = this.#db
+    const from = db.get('SELECT actor, letter FROM summary_backfill') as {
+      actor: number
+      letter: string | null
+    }
+    const actor = this.#addActors(from.actor)
+    const letter = actor === from.actor ? this.#addLetters(from.letter) : from.letter
+    if (actor === from.actor && letter === from.letter) db.run('DELETE FROM summary_backfill')
+    else db.run('UPDATE summary_backfill SET actor = ?, letter = ?', actor, letter)
+  }
+
+  /** Returns the number of the last row. */
+  #addActors(after: number): number {
+    const { summaries } = this.#rows
+    const sql = `SELECT no, kind, address, status, at, status = 'error' OR owes = 1 AS mayFail,
+        EXISTS (SELECT 1 FROM actor_time WHERE no = actor.no) AS hasTimes
+      FROM actor WHERE no > ? ORDER BY no LIMIT 1`
+    let last = after
+    for (let work = 0; work < SLICE_ENTRIES; work += ENTRIES_PER_ROW) {
+      const row = this.#db.get<ActorRow & { at: number; hasTimes: 0 | 1; mayFail: 0 | 1 }>(sql, last)
+      if (row === undefined) break
+      last = row.no
+      const problems = row.mayFail === 1 ? summaries.derived.storedProblems(row.address) : []
+      summaries.addProblems(problems)
+      work += 10 * ENTRIES_PER_ROW * problems.length
+      if (row.hasTimes === 1 || parentOf(row.address) !== undefined) continue
+      const times = summaries.derived.storedTimes(row.address, row.at)
+      summaries.addTimes(row, times)
+      work += times.entriesRead
+    }
+    return last
+  }
+
+  /** Returns the id of the last dead letter. */
+  #addLetters(after: string | null): string | null {
+    const letters: StoredDeadLetter[] = []
+    for (const letter of lettersBetween(this.#db, after ?? undefined, Number.MAX_SAFE_INTEGER))
+      if (letters.push(letter) >= SLICE_LETTERS) break
+    for (const letter of letters) this.#rows.summaries.addLetter(letter)
+    return letters.at(-1)?.id ?? after
+  }
+}
+
+/** Ignores a damaged record, which is reported when the actor is read. */
+function isRetryingIn(record: Buffer): boolean {
+  try {
+    return isRetrying(unpackRecord(record))
+  } catch {
+    return false
+  }
+}

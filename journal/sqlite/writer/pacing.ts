@@ -1,0 +1,154 @@
+/**
+ * Decides when the backlog is materialized, and how much of it at a time. SQLite has one writer, so a commit that
+ * arrives during a slice waits for its end.
+ *
+ * - Materialization begins when the active memtable is full, or when the engine has a pause (`Writer.materialize`).
+ * - While commits keep coming, rows are prepared between them, and written only right after one, when the next is
+ *   furthest away. Just enough is written to end before the next memtable is full.
+ * - Otherwise a slice goes on until a request waits, or the next commit is expected.
+ */
+
+import type { Backlog } from './backlog.js'
+import type { JournalLimits } from './journal-writer.js'
+
+/** Bytes of commits that may wait to be materialized; beyond that, a commit materializes first. The file keeps their space. */
+export const BACKLOG_BYTES_MAX = 6 * 1024 * 1024
+
+/**
+ * Removed roots at which materialization begins if the writer is free, and at which commits wait for it. Until then,
+ * each adds a row lookup to every count.
+ */
+const REMOVED_DUE = 512
+const REMOVED_MAX = 16_384
+
+/**
+ * Under load a memtable is written evenly while the next one fills from the first to the second of these fractions. Before
+ * that, rows are prepared. A faster pace would delay commits, with the writer idle afterwards.
+ */
+const PACE_FROM = 0.05
+const PACE_TO = 0.85
+
+/** The longest slice, in multiples of `settleSliceEntriesMax`. */
+const SLICE_PARTS_MAX = 16
+/** Entries in a slice after the disk was full: a slice must fit in the WAL as a whole. */
+const SHORT_SLICE_ENTRIES = 32
+
+/** After this long without a commit, none is expected. */
+export const QUIET_MS = 10
+/** The share of a pause that a slice may use. The rest is left for ending its transaction. */
+const USED_SHARE = 0.5
+
+/** What else wants the writer's thread. */
+export interface Demand {
+  /** The number of journals currently open for writing in the process. Default: 1. */
+  readonly journals?: () => number
+  /** Whether a request waits for this thread. Default: one always does. */
+  readonly isAwaited?: () => boolean
+  /** Default: no commit is ever expected. */
+  readonly pauses?: Pick<Pauses, 'expectsCommit' | 'isEnding'>
+}
+
+export class Pacing {
+  /** The disk was full, and the backlog of that time is not materialized yet. Meanwhile slices and the WAL are kept short. */
+  isShortOfSpace = false
+  readonly #backlog: Backlog
+  readonly #limits: JournalLimits
+  readonly #demand: Demand
+
+  constructor(backlog: Backlog, limits: JournalLimits, demand: Demand) {
+    this.#backlog = backlog
+    this.#limits = limits
+    this.#demand = demand
+  }
+
+  /** Whether materialization must begin before more commits are added. */
+  get isFull(): boolean {
+    const { state, active } = this.#backlog
+    if (state === 'loading') return false
+    return this.#fill >= 1 || (state !== 'materializing' && active.removed.size >= REMOVED_DUE)
+  }
+
+  /** Whether a materialization lags its pace. */
+  get isBehind(): boolean {
+    return this.#backlog.materialization?.isBelow((this.#fill - PACE_FROM) / (PACE_TO - PACE_FROM)) === true
+  }
+
+  /** Whether the running materialization writes only right after commits. Removals go on, since counts and the cleaner wait for them. */
+  get writesAfterCommits(): boolean {
+    const { active, materialization } = this.#backlog
+    if (materialization === undefined || this.#demand.pauses?.expectsCommit !== true) return false
+    const { removed, bases } = materialization.memTable
+    return active.removed.size + removed.size + bases.size === 0
+  }
+
+  /** Prepares rows until a request waits, at most those of the longest slice. Returns whether more could be prepared. */
+  prepareRows(): boolean {
+    const costMax = SLICE_PARTS_MAX * this.#limits.settleSliceEntriesMax
+    while (this.#backlog.materialization?.prepare(costMax)) if (this.#isAwaited) return true
+    return false
+  }
+
+  /**
+   * The entries of each part of a slice. It goes on while it is behind or has time: each transaction writes the pages
+   * that it changed, and many rows share pages of the indexes.
+   */
+  *sliceParts(): Generator<number> {
+    if (this.isShortOfSpace) return yield SHORT_SLICE_ENTRIES
+    for (let part = 0; part < SLICE_PARTS_MAX; part++) {
+      yield this.#limits.settleSliceEntriesMax
+      if ((this.#isAwaited || this.#demand.pauses?.isEnding === true) && !this.isBehind) return
+    }
+  }
+
+  noteMaterialized(): void {
+    this.isShortOfSpace &&= this.#backlog.rowBytes >= this.#limits.walBytesMax
+  }
+
+  get #isAwaited(): boolean {
+    return this.#demand.isAwaited?.() ?? true
+  }
+
+  /** The size of the active memtable, as a fraction of the nearest limit. */
+  get #fill(): number {
+    const { segments, bytes, statesBytes, removed } = this.#backlog.active
+    const limits = this.#limits
+    const journals = this.#demand.journals?.() ?? 1
+    return Math.max(
+      segments.length / limits.unsettledSegmentsMax,
+      bytes / BACKLOG_BYTES_MAX,
+      removed.size / REMOVED_MAX,
+      statesBytes / limits.unsettledStatesBytesMax,
+      journals > 1 ? ((bytes + statesBytes) * journals) / limits.unsettledSharedBytesMax : 0,
+    )
+  }
+}
+
+/** Predicts the pause between a commit's report and the next commit. */
+export class Pauses {
+  #begunAt = Number.NEGATIVE_INFINITY
+  #lastMs = 0
+
+  /** Call when a commit is reported. */
+  begin(): void {
+    this.#begunAt = performance.now()
+  }
+
+  /** Call when a commit arrives. */
+  end(): void {
+    this.#lastMs = this.#ms
+  }
+
+  get expectsCommit(): boolean {
+    return this.#ms < QUIET_MS
+  }
+
+  /** Whether the next commit is expected soon, if this pause is as long as the last. */
+  get isEnding(): boolean {
+    const ms = this.#ms
+    return ms >= this.#lastMs * USED_SHARE && ms < QUIET_MS
+  }
+
+  get #ms(): number {
+    return performance.now() - this.#begunAt
+  }
+}
