@@ -95,9 +95,7 @@ function oldSnapshot(old: OldActor, start: StartInput | undefined): object {
   const { logic, version } = old.behavior
   const input = (): unknown => {
     const recorded = workflowIn(old)?.recorded
-    // The first outcome of a workflow is its input, also after `continueAsNew`.
-    if (recorded !== undefined)
-      return (recorded.read()[0]!.outcomes[0] as { readonly output: unknown }).output
+    if (recorded !== undefined) return recorded.input
     if (start === undefined)
       throw new Error("its 'input' is unknown, because its first entry is no longer kept")
     return start.input

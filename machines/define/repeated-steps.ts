@@ -9,8 +9,8 @@ import type { StepContext, Stimulus } from '../../actors/model/logic.js'
 import { nameOf } from '../workflow/pending-waits.js'
 import type { Outcome } from '../workflow/recorded-steps.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'
-import type { WorkflowData } from '../workflow/workflow-data.js'
-import type { WorkflowActorLogic, WorkflowState } from '../workflow/workflow-logic.js'
+import type { WorkflowData, WorkflowState } from '../workflow/workflow-data.js'
+import type { WorkflowActorLogic } from '../workflow/workflow-logic.js'
 
 /** How far a run is followed beyond its present wait. */
 const STEPS_AHEAD_MAX = 20

@@ -6,12 +6,14 @@ import type { Conversion, OldActor, WorkflowMigration } from '../../actors/model
 import { FORMAT_OF } from '../../actors/model/formats.js'
 import type { Timer } from '../../actors/model/record.js'
 import { assertNotRunning, kindOf } from '../statechart/migration/resume-machine.js'
-import { BEGINNING, type Body } from '../workflow/body.js'
+import type { Body } from '../workflow/body.js'
+import { InferredInputs } from '../workflow/legacy.js'
 import { nameOf } from '../workflow/pending-waits.js'
-import { InferredInputs } from '../workflow/recorded-inputs.js'
-import { type Outcome, RecordedSteps } from '../workflow/recorded-steps.js'
+import { BEGINNING, type Outcome, RecordedSteps } from '../workflow/recorded-steps.js'
+import { strictlyReplayedBody } from '../workflow/replay.js'
 import { readWorkflowState, writeWorkflowState } from '../workflow/stored-workflow.js'
-import { RESUME, type WorkflowActorLogic, type WorkflowState } from '../workflow/workflow-logic.js'
+import type { WorkflowState } from '../workflow/workflow-data.js'
+import { RESUME, type WorkflowActorLogic } from '../workflow/workflow-logic.js'
 import { repeatedSteps } from './repeated-steps.js'
 
 export function workflowMigration(logic: WorkflowActorLogic, isAtContinueAsNew: boolean): WorkflowMigration {
@@ -54,7 +56,10 @@ function assertReplays(logic: WorkflowActorLogic, old: OldActor, bytes: Uint8Arr
     const state = logic.decode(bytes)
     const problem = logic.replayProblem(state, address)
     if (problem !== undefined) throw problem
-    assertSameTimeOuts(logic.replayedBody(state, address, inferredInputs(old)), old.record.timers)
+    assertSameTimeOuts(
+      strictlyReplayedBody(logic.definition, state, address, inferredInputs(old)),
+      old.record.timers,
+    )
   } catch (cause) {
     const difference = toErrorValue(cause).message.replace(AROUND_DIFFERENCE, '')
     throw new Error(
@@ -80,7 +85,7 @@ function inferredInputs({ behavior, record }: OldActor): InferredInputs | undefi
   const inputs = new InferredInputs(rows.flatMap(row => row.inputs ?? []))
   const logic = behavior.migration.workflow!.logic as WorkflowActorLogic
   try {
-    logic.replayedBody(state, record.address, inputs)
+    strictlyReplayedBody(logic.definition, state, record.address, inputs)
   } catch {
     // The upgrade may be the repair of old code that was edited. Its inputs count as far as it replays.
   }
@@ -91,7 +96,7 @@ function inferredInputs({ behavior, record }: OldActor): InferredInputs | undefi
 /** The timers of the record stay as they are, so a pending `receive` can neither gain nor lose its time-out. */
 function assertSameTimeOuts({ waits }: Body, timers: readonly Timer[]): void {
   const set = new Set(timers.map(({ id }) => id))
-  for (const { id, types, timer } of waits.all) {
+  for (const { id, types, timer } of waits.pending.all) {
     if (types === undefined || set.has(id) === (timer?.effect !== undefined)) continue
     const [was, is] = set.has(id) ? ['with', 'without'] : ['without', 'with']
     throw new Error(`it waits for ${types.join(', ')} ${was} a time-out, but the code waits ${is} one`)

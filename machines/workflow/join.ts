@@ -5,7 +5,7 @@
 import type { Claim } from './mailbox.js'
 import type { Request } from './steps.js'
 import type { Step } from './types.js'
-import type { Settled } from './unwinding.js'
+import type { Resumption, Settled } from './unwinding.js'
 
 export type JoinRequest = Extract<Request, { kind: 'all' | 'allSettled' | 'race' | 'shield' }>
 
@@ -20,7 +20,7 @@ export interface JoinHost<Branch> {
   /** The results with these events are dropped. */
   release(claims: readonly Claim[]): void
   /** @param cleanUpFailure the last error of a branch that was stopped */
-  ended(result: Settled | 'stop', claims: readonly Claim[], cleanUpFailure: Settled | undefined): void
+  ended(result: Resumption, claims: readonly Claim[], cleanUpFailure: Settled | undefined): void
 }
 
 export class Join<Branch> {
@@ -30,7 +30,7 @@ export class Join<Branch> {
   readonly #results: unknown[]
   #claims: Claim[] = []
   #begun = 0
-  #decided: Settled | 'stop' | undefined
+  #decided: Resumption | undefined
   #cleanUpFailure: Settled | undefined
 
   constructor(request: JoinRequest, host: JoinHost<Branch>) {
@@ -81,7 +81,7 @@ export class Join<Branch> {
     if (this.#begun < steps.length) this.#beginNext()
   }
 
-  #decide(result: Settled | 'stop'): void {
+  #decide(result: Resumption): void {
     this.#decided = result
     if (result === 'stop' || !result.ok) {
       this.#host.release(this.#claims)

@@ -24,8 +24,6 @@ export function withInput(
 
 /** For a replay. A call is found by its name and use, since changed code may yield it in another entry. */
 export class RecordedInputs {
-  /** Whether rows that were recorded before there were hashes are compared too. */
-  readonly coversAllRows: boolean = false
   readonly #hashes = new Map<string, number[]>()
 
   constructor(runs: readonly InputRun[]) {
@@ -44,19 +42,5 @@ export class RecordedInputs {
 
   hashOf(name: string, use: number): number | undefined {
     return this.#hashes.get(name)?.[use]
-  }
-}
-
-/** For rows without hashes: takes the inputs from a replay by the code that recorded them, and compares a second replay with those. */
-export class InferredInputs extends RecordedInputs {
-  override readonly coversAllRows = true
-  isComplete = false
-  readonly #inferred = new Map<string, number>()
-
-  override differs(name: string, use: number, input: unknown): boolean {
-    const [call, hash] = [`${use} ${name}`, inputHash(input)]
-    if (this.isComplete) return (this.#inferred.get(call) ?? hash) !== hash
-    if (!super.differs(name, use, input)) this.#inferred.set(call, hash)
-    return false
   }
 }

@@ -9,7 +9,8 @@
 import { decode, plainWriter, writeKnown } from '../../actors/codec/codec.js'
 import { GrowingBytes } from '../../actors/codec/split-bytes.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
-import type { Capacity } from '../../actors/model/formats.js'
+import { type Capacity, FIRST_FORMAT, FORMAT_OF } from '../../actors/model/formats.js'
+import { invariant } from '../../actors/util/invariant.js'
 import type { WindowContext } from '../common/deterministic-window.js'
 import type { InputRun } from './recorded-inputs.js'
 
@@ -34,11 +35,15 @@ export interface Recorded extends WindowContext {
 
 /**
  * The rules by which a body runs, named by the format that introduced them. A row is replayed by the rules that it was
- * recorded with. Those of format 1 lose the events of stopped branches and the errors of their `finally` blocks, and stop
- * only the innermost generator that has a step in such a block. Before those of format 6, inputs have no hashes, and a step
- * that is yielded a second time ends at once with `undefined`.
+ * recorded with; legacy.ts has the older ones.
  */
-export type Rules = 1 | 5 | 6
+export type Rules = typeof FIRST_FORMAT | typeof FORMAT_OF.workflowRules | typeof RULES
+export const RULES = FORMAT_OF.inputHashes
+
+/** The id of the outcome that records the start, with the input as output. */
+export const BEGINNING = ''
+/** The id of the outcome that records a cancellation of the workflow. No step can have this id. */
+export const CANCELLED = '\0cancelled'
 
 type Row = [
   at: number,
@@ -79,13 +84,18 @@ export class RecordedSteps {
     return this.head.bytes.subarray(MARK.length)
   }
 
+  /** The input of the present run: after `continueAsNew`, the one given there. */
+  get input(): unknown {
+    return inputIn(this.read())
+  }
+
   with({ at, seed, outcomes, patches, rules, capacity, inputs }: Recorded): RecordedSteps {
     const rows: Row[2] = outcomes.map(one => {
       if ('error' in one) return [one.id, null, one.error]
       return one.call === undefined ? [one.id, one.output] : [one.id, one.output, null, one.call]
     })
-    const row: Row = rules > 1 ? [at, seed, rows, patches, rules] : [at, seed, rows]
-    if (rules === 1 && patches.length > 0) row.push(patches)
+    const row: Row = rules === FIRST_FORMAT ? [at, seed, rows] : [at, seed, rows, patches, rules]
+    if (rules === FIRST_FORMAT && patches.length > 0) row.push(patches)
     if (inputs !== undefined) row.push(capacity ?? null, inputs)
     else if (capacity !== undefined) row.push(capacity)
     return new RecordedSteps(withRow(this.head, row))
@@ -108,7 +118,7 @@ export class RecordedSteps {
         for (const [index, one] of all.entries()) if (one.key === undefined) all[index] = { ...one, key: row }
         continue
       }
-      const [at, seed, rows, patches = [], rules = 1, capacity, inputs] = row
+      const [at, seed, rows, patches = [], rules = FIRST_FORMAT, capacity, inputs] = row
       const outcomes = rows.map(([id, output, error, call]): Outcome => {
         if (call !== undefined) return { id, output, call }
         return error ? { id, error } : { id, output }
@@ -117,6 +127,12 @@ export class RecordedSteps {
     }
     return all
   }
+}
+
+export function inputIn(rows: readonly Recorded[]): unknown {
+  const first = rows[0]?.outcomes[0]
+  invariant(first?.id === BEGINNING && 'output' in first, 'recorded steps begin with the input')
+  return first.output
 }
 
 function withRow(head: GrowingBytes, row: Row | ForkRow): GrowingBytes {

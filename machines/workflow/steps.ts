@@ -4,9 +4,11 @@
  * second time would silently end with `undefined`, so every step is marked when it starts.
  */
 import { inspect, types } from 'node:util'
+import { normalize } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { A_DURATION, type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
+import type { Recorder } from './recorder.js'
 import type { JoinOptions, Step, StepRequest } from './types.js'
 
 export type Request =
@@ -53,6 +55,15 @@ export function isWorkflowMistake({ name }: ErrorValue): boolean {
   return name === 'WorkflowMistake'
 }
 
+/** A copy, since the code may change the value afterwards. @throws WorkflowMistake for a value that cannot be stored */
+export function storable<Value>(what: string, value: Value): Value {
+  try {
+    return normalize(value)
+  } catch (cause) {
+    throw new WorkflowMistake(`${what} cannot be stored: ${(cause as Error).message}`, { cause })
+  }
+}
+
 /** Steps that get a stack before the first of them starts, so that a list for `all` stays cheap. */
 const STACKS_MAX = 8
 
@@ -62,13 +73,11 @@ const JOIN_OPTIONS = {
 }
 
 /** The name of a step, and where it was made. */
-interface Made {
+export interface Made {
   readonly what: string
   stack?: string
   step: Step<unknown> | undefined
   readonly maker: StepMaker
-  /** Whether it was started again under rules that allowed that. */
-  isRepeatable?: true
 }
 
 const STARTED = Symbol('started')
@@ -109,22 +118,18 @@ class UntakenSteps {
 
 export class StepMaker {
   readonly #untaken = new UntakenSteps()
-  /** A replay takes no stacks: its steps were checked when they were first made. */
-  isReplay = false
-  /** Set under the rules before format 6. */
-  allowsRepeats = false
-  readonly #onRepeat: (message: string) => void
+  protected readonly recorder: Recorder
 
-  /** @param onRepeat is told of each repetition that would be a mistake in a new run */
-  constructor(onRepeat: (message: string) => void) {
-    this.#onRepeat = onRepeat
+  constructor(recorder: Recorder) {
+    this.recorder = recorder
   }
 
   make(what: string, request: Request): Step<never> {
     const made: Made = { what, step: undefined, maker: this }
     const step = requesting(request, made, this.#untaken)
     made.step = step
-    if (takesStacks && !this.isReplay && this.#untaken.size < STACKS_MAX)
+    // A replay takes no stacks: its steps were checked when they were first made.
+    if (takesStacks && !this.recorder.isReplay && this.#untaken.size < STACKS_MAX)
       Error.captureStackTrace(made, this.make)
     this.#untaken.add(made)
     return step
@@ -142,24 +147,14 @@ export class StepMaker {
     Reflect.set(step, Symbol.iterator, iteratorOfStep)
   }
 
-  /**
-   * The mistake of starting a step again. A run that has repeated this very step under older rules may go on doing so: its
-   * recorded steps depend on that, so corrected code could not replay them.
-   */
-  repeated(made: Made): WorkflowMistake | undefined {
-    if (this.allowsRepeats) {
-      made.isRepeatable = true
-      return undefined
-    }
-    const { what, isRepeatable } = made
+  /** The mistake of starting a step again. */
+  repeated({ what }: Made): WorkflowMistake | undefined {
     const [step, call] =
       what === OWN ? ['the call of a generator function', 'work(…)'] : [`the step '${what}'`, `${what}(…)`]
-    const message =
+    return new WorkflowMistake(
       `${step} was yielded a second time, but a step runs only once: call ${call} again to repeat it, ` +
-      `or write const task = yield* begin(${call}) to wait for one result several times`
-    if (isRepeatable !== true) return new WorkflowMistake(message)
-    this.#onRepeat(message)
-    return undefined
+        `or write const task = yield* begin(${call}) to wait for one result several times`,
+    )
   }
 
   join(kind: 'all' | 'allSettled', steps: readonly Step<unknown>[], options: JoinOptions = {}): Step<never> {

@@ -15,7 +15,7 @@ import { encodedLists, type RowLists, writeLongRow } from './encoded-list.js'
 import { type IndexedId, Mailbox } from './mailbox.js'
 import { nameOf } from './pending-waits.js'
 import { MARK, RecordedSteps } from './recorded-steps.js'
-import { LongData, type WorkflowData } from './workflow-data.js'
+import { LongData, namesIn, type WorkflowData, type WorkflowState } from './workflow-data.js'
 
 type Row = [
   status: ActorStatus,
@@ -124,10 +124,7 @@ export function hasRecordedSteps(bytes: Uint8Array): boolean {
   return isWorkflowState(bytes) && rowStart(bytes) > MARK.length
 }
 
-export function readWorkflowState(bytes: Uint8Array): {
-  readonly recorded: RecordedSteps
-  readonly data: WorkflowData
-} {
+export function readWorkflowState(bytes: Uint8Array): WorkflowState {
   const start = rowStart(bytes)
   const [status, waits, receives, context, events, output, error, held, ending, calls, callIds] = decode(
     bytes.subarray(start, bytes.length - LENGTH_BYTES),
@@ -213,13 +210,6 @@ export function stepNamesIn(state: Uint8Array): readonly string[] {
   const { recorded, data } = readWorkflowState(state)
   const taken = recorded.read().flatMap(({ outcomes }) => outcomes.map(({ id }) => id))
   return [...taken, ...data.waits].map(nameOf)
-}
-
-/** The distinct names of the pending steps, in order. */
-export function namesIn(data: WorkflowData): readonly string[] {
-  if (data instanceof LongData) return data.sharedWaits.names
-  const { waits } = data
-  return waits.length === 1 ? [nameOf(waits[0]!)] : [...new Set(waits.map(nameOf))]
 }
 
 const NO_TAGS: ReadonlySet<string> = new Set()

@@ -14,13 +14,17 @@ export type Settled =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly error: unknown }
 
+/** How a generator is resumed: with the result of its step, or to end it. */
+export type Resumption = Settled | 'stop'
+
 /** A generator that was resumed has either ended or requested a step. */
 export type Progress = Settled | { readonly request: StepRequest }
 
 /** The result of a stopped generator, unless a `finally` block returns a value. */
 export const STOPPED = Symbol('stopped')
+export const ENDED: Settled = { ok: true, value: STOPPED }
 
-export function resume(generator: Step<unknown>, how: Settled | 'stop'): Progress {
+export function resume(generator: Step<unknown>, how: Resumption): Progress {
   if (how === 'stop') return attempt(() => generator.return(STOPPED))
   return attempt(() => (how.ok ? generator.next(how.value) : generator.throw(how.error)))
 }
@@ -36,7 +40,7 @@ function attempt(run: () => IteratorResult<StepRequest, unknown>): Progress {
 }
 
 /** A generator that is suspended in a `yield*`. */
-interface Frame {
+export interface Frame {
   readonly generator: Step<unknown>
   /** What it has called. */
   readonly delegate: Step<unknown>
@@ -48,9 +52,9 @@ const ESCAPES_MAX = 100
 
 export class Unwinding {
   /** The generators that have not ended, outermost first, as they were suspended when the stop came. */
-  readonly #frames: Frame[] = []
+  protected readonly frames: Frame[] = []
   /** The progress of the innermost generator, which the constructor has stopped. */
-  readonly #first: Progress
+  protected readonly first: Progress
   /** Resumed with the result of the pending step. */
   #running: Step<unknown>
   /** Where the last of the frames waits for `#running` in a `finally` block. */
@@ -63,8 +67,6 @@ export class Unwinding {
   /** The error that was last thrown into the last frame. */
   #handled: Settled | undefined
   #failure: Settled | undefined
-  /** Whether an older release began the stop, so that the code may have continued by no fault of its own. */
-  #isInherited = false
 
   /** Stops the innermost generator, usually that of a step. @param failure of a clean-up within that step */
   constructor(outermost: Step<unknown>, failure: Settled | undefined) {
@@ -72,22 +74,15 @@ export class Unwinding {
     this.#running = outermost
     let found = frameOf(outermost)
     for (; 'delegate' in found; found = frameOf(found.delegate)) {
-      this.#frames.push(found)
+      this.frames.push(found)
       this.#running = found.delegate
     }
-    this.#first = found
+    this.first = found
   }
 
   /** Begins with the `finally` blocks. */
   start(): Progress {
-    return this.#continueFrom(this.#first)
-  }
-
-  /** Stops the generators by the rules before format 5: the outermost is asked to return, and is then resumed as usual. */
-  startAsBefore(): Progress {
-    const [outermost] = this.#frames
-    if (outermost === undefined || 'request' in this.#first) return this.#first
-    return resume(outermost.generator, this.#first.ok ? 'stop' : this.#first)
+    return this.#continueFrom(this.first)
   }
 
   /** Continues the `finally` blocks with the result of their step. */
@@ -95,35 +90,20 @@ export class Unwinding {
     return this.#continueFrom(resume(this.#running, how))
   }
 
-  /**
-   * Takes over a stop that was continued by the rules before format 5. Returns false if the pending step is not one of a
-   * `finally` block: then the generator has escaped its stop.
-   */
-  adopt(): boolean {
-    for (const [depth, { generator, delegate }] of this.#frames.entries()) {
-      const now = suspended(generator)
-      if (now.delegate === delegate) continue
-      this.#frames.length = depth + 1
-      this.#isInherited = true
-      return this.#source() !== undefined && this.#waitIn(now)
-    }
-    return true
-  }
-
   /** @param progress of `#running` */
   #continueFrom(progress: Progress): Progress {
     if ('request' in progress) return progress
     let result = progress
-    let how: Settled | 'stop' = this.#cleanUp === undefined ? 'stop' : result
+    let how: Resumption = this.#cleanUp === undefined ? 'stop' : result
     if (!result.ok && (this.#cleanUp === undefined || !this.#handles(this.#cleanUp))) {
       this.#failure = result
       how = 'stop'
     } else if (!result.ok) this.#handled = result
-    for (let frame = this.#frames.at(-1); frame !== undefined; frame = this.#frames.at(-1)) {
+    for (let frame = this.frames.at(-1); frame !== undefined; frame = this.frames.at(-1)) {
       const next = this.#escapes > ESCAPES_MAX ? ENDED : this.#leaveDelegate(frame.generator, how)
       how = 'stop'
       if ('request' in next) {
-        if (this.#waitIn(suspended(frame.generator))) return next
+        if (this.waitIn(suspended(frame.generator))) return next
         this.#escaped()
       } else {
         result = this.#resultOf(next)
@@ -134,7 +114,7 @@ export class Unwinding {
   }
 
   /** Resumes a generator as if its delegate had ended so, without running the delegate again. */
-  #leaveDelegate(generator: Step<unknown>, how: Settled | 'stop'): Progress {
+  #leaveDelegate(generator: Step<unknown>, how: Resumption): Progress {
     if (how !== 'stop' && !how.ok) return resume(generator, how)
     const ended = () => ({ done: true as const, value: how === 'stop' ? STOPPED : how.value })
     // `yield*` looks these two up at each call, unlike `next`.
@@ -143,10 +123,10 @@ export class Unwinding {
   }
 
   /** Notes where the last frame waits. Returns whether that is in a `finally` block that the stop has to run. */
-  #waitIn(frame: Frame): boolean {
+  protected waitIn(frame: Frame): boolean {
     this.#cleanUp = frame
     this.#running = frame.delegate
-    const source = this.#source()
+    const source = this.source()
     if (source === undefined) return true
     const offset = source.offsetOf(frame.site!)
     const block = this.#pending(source).find(one => contains(one.finally, offset))?.finally
@@ -157,9 +137,12 @@ export class Unwinding {
 
   /** The last frame has left a `finally` block by an error that it caught, or by `break` or `continue`. */
   #escaped(): void {
-    const [innermost] = this.#pending(this.#source()!)
+    const [innermost] = this.#pending(this.source()!)
     this.#finishedStart = Math.max(this.#blockStart, innermost?.finally?.start ?? 0)
-    if (this.#escapes++ > 0 || this.#isInherited) return
+    if (this.#escapes++ === 0) this.failByEscape()
+  }
+
+  protected failByEscape(): void {
     const error = new Error(
       'a stopped generator left its finally block and continued: an error from that block was caught outside of it, ' +
         'or the block used break or continue',
@@ -171,27 +154,26 @@ export class Unwinding {
   #resultOf(result: Settled): Settled {
     if (!result.ok) this.#failure = result
     if (!result.ok || result.value === STOPPED) return result
-    const source = this.#source()
+    const source = this.source()
     if (source === undefined || this.#pending(source).some(one => one.finally?.hasReturn)) return result
     this.#escaped()
     return ENDED
   }
 
   #endFrame(): void {
-    this.#running = this.#frames.pop()!.generator
+    this.#running = this.frames.pop()!.generator
     this.#cleanUp = undefined
     this.#handled = undefined
     this.#blockStart = 0
     this.#finishedStart = 0
     this.#escapes = 0
-    this.#isInherited = false
   }
 
   /** Whether an error at that position is caught by a `try` statement that began after the stop. */
   #handles({ site }: Frame): boolean {
-    const source = this.#source()
+    const source = this.source()
     if (source === undefined) return false
-    const [at, stoppedAt] = [source.offsetOf(site!), source.offsetOf(this.#frames.at(-1)!.site!)]
+    const [at, stoppedAt] = [source.offsetOf(site!), source.offsetOf(this.frames.at(-1)!.site!)]
     return source.statements.some(
       one => one.catch !== undefined && contains(one.try, at) && !contains(one.try, stoppedAt),
     )
@@ -199,22 +181,21 @@ export class Unwinding {
 
   /** The statements of the last frame whose `finally` blocks the stop has to run, in that order. */
   #pending(source: GeneratorSource): readonly TryStatement[] {
-    const stoppedAt = source.offsetOf(this.#frames.at(-1)!.site!)
+    const stoppedAt = source.offsetOf(this.frames.at(-1)!.site!)
     return source.statements.filter(
       one => one.finally !== undefined && (contains(one.try, stoppedAt) || contains(one.catch, stoppedAt)),
     )
   }
 
-  #source(): GeneratorSource | undefined {
-    const { generator, site } = this.#frames.at(-1)!
+  protected source(): GeneratorSource | undefined {
+    const { generator, site } = this.frames.at(-1)!
     return site && sourceOfGenerator(generator, site)
   }
 }
 
-const ENDED: Settled = { ok: true, value: STOPPED }
 const PROBE: StepRequest = { kind: 'probe' }
 
-function suspended(generator: Step<unknown>): Frame {
+export function suspended(generator: Step<unknown>): Frame {
   const found = frameOf(generator)
   if ('delegate' in found) return found
   throw new WorkflowMistake('a finally block yielded without an asterisk: write yield* before a step')

@@ -1,10 +1,27 @@
-/** The data of a workflow, and its form for many pending steps, events or calls. */
+/** The data of a workflow: how it is taken from a body, and its form for many pending steps, events or calls. */
+import { normalize, toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorStatus } from '../../actors/model/logic.js'
+import { VersionedMap } from '../../actors/util/versioned-map.js'
+import type { Body } from './body.js'
 import type { StoredCall } from './calls.js'
-import { type IndexedId, type MailboxData, mailboxDataOf, type SharedMailbox } from './mailbox.js'
-import type { SharedWaits } from './pending-waits.js'
+import { LONG_LIST_ITEMS_MIN } from './long-list.js'
+import {
+  type IndexedId,
+  type Mailbox,
+  type MailboxData,
+  mailboxDataOf,
+  type SharedMailbox,
+} from './mailbox.js'
+import { idBytes, nameOf, type SharedWaits } from './pending-waits.js'
+import type { RecordedSteps } from './recorded-steps.js'
+import { type Settled, STOPPED } from './unwinding.js'
+
+export interface WorkflowState {
+  readonly recorded: RecordedSteps
+  readonly data: WorkflowData
+}
 
 /** The data of a workflow that can be read without its code. */
 export interface WorkflowData extends MailboxData {
@@ -19,6 +36,8 @@ export interface WorkflowData extends MailboxData {
   readonly output?: unknown
   readonly error?: ErrorValue
 }
+
+const NONE: readonly never[] = []
 
 type ShortParts = Pick<WorkflowData, 'receives' | 'context' | 'ending'>
 
@@ -89,4 +108,72 @@ export function listLengths(data: WorkflowData): readonly [waits: number, events
   return data instanceof LongData
     ? [data.sharedWaits.byId.size, data.mailbox.items.size]
     : [data.waits.length, data.events.length]
+}
+
+/** The distinct names of the pending steps, in order. */
+export function namesIn(data: WorkflowData): readonly string[] {
+  if (data instanceof LongData) return data.sharedWaits.names
+  const { waits } = data
+  return waits.length === 1 ? [nameOf(waits[0]!)] : [...new Set(waits.map(nameOf))]
+}
+
+export function dataOf(body: Body): WorkflowData {
+  const { mailbox } = body
+  const { pending: waits, ending } = body.waits
+  const { result } = body.scheduler
+  const { receives } = waits
+  const context = normalize(body.context)
+  if (result !== undefined) return endedData({ waits: waits.ids, receives, context }, mailbox.data, result)
+  if (waits.size + mailbox.size >= LONG_LIST_ITEMS_MIN)
+    return new LongData(
+      { receives, context, ending: ending.length > 0 ? ending : undefined },
+      waits.share(),
+      mailbox.share(),
+    )
+  if (mailbox.size + ending.length === 0)
+    return { status: 'active', waits: waits.ids, receives, context, events: NONE }
+  return {
+    status: 'active',
+    waits: waits.ids,
+    receives,
+    context,
+    ...mailbox.data,
+    ...(ending.length > 0 && { ending }),
+  }
+}
+
+function endedData(
+  { waits, receives, context }: Pick<WorkflowData, 'waits' | 'receives' | 'context'>,
+  mailbox: MailboxData,
+  result: Settled,
+): WorkflowData {
+  const calls = finishedCallsIn(mailbox)
+  if (!result.ok)
+    return { status: 'error', waits, receives, context, error: toErrorValue(result.error), ...calls }
+  if (result.value === STOPPED) return { status: 'stopped', waits, receives, context, ...calls }
+  return { status: 'done', waits, receives, context, output: normalize(result.value), ...calls }
+}
+
+/** @param mailbox that of `data`, with a further event */
+export function withMailbox(data: WorkflowData, mailbox: Mailbox): WorkflowData {
+  if (data instanceof LongData) return new LongData(data, data.sharedWaits, mailbox.share())
+  const { waits } = data
+  if (waits.length + mailbox.size < LONG_LIST_ITEMS_MIN) return { ...data, ...mailbox.data }
+  const bytes = waits.reduce((sum, id) => sum + idBytes(id), 0)
+  return new LongData(
+    data,
+    { byId: VersionedMap.of(waits, id => id), names: namesIn(data), bytes },
+    mailbox.share(),
+  )
+}
+
+/** Ends the workflow without running its body; the engine cancels what it has started. */
+export function failedWith(error: ErrorValue, data: WorkflowData): WorkflowData {
+  return { status: 'error', waits: [], receives: [], context: data.context, ...finishedCallsIn(data), error }
+}
+
+/** The mailbox of a workflow that has ended. */
+function finishedCallsIn({ calls = [] }: MailboxData): MailboxData {
+  const finished = calls.filter(({ status }) => status !== 'pending')
+  return { events: [], ...(finished.length > 0 && { calls: finished }) }
 }

@@ -2,76 +2,67 @@
  * A workflow as ActorLogic. Its state is data: the recorded outcomes, the context that clients see, and events not received
  * yet. The body in memory is a cache that belongs to one state, since a step may be discarded. Where it is missing, the
  * body is restored by replaying the outcomes.
- *
- * Invariant: a workflow whose code asks for other steps than those recorded does not continue. The step fails with an error
- * that names both. So does one that gives a step another input, unless its definition asks for a warning.
  */
 
 import { inspect, types } from 'node:util'
 import * as codec from '../../actors/codec/codec.js'
-import {
-  type ErrorValue,
-  IdConflictError,
-  NotAcceptedError,
-  type PerdureError,
-} from '../../actors/errors/errors.js'
+import { IdConflictError, NotAcceptedError, type PerdureError } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { type Capacity, FORMAT_OF, type FormatGate, mayUse } from '../../actors/model/formats.js'
-import {
-  type ActorLogic,
-  type ActorSnapshot,
-  type ActorStatus,
-  type Effect,
-  type EventStimulus,
-  isCancellable,
-  type LogLine,
-  type ReplayProblem,
-  type Source,
-  type Step,
-  type StepContext,
-  type Stimulus,
+import type {
+  ActorLogic,
+  ActorSnapshot,
+  ActorStatus,
+  Effect,
+  EventStimulus,
+  LogLine,
+  ReplayProblem,
+  Source,
+  Step,
+  StepContext,
+  Stimulus,
 } from '../../actors/model/logic.js'
-import { VersionedMap } from '../../actors/util/versioned-map.js'
+import { required } from '../../actors/util/invariant.js'
 import { closeWindow, openWindow, runDeterministically } from '../common/deterministic-window.js'
 import { seedAfter } from '../common/random.js'
 import { isReservedType } from '../common/reserved-events.js'
-import { type ActorKind, BEGINNING, Body, type BodyDefinition, type BodyStart, CANCELLED } from './body.js'
+import { Body, type BodyDefinition, type BodyInput } from './body.js'
 import type { StoredCall } from './calls.js'
+import { canRunBy, newBody, rulesFor } from './legacy.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
-import { idBytes } from './pending-waits.js'
-import { recordedCalls } from './recorded-calls.js'
-import { RecordedInputs } from './recorded-inputs.js'
-import { type Outcome, type Recorded, RecordedSteps, type Rules } from './recorded-steps.js'
+import { BEGINNING, CANCELLED, RecordedSteps, type Rules } from './recorded-steps.js'
+import { changedStep, inputWarning, recordedCalls, replayProblem, restoredBody } from './replay.js'
 import { workflowReader } from './state-reader.js'
 import { locatingForgotten, WorkflowMistake } from './steps.js'
 import {
   keyOf,
   LONG_RECORDED_BYTES_MIN,
-  namesIn,
   readWorkflowState,
   splitWorkflowState,
   WorkflowSnapshot,
   writeWorkflowState,
 } from './stored-workflow.js'
-import { type Settled, STOPPED } from './unwinding.js'
-import type { WorkflowData } from './workflow-data.js'
-import { callIn, isWaitingFor, LongData, listLengths } from './workflow-data.js'
+import { kindOf } from './waits.js'
+import {
+  callIn,
+  dataOf,
+  failedWith,
+  isWaitingFor,
+  LongData,
+  listLengths,
+  namesIn,
+  type WorkflowData,
+  type WorkflowState,
+  withMailbox,
+} from './workflow-data.js'
 
-export interface WorkflowState {
-  readonly recorded: RecordedSteps
-  readonly data: WorkflowData
-}
-
-export interface WorkflowDefinition extends Pick<BodyDefinition, 'run' | 'replies'> {
+export interface WorkflowDefinition extends Omit<BodyDefinition, 'actors'> {
   readonly sources: ReadonlyMap<string, Source>
-  /** The initial context. */
-  readonly context: unknown
   readonly accepts?: Readonly<Record<string, ((event: ActorEvent, context: unknown) => unknown) | undefined>>
-  readonly changedInput?: 'stop' | 'warn' | undefined
 }
 
-/** Maximum number of events kept until the body receives them. */
+/** Maximum number of events that are buffered until the body receives them. */
 const EVENTS_MAX = 1_000
 /** Maximum number of restarts by `continueAsNew` in one step without an event in between, to stop workflows that never wait. */
 const RESTARTS_MAX = 100
@@ -95,84 +86,42 @@ interface Progress {
   deliveredIn: number
 }
 
-/** Whether to adopt a code change that the body asks for the first time. */
-type Adopter = Pick<FormatGate, 'adoptsChange'>
-
-/** A body in memory, with the code changes that it has asked for. */
-class Running {
-  readonly body: Body
-  readonly definition: BodyDefinition
-  /** Set only during a step or a replay. */
-  adopter: Adopter | undefined
-  /** A step that its replay has yielded with another input, until that is logged. */
-  changedStep: string | undefined
-  #decided: Map<string, boolean> | undefined
-  #patches: readonly string[] = NONE
-
-  constructor(definition: BodyDefinition, start: Omit<BodyStart, 'patched'>, adopter: Adopter | undefined) {
-    this.definition = definition
-    this.adopter = adopter
-    const { input, mailbox, key, context } = start
-    this.body = new Body(definition, { input, mailbox, key, context, patched: this.#patched.bind(this) })
-  }
-
-  /** The code changes that the body has asked for since the last call, and runs with. */
-  takePatches(): readonly string[] {
-    const patches = this.#patches
-    this.#patches = NONE
-    return patches
-  }
-
-  /** Outside the engine, every code change is adopted. */
-  #patched(change: string): boolean {
-    const known = this.#decided?.get(change)
-    if (known !== undefined) return known
-    const isAdopted = this.adopter?.adoptsChange(change) ?? true
-    this.#decided = (this.#decided ?? new Map<string, boolean>()).set(change, isAdopted)
-    if (isAdopted) this.#patches = [...this.#patches, change]
-    return isAdopted
-  }
-}
-
 class State implements WorkflowState {
   readonly recorded: RecordedSteps
   readonly data: WorkflowData
   /** The body, or else the mailbox, in memory. It changes in place, so a step passes it on to the next state. */
-  #cached: Running | Mailbox | undefined
+  #cached: Body | Mailbox | undefined
 
   constructor(recorded: RecordedSteps, data: WorkflowData) {
     this.recorded = recorded
     this.data = data
   }
 
-  static keep(state: WorkflowState, cached: Running | Mailbox | undefined): void {
+  static keep(state: WorkflowState, cached: Body | Mailbox | undefined): void {
     if (#cached in state) state.#cached = cached
   }
 
   /** A body that another definition has made is not used. */
-  static take(state: WorkflowState, of: BodyDefinition): Running | Mailbox | undefined {
+  static take(state: WorkflowState, of: BodyDefinition): Body | Mailbox | undefined {
     if (!(#cached in state)) return undefined
     const cached = state.#cached
     state.#cached = undefined
-    return cached instanceof Running && cached.definition !== of ? undefined : cached
+    return cached instanceof Body && cached.definition !== of ? undefined : cached
   }
 }
 
 const NONE: readonly never[] = []
-const NOT_BEGUN = { recorded: RecordedSteps.none() }
 
 export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
-  readonly #definition: WorkflowDefinition
-  readonly #body: BodyDefinition
+  readonly definition: WorkflowDefinition & BodyDefinition
   readonly copiesValues = true
   readonly reader = workflowReader
   readonly calls: ActorLogic<WorkflowState>['calls']
 
   constructor(definition: WorkflowDefinition) {
-    this.#definition = definition
     this.calls = definition.changedInput === 'warn' ? undefined : recordedCalls
     const kinds = [...definition.sources].map(([name, source]) => [name, kindOf(source)] as const)
-    this.#body = { run: definition.run, replies: definition.replies, actors: new Map(kinds) }
+    this.definition = { ...definition, actors: new Map(kinds) }
   }
 
   initial(input: unknown, context: StepContext): Step<WorkflowState> {
@@ -189,7 +138,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const known = knownCall(data, stimulus)
     if (known !== undefined)
       return known.hash === stimulus.call!.hash ? undefined : new IdConflictError(context.self, known.id)
-    const { accepts = {} } = this.#definition
+    const { accepts = {} } = this.definition
     const accept = Object.hasOwn(accepts, event.type) ? accepts[event.type] : undefined
     if (accept === undefined || data.status !== 'active') return undefined
     const reason = runDeterministically(context, () =>
@@ -204,11 +153,14 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const isReserved = event !== undefined && isReservedType(event.type)
     if (data.status !== 'active' || isReserved) return { state, effects: [], handled: false }
     if (stimulus.type === 'fatal')
-      return { ...quietStep(endedIn(stimulus.error, state)), unreceived: data.events }
+      return {
+        ...quietStep(new State(state.recorded, failedWith(stimulus.error, data))),
+        unreceived: data.events,
+      }
     if (knownCall(data, stimulus) !== undefined)
       return { state, effects: [], handled: true, isUntouched: true }
     const call = newCall(stimulus)
-    if (event !== undefined && !this.#receives(state, event, context)) return this.#kept(state, event, call)
+    if (event !== undefined && !this.#receives(state, event, context)) return this.#buffer(state, event, call)
     const input: BodyInput = event === undefined ? stimulus : { type: 'received', event, call }
     return locatingForgotten(() => this.#proceed(state, context, input))
   }
@@ -225,7 +177,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   isCleaningUp(state: WorkflowState, self: string): boolean {
     try {
-      return this.isCancelled(state) || this.#runAgain(state, { self }).body.isCleaningUp
+      return this.isCancelled(state) || restoredBody(this.definition, state, self).scheduler.isCleaningUp
     } catch (error) {
       // Code that no longer fits its recorded steps cannot finish a clean-up.
       if (error instanceof WorkflowMistake) return false
@@ -234,50 +186,36 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   replayProblem(state: WorkflowState, self: string): ReplayProblem | undefined {
-    if (state.data.status !== 'active') return undefined
-    try {
-      const { body, changedStep } = this.#runAgain(state, { self })
-      const dropped = state.data.receives.find(type => !body.isReceiving(type))
-      if (dropped !== undefined) return changed(`receive ${dropped}`, body)
-      if (changedStep === undefined) return undefined
-      return Object.assign(new WorkflowMistake(inputDiffers(changedStep)), { isWarning: true })
-    } catch (error) {
-      return error instanceof Error ? error : new WorkflowMistake(codec.toErrorValue(error).message)
-    }
-  }
-
-  /** The body after the recorded steps, for inspection. @throws WorkflowMistake, also for an input of which the definition only warns */
-  replayedBody({ recorded, data }: WorkflowState, self: string, inputs?: RecordedInputs): Body {
-    const { body, changedStep } = this.#replay(recorded.read(), data, keyOf(self), undefined, inputs)
-    if (changedStep !== undefined) throw changedInput(changedStep)
-    return body
+    return state.data.status === 'active' ? replayProblem(this.definition, state, self) : undefined
   }
 
   #proceed(state: WorkflowState, context: StepContext, input: BodyInput): Step<WorkflowState> {
-    const running = this.#takeBody(state, context)
-    running.adopter = context.formats
-    const { body } = running
+    let body = this.#takeBody(state, context)
     const progress = firstProgress(context)
-    if (running.changedStep !== undefined) progress.logs = [inputWarning(running.changedStep)]
-    running.changedStep = undefined
+    if (!canRunBy(body, progress.rules))
+      body = restoredBody(this.definition, state, context.self, progress.rules)
+    const { recorder } = body
+    recorder.adopter = context.formats
+    if (recorder.changedStep !== undefined) progress.logs = [inputWarning(recorder.changedStep)]
+    recorder.changedStep = undefined
     body.mailbox.calls?.trim()
     let step: Step<WorkflowState> | undefined
     const outer = openWindow(context)
     try {
       body.open(context.at, progress.rules, progress.capacity)
-      pass(body, input)
-      step = this.#finish(running, state, NONE, context, progress)
+      body.take(input)
+      step = finish(body, state.recorded, context, progress)
     } finally {
       closeWindow(outer)
     }
     if (step !== undefined) return step
     progress.beginning++
-    return this.#begin(body.next!.input, body.mailbox, context, progress)
+    return this.#begin(nextInput(body), body.mailbox, context, progress)
   }
 
-  #takeBody(state: WorkflowState, context: StepContext): Running {
-    const cached = State.take(state, this.#body)
-    return cached instanceof Running ? cached : this.#runAgain(state, context)
+  #takeBody(state: WorkflowState, context: StepContext): Body {
+    const cached = State.take(state, this.definition)
+    return cached instanceof Body ? cached : restoredBody(this.definition, state, context.self)
   }
 
   /**
@@ -288,23 +226,23 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const wasAwaited = state.data.receives.includes(type)
     if (state.data.receives.length === 0) return false
     try {
-      const running = this.#takeBody(state, context)
-      State.keep(state, running)
-      const isAwaited = running.body.isReceiving(type)
-      if (wasAwaited && !isAwaited) throw changed(`receive ${type}`, running.body)
+      const body = this.#takeBody(state, context)
+      State.keep(state, body)
+      const isAwaited = body.waits.pending.receiverOf(type) !== undefined
+      if (wasAwaited && !isAwaited) throw changedStep(`receive ${type}`, body)
       return isAwaited
     } catch (error) {
-      // An early event is kept even while the code is wrong.
+      // An early event is buffered even while the code is wrong.
       if (wasAwaited) throw error
       return false
     }
   }
 
-  /** Keeps an event that the body is not waiting for. */
-  #kept(state: WorkflowState, event: ActorEvent, call: StoredCall | undefined): Step<WorkflowState> {
+  /** Buffers an event that the body is not waiting for. */
+  #buffer(state: WorkflowState, event: ActorEvent, call: StoredCall | undefined): Step<WorkflowState> {
     const { recorded, data } = state
-    const cached = State.take(state, this.#body) ?? new Mailbox(data)
-    const mailbox = cached instanceof Running ? cached.body.mailbox : cached
+    const cached = State.take(state, this.definition) ?? new Mailbox(data)
+    const mailbox = cached instanceof Body ? cached.mailbox : cached
     if (mailbox.freeCount >= EVENTS_MAX) {
       State.keep(state, cached)
       throw new Error(
@@ -341,112 +279,16 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       // In a replay, the random numbers of each restart begin with the first.
       if (progress.beginning > 1) own = { ...own, seed: seedAfter(own.seed, progress.beginning - 1) }
       const step = runDeterministically(own, () => {
-        const running = this.#newBody(input, mailbox, keyOf(own.self), own.formats)
-        const { body } = running
+        const start = { input, mailbox, key: keyOf(own.self), adopter: own.formats }
+        const body = newBody(this.definition, start, progress.rules)
+        body.recorder.outcome({ id: BEGINNING, output: input })
         body.open(own.at, progress.rules, progress.capacity)
-        const finished = this.#finish(running, NOT_BEGUN, [{ id: BEGINNING, output: input }], own, progress)
-        if (finished === undefined) input = body.next!.input
+        const finished = finish(body, RecordedSteps.none(), own, progress)
+        if (finished === undefined) input = nextInput(body)
         return finished
       })
       if (step !== undefined) return step
     }
-  }
-
-  /** Delivers the events that have a receiver, and returns the next state with the effects. Undefined after `continueAsNew`. */
-  #finish(
-    running: Running,
-    before: Omit<WorkflowState, 'data'>,
-    first: readonly Outcome[],
-    { at, seed, formats }: StepContext,
-    progress: Progress,
-  ): Step<WorkflowState> | undefined {
-    const { body } = running
-    const isDrained = deliverEvents(body, progress)
-    body.close()
-    const capacity = body.queue.binding
-    if (capacity !== undefined) formats?.recordCapacity?.()
-    // First, so that it fires before other timers that are due at once.
-    if (!isDrained || body.queue.hasStartable) progress.effects = [...RESUMING, ...progress.effects]
-    progress.effects = joined(progress.effects, body.takeEffects())
-    progress.logs = joined(progress.logs, body.takeLogs())
-    const { rules, effects, logs } = progress
-    if (body.next !== undefined) return undefined
-    const outcomes = first.length === 0 ? body.takeOutcomes() : [...first, ...body.takeOutcomes()]
-    const patches = running.takePatches()
-    const inputs = body.takeInputs()
-    const recorded = before.recorded.with({ at, seed, outcomes, patches, rules, capacity, inputs })
-    const state = new State(recorded, dataOf(body))
-    running.adopter = undefined
-    if (body.result === undefined) State.keep(state, running)
-    return {
-      state,
-      effects,
-      logs,
-      handled: true,
-      thrown: body.result?.ok === false ? body.result.error : undefined,
-      unreceived: body.result === undefined ? undefined : body.mailbox.data.events,
-      encoded: splitWorkflowState(recorded, state.data),
-    }
-  }
-
-  #newBody(input: unknown, mailbox: Mailbox, key: string, adopter: Adopter | undefined): Running {
-    const start = {
-      input: codec.normalize(input),
-      mailbox,
-      key,
-      context: codec.normalize(this.#definition.context),
-    }
-    return new Running(this.#body, start, adopter)
-  }
-
-  /** Restores the body by a replay. @throws WorkflowMistake when the code does not match the recorded steps */
-  #runAgain({ recorded, data }: WorkflowState, context: Pick<StepContext, 'self'>): Running {
-    const groups = recorded.read()
-    const running = this.#replay(groups, data, keyOf(context.self), undefined)
-    const { body } = running
-    const waits = body.waits.ids
-    const missing = data.waits.find((id, index) => id !== waits[index])
-    if (missing !== undefined || waits.length > data.waits.length)
-      throw changed(missing ?? 'nothing more', body)
-    // What a fork has from its original is compared under the original's key. The rows are read again, since code changes them.
-    for (const key of new Set(groups.map(one => one.key))) {
-      if (key === undefined) continue
-      const inherited = recorded.read().slice(0, groups.findLastIndex(one => one.key === key) + 1)
-      const { changedStep } = this.#replay(inherited, data, key, key)
-      running.changedStep ??= changedStep
-    }
-    // Effects of a `run` that is a plain function and returns a generator.
-    body.takeEffects()
-    body.takeLogs()
-    running.takePatches()
-    return running
-  }
-
-  /** @param recordedBy the `key` of the rows whose inputs are compared */
-  #replay(
-    groups: readonly Recorded[],
-    mailbox: MailboxData,
-    key: string,
-    recordedBy: string | undefined,
-    inputs = new RecordedInputs(groups.flatMap(one => (one.key === recordedBy && one.inputs) || NONE)),
-  ): Running {
-    const patches = new Set(groups.flatMap(one => one.patches))
-    const adopter: Adopter = { adoptsChange: change => patches.has(change) }
-    const { output: input } = groups[0]!.outcomes[0] as { readonly output: unknown }
-    let running: Running | undefined
-    for (const group of groups)
-      runDeterministically(group, () => {
-        // Within the first window, as in the live run: the defaults of `run`'s parameters may read the clock.
-        running ??= this.#newBody(input, new Mailbox(mailbox), key, adopter)
-        const { body } = running
-        const unexpected = body.replay(group, inputs)
-        const { changedStep } = body
-        if (changedStep !== undefined && this.#definition.changedInput !== 'warn')
-          throw changedInput(changedStep)
-        if (unexpected !== undefined) throw changed(unexpected, body)
-        running.changedStep = changedStep
-      })
-    return running!
   }
 
   status({ data }: WorkflowState): ActorStatus {
@@ -467,7 +309,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   source(src: string): Source | undefined {
-    return this.#definition.sources.get(src)
+    return this.definition.sources.get(src)
   }
 
   canonical({ recorded, data }: WorkflowState, formats?: FormatGate): unknown {
@@ -483,6 +325,45 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const waits = hasLongLists ? namesIn(data) : data.waits
     return [recorded.head.sha256(), status, waits, lengths, receives, context, ending, calls, output, error]
   }
+}
+
+/** Ends the body's entry, and returns the next state with the effects. Undefined after `continueAsNew`. */
+function finish(
+  body: Body,
+  before: RecordedSteps,
+  { at, seed, formats }: StepContext,
+  progress: Progress,
+): Step<WorkflowState> | undefined {
+  const { recorder, waits, scheduler } = body
+  const isDrained = deliverEvents(body, progress)
+  waits.close()
+  const capacity = waits.queue.binding
+  if (capacity !== undefined) formats?.recordCapacity?.()
+  // First, so that it fires before other timers that are due at once.
+  if (!isDrained || waits.queue.hasStartable) progress.effects = [...RESUMING, ...progress.effects]
+  progress.effects = joined(progress.effects, recorder.effects)
+  progress.logs = joined(progress.logs, recorder.logs)
+  if (scheduler.next !== undefined) return undefined
+  const { outcomes, patches, inputs, rules } = recorder
+  const recorded = before.with({ at, seed, outcomes, patches, rules, capacity, inputs })
+  recorder.clear()
+  const state = new State(recorded, dataOf(body))
+  recorder.adopter = undefined
+  const { result } = scheduler
+  if (result === undefined) State.keep(state, body)
+  return {
+    state,
+    effects: progress.effects,
+    logs: progress.logs,
+    handled: true,
+    thrown: result?.ok === false ? result.error : undefined,
+    unreceived: result === undefined ? undefined : body.mailbox.data.events,
+    encoded: splitWorkflowState(recorded, state.data),
+  }
+}
+
+function nextInput({ scheduler }: Body): unknown {
+  return required(scheduler.next, 'a body without a next state continues as new').input
 }
 
 function joined<Item>(one: readonly Item[], other: readonly Item[]): readonly Item[] {
@@ -505,37 +386,11 @@ function eventIn(stimulus: Stimulus, data: WorkflowData): ActorEvent | undefined
   return isDelayed ? stimulus.event : undefined
 }
 
-/** What a step passes to the body. */
-type BodyInput =
-  | Stimulus
-  | { readonly type: 'received'; readonly event: ActorEvent; readonly call: StoredCall | undefined }
-  | { readonly type: 'cancel' }
-
-/** Children of workflows do not report snapshots, so there are none. */
-function pass(body: Body, input: BodyInput): void {
-  switch (input.type) {
-    case 'done':
-      return body.settle({ id: input.id, output: input.output })
-    case 'error':
-      return body.settle({ id: input.id, error: input.error }, input.isOfCleanUp)
-    case 'timer':
-      return body.timeOut(input.id)
-    case 'received':
-      return body.mailbox.add(input.event, input.call)
-    case 'cancel':
-      return body.cancel()
-  }
-}
-
 function firstProgress(context: StepContext): Progress {
-  const rules = mayUse(context, FORMAT_OF.inputHashes)
-    ? FORMAT_OF.inputHashes
-    : mayUse(context, FORMAT_OF.workflowRules)
-      ? FORMAT_OF.workflowRules
-      : 1
+  const rules = rulesFor(context)
   return {
     rules,
-    capacity: rules > 1 ? context.formats?.capacity?.() : undefined,
+    capacity: rules >= FORMAT_OF.queuedSteps ? context.formats?.capacity?.() : undefined,
     effects: NONE,
     logs: NONE,
     deliveries: 0,
@@ -547,85 +402,15 @@ function firstProgress(context: StepContext): Progress {
 /** Returns false if it has left events that have a receiver, so that a backlog cannot exceed the limits of one step. */
 function deliverEvents(body: Body, progress: Progress): boolean {
   for (;;) {
-    const size = progress.deliveries + progress.effects.length + body.effectCount
+    const size = progress.deliveries + progress.effects.length + body.recorder.effects.length
     const isFull = size >= DELIVERIES_MAX || body.mailbox.calls?.isFull === true
-    if (progress.deliveries > 0 && isFull && body.hasBacklog) return false
-    if (body.deliver()) {
-      progress.deliveries++
-      if (progress.rules > 1) progress.deliveredIn = progress.beginning
-    } else if (!body.endPoll()) return true
+    if (progress.deliveries > 0 && isFull && body.waits.hasBacklog) return false
+    const delivered = body.deliver()
+    if (delivered === undefined) return true
+    if (delivered === 'no event') continue
+    progress.deliveries++
+    if (progress.rules >= FORMAT_OF.workflowRules) progress.deliveredIn = progress.beginning
   }
-}
-
-function kindOf(source: Source): ActorKind {
-  if (source.kind === 'child') return isCancellable(source) ? 'cancellable child' : 'child'
-  const task = source.kind === 'each' ? source.of : source
-  if (task.kind === 'activity') return task.policy.onStop === 'wait' ? 'awaited task' : 'task'
-  if (task.kind === 'ask' || task.isDetached) return 'task'
-  return source.kind === 'each' ? 'each start' : 'start'
-}
-
-function dataOf(body: Body): WorkflowData {
-  const { waits, ending, mailbox, result } = body
-  const { receives } = waits
-  const context = codec.normalize(body.context)
-  if (result !== undefined) return endedData({ waits: waits.ids, receives, context }, mailbox.data, result)
-  if (waits.size + mailbox.size >= LONG_LIST_ITEMS_MIN)
-    return new LongData(
-      { receives, context, ending: ending.length > 0 ? ending : undefined },
-      waits.share(),
-      mailbox.share(),
-    )
-  if (mailbox.size + ending.length === 0)
-    return { status: 'active', waits: waits.ids, receives, context, events: NONE }
-  return {
-    status: 'active',
-    waits: waits.ids,
-    receives,
-    context,
-    ...mailbox.data,
-    ...(ending.length > 0 && { ending }),
-  }
-}
-
-function endedData(
-  { waits, receives, context }: Pick<WorkflowData, 'waits' | 'receives' | 'context'>,
-  mailbox: MailboxData,
-  result: Settled,
-): WorkflowData {
-  const calls = finishedCallsIn(mailbox)
-  if (!result.ok)
-    return { status: 'error', waits, receives, context, error: codec.toErrorValue(result.error), ...calls }
-  if (result.value === STOPPED) return { status: 'stopped', waits, receives, context, ...calls }
-  return { status: 'done', waits, receives, context, output: codec.normalize(result.value), ...calls }
-}
-
-/** @param mailbox that of `data`, with a further event */
-function withMailbox(data: WorkflowData, mailbox: Mailbox): WorkflowData {
-  if (data instanceof LongData) return new LongData(data, data.sharedWaits, mailbox.share())
-  const { waits } = data
-  if (waits.length + mailbox.size < LONG_LIST_ITEMS_MIN) return { ...data, ...mailbox.data }
-  const bytes = waits.reduce((sum, id) => sum + idBytes(id), 0)
-  return new LongData(
-    data,
-    { byId: VersionedMap.of(waits, id => id), names: namesIn(data), bytes },
-    mailbox.share(),
-  )
-}
-
-/** Ends the workflow without running its body; the engine cancels what it has started. */
-function endedIn(error: ErrorValue, { recorded, data }: WorkflowState): WorkflowState {
-  const { context } = data
-  return {
-    recorded,
-    data: { status: 'error', waits: [], receives: [], context, ...finishedCallsIn(data), error },
-  }
-}
-
-/** The mailbox of a workflow that has ended. */
-function finishedCallsIn({ calls = [] }: MailboxData): MailboxData {
-  const finished = calls.filter(({ status }) => status !== 'pending')
-  return { events: [], ...(finished.length > 0 && { calls: finished }) }
 }
 
 /** The engine remembers few command ids, and a call may be pending for longer than that. */
@@ -651,31 +436,4 @@ function reasonOf(accept: () => unknown): string | undefined {
   } catch (error) {
     return codec.toErrorValue(error).message
   }
-}
-
-function changed(recorded: string, body: Body): WorkflowMistake {
-  const waits =
-    body.waits.all.map(({ id, types = [] }) => `'${[id, ...types].join(' ')}'`).join(', ') ||
-    'nothing: it has ended'
-  return new WorkflowMistake(
-    `the code of this workflow changed while it was running: its history has '${recorded}' next, but the code waits for ${waits}. ` +
-      "Guard the change with patched('…'), or give the new code a new version and list the old one under 'previous'",
-    body.result?.ok === false ? { cause: body.result.error } : {},
-  )
-}
-
-function changedInput(id: string): WorkflowMistake {
-  return new WorkflowMistake(
-    `${inputDiffers(id)}. Guard the change with patched('…'), or give the new code a new version and list the old one under ` +
-      "'previous'. If the change is harmless, set changedInput: 'warn'",
-  )
-}
-
-function inputDiffers(id: string): string {
-  return `the code of this workflow changed while it was running: it gives the step '${id}' another input than its history has`
-}
-
-function inputWarning(id: string): LogLine {
-  const message = `${inputDiffers(id)}. It continues, because its definition has changedInput: 'warn'`
-  return { level: 'warn', fields: { step: id }, message, isOnce: true }
 }

@@ -1,0 +1,232 @@
+/**
+ * The tree of a running body. A branch is a sequence of steps that runs by itself: the body, a part of a join, or a task of
+ * `begin`. Below a branch are the branches of the join that it waits for, and the tasks that it has begun.
+ */
+import { errorOf } from '../../actors/errors/wire-error.js'
+import type { Effect } from '../../actors/model/logic.js'
+import { Join } from './join.js'
+import type { Claim } from './mailbox.js'
+import type { QueuedTimer } from './step-queue.js'
+import type { Step } from './types.js'
+import { type Resumption, type Settled, STOPPED, type Unwinding } from './unwinding.js'
+
+/**
+ * ```
+ * running ──▶ stopping ──▶ unwinding ──▶ ended
+ *    └───────────┴────────────┴──▶ abandoned ──▶ ended
+ * ```
+ * A running branch also ends directly, when its code returns or throws.
+ */
+export type BranchState =
+  | { readonly is: 'running' }
+  /** It was stopped, and waits until its pending step has ended. */
+  | { readonly is: 'stopping' }
+  /** It runs its `finally` blocks, which a further stop does not interrupt. */
+  | { readonly is: 'unwinding'; readonly unwinding: Unwinding }
+  /** Stopped by `continueAsNew`: like `stopping`, but none of its code runs anymore. */
+  | { readonly is: 'abandoned' }
+  /** Its generator has ended. The result is passed on when its tasks have ended too. */
+  | { readonly is: 'ended'; readonly result: Settled }
+
+export const RUNNING: BranchState = { is: 'running' }
+export const STOPPING: BranchState = { is: 'stopping' }
+export const ABANDONED: BranchState = { is: 'abandoned' }
+export const NO_CLAIMS: readonly Claim[] = []
+const NOTHING: Settled = { ok: true, value: undefined }
+
+export class Branch {
+  readonly steps: Step<unknown>
+  /** Set for a single step without code of the workflow: the nearest branch with code, which owns the tasks that the step begins. */
+  readonly codeBranch: Branch | undefined
+  /** Passes its result to the join, the task or the body that it belongs to. */
+  readonly ended: (result: Settled, claims: readonly Claim[]) => void
+  readonly #turns: Turns
+  state: BranchState = RUNNING
+  /** Undefined while it has a turn or waits for one. */
+  waits: Wait | Join<Branch> | BackgroundTask | undefined = undefined
+  /** Those that run, and those whose errors no code has seen. */
+  tasks: Set<BackgroundTask> | undefined = undefined
+  /** The events within the result of its last step, until code of the workflow gets that result. */
+  claims = NO_CLAIMS
+  /** The error of a clean-up that it has waited for, until its code gets that error. */
+  cleanUpFailure: Settled | undefined = undefined
+  hasHadTurn = false
+
+  /** The branch begins in its turn. */
+  constructor(turns: Turns, steps: Step<unknown>, codeBranch: Branch | undefined, ended: Branch['ended']) {
+    this.#turns = turns
+    this.steps = steps
+    this.codeBranch = codeBranch
+    this.ended = ended
+    this.schedule(NOTHING)
+  }
+
+  get isPlain(): boolean {
+    return this.codeBranch !== undefined
+  }
+
+  /** The branches directly below it that have not passed on their results. */
+  get below(): readonly Branch[] {
+    const begun = [...(this.tasks ?? [])].filter(({ result }) => result === undefined)
+    return [...(this.waits instanceof Join ? this.waits.running : []), ...begun.map(({ branch }) => branch)]
+  }
+
+  /** Ends its wait: it is resumed so after the turns that are scheduled already. */
+  schedule(how: Resumption): void {
+    this.waits = undefined
+    this.#turns.add({ branch: this, how, wasRunning: this.state === RUNNING, next: undefined })
+  }
+}
+
+interface Turn {
+  readonly branch: Branch
+  readonly how: Resumption
+  /** A turn is skipped if its branch was stopped after it was scheduled. */
+  readonly wasRunning: boolean
+  next: Turn | undefined
+}
+
+/** A linked list, since there is usually one turn. */
+export class Turns {
+  first: Turn | undefined
+  #last: Turn | undefined
+
+  add(turn: Turn): void {
+    if (this.#last === undefined) this.first = turn
+    else this.#last.next = turn
+    this.#last = turn
+  }
+
+  clear(): void {
+    this.first = undefined
+    this.#last = undefined
+  }
+}
+
+/**
+ * How a call runs: as an invocation of the workflow, as one or several root actors, or as a child with or without clean-up code.
+ * An awaited attempt is an activity with `onStop: 'wait'`.
+ */
+export type ActorKind =
+  | 'invocation'
+  | 'awaited attempt'
+  | 'start'
+  | 'each start'
+  | 'child'
+  | 'cancellable child'
+
+/** A step that is ended from outside the body: a call, a `sleep` or a `receive`. */
+export class Wait {
+  readonly id: string
+  readonly branch: Branch
+  number = 0
+  /** For a `receive`. */
+  types: readonly string[] | undefined = undefined
+  timer: WaitTimer | undefined = undefined
+  /** For a call. */
+  kind: ActorKind | undefined = undefined
+  /** The effect that starts a call, while that is queued. */
+  start: Effect | undefined = undefined
+  /** Whether a stop of the branch asks the called actor to end, and waits for that. */
+  endsLate = false
+  /** Whether the called actor was asked to end. */
+  isEnding = false
+
+  constructor(id: string, branch: Branch) {
+    this.id = id
+    this.branch = branch
+  }
+}
+
+export interface WaitTimer extends QueuedTimer {
+  readonly id: string
+  /** Undefined while it is queued. */
+  effect: Effect | undefined
+}
+
+const TASK_STOPPED = {
+  name: 'Stopped',
+  code: 'Stopped',
+  message: 'the task was stopped, so it has no result: to wait for its clean-up, write yield* task.stop()',
+} as const
+
+/** What `begin` has begun. */
+export class BackgroundTask {
+  readonly owner: Branch
+  readonly branch: Branch
+  /** The branches that wait for its end, each with whether it wants the result. */
+  readonly waiters = new Map<Branch, boolean>()
+  result: Settled | undefined
+
+  constructor(owner: Branch, begin: (task: BackgroundTask) => Branch) {
+    this.owner = owner
+    this.branch = begin(this)
+    owner.tasks = (owner.tasks ?? new Set<BackgroundTask>()).add(this)
+  }
+
+  /** Resumes the branch when the task has ended. */
+  await(branch: Branch, wantsResult: boolean): void {
+    const { result } = this
+    if (result === undefined) {
+      branch.waits = this
+      this.waiters.set(branch, wantsResult)
+      return
+    }
+    this.owner.tasks?.delete(this)
+    if (!result.ok) branch.schedule(result)
+    else if (!wantsResult) branch.schedule(NOTHING)
+    else branch.schedule(result.value === STOPPED ? { ok: false, error: errorOf(TASK_STOPPED) } : result)
+  }
+
+  end(result: Settled): void {
+    this.result = result
+    if (result.ok) this.owner.tasks?.delete(this)
+    for (const [waiter, wantsResult] of this.waiters) this.await(waiter, wantsResult)
+    this.waiters.clear()
+  }
+}
+
+/** Whether a `shield` is in progress in a branch or below it, or one of them was stopped and has not ended. */
+export function isCleaningUp({ state, waits, below }: Branch): boolean {
+  if (state.is !== 'running' && state.is !== 'ended') return true
+  return (waits instanceof Join && waits.isShield) || below.some(isCleaningUp)
+}
+
+/** Whether a task, a shield or an awaited attempt is in progress in a branch or below it. */
+export function delaysRestart({ waits, tasks, below }: Branch): boolean {
+  if (waits instanceof Join ? waits.isShield : waits instanceof Wait && waits.kind === 'awaited attempt')
+    return true
+  return (tasks?.size ?? 0) > 0 || below.some(delaysRestart)
+}
+
+/** A task of a branch, or of one below it, whose error no code has seen. */
+export function failedTaskIn({ tasks, below }: Branch): BackgroundTask | undefined {
+  for (const task of tasks ?? []) if (task.result !== undefined) return task
+  for (const branch of below) {
+    const failed = failedTaskIn(branch)
+    if (failed !== undefined) return failed
+  }
+  return undefined
+}
+
+/**
+ * What `continueAsNew` abandons, from the top down: its caller, the branches above that, and those of their joins at any depth,
+ * except shields and clean-ups in progress.
+ */
+export function abandonedBy(caller: Branch, main: Branch): readonly Branch[] {
+  const path = pathTo(caller, main)
+  const from = (branch: Branch): readonly Branch[] => {
+    const join = branch.waits instanceof Join && !branch.waits.isShield ? branch.waits : undefined
+    const isAbandoned = (other: Branch) =>
+      path.includes(other) || (join?.running.has(other) === true && other.state === RUNNING)
+    return [branch, ...branch.below.filter(isAbandoned).flatMap(from)]
+  }
+  return from(main)
+}
+
+/** `target` and the branches above it, up to `from`. Empty if it is not below `from`. */
+function pathTo(target: Branch, from: Branch): readonly Branch[] {
+  if (from === target) return [target]
+  const path = from.below.flatMap(branch => pathTo(target, branch))
+  return path.length === 0 ? path : [from, ...path]
+}

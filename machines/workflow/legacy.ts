@@ -1,0 +1,256 @@
+/**
+ * The rules of released formats, as differences from today's. A body is made of these classes only if one of its entries, recorded
+ * or present, runs by such rules. They may change from one entry to the next.
+ *
+ * - Rules 5: inputs have no hashes, and a step that is yielded a second time ends at once with `undefined`.
+ * - Rules 1, besides: the events of stopped branches and the errors of their `finally` blocks are lost, and a stop reaches only
+ *   the innermost generator that has a step in such a block.
+ */
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import { errorOf } from '../../actors/errors/wire-error.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { FIRST_FORMAT, FORMAT_OF, mayUse } from '../../actors/model/formats.js'
+import type { StepContext } from '../../actors/model/logic.js'
+import { Body, type BodyDefinition, type BodyStart } from './body.js'
+import { type Branch, RUNNING, type Wait, type WaitTimer } from './branch.js'
+import { inputHash } from './input-hash.js'
+import type { Claim } from './mailbox.js'
+import { RecordedInputs } from './recorded-inputs.js'
+import { type Outcome, type Recorded, RULES, type Rules } from './recorded-steps.js'
+import type { Recorder } from './recorder.js'
+import { Scheduler } from './scheduler.js'
+import { type Made, StepMaker, type WorkflowMistake } from './steps.js'
+import type { Step } from './types.js'
+import { type Progress, type Resumption, resume, type Settled, suspended, Unwinding } from './unwinding.js'
+import { Waits } from './waits.js'
+
+/** The newest rules that a step may use. */
+export function rulesFor(context: StepContext): Rules {
+  if (mayUse(context, RULES)) return RULES
+  return mayUse(context, FORMAT_OF.workflowRules) ? FORMAT_OF.workflowRules : FIRST_FORMAT
+}
+
+/** @param oldest of the rules that the body will run by */
+export function newBody(definition: BodyDefinition, start: BodyStart, oldest: Rules): Body {
+  return oldest === RULES ? new Body(definition, start) : new LegacyBody(definition, start)
+}
+
+export function canRunBy(body: Body, rules: Rules): boolean {
+  return rules === RULES || body instanceof LegacyBody
+}
+
+const isRules1 = ({ rules }: Recorder): boolean => rules === FIRST_FORMAT
+const hasHashes = ({ rules }: Recorder): boolean => rules >= FORMAT_OF.inputHashes
+
+class LegacyBody extends Body {
+  declare readonly waits: LegacyWaits
+
+  constructor(definition: BodyDefinition, start: BodyStart) {
+    super(definition, start, { Scheduler: LegacyScheduler, StepMaker: LegacyStepMaker, Waits: LegacyWaits })
+  }
+
+  /** Under the rules 1, a `receive` takes one of the further outcomes when it begins. */
+  override replay(row: Recorded, inputs: RecordedInputs): string | undefined {
+    if (row.rules !== FIRST_FORMAT) return super.replay(row, inputs)
+    this.waits.replayed = row.outcomes
+    return super.replay({ ...row, outcomes: row.outcomes.slice(0, 1) }, inputs)
+  }
+}
+
+class LegacyWaits extends Waits {
+  /** The outcomes of the last row with the rules 1 that was replayed. */
+  replayed: readonly Outcome[] = []
+
+  override get ending(): readonly string[] {
+    return isRules1(this.recorder) ? [] : super.ending
+  }
+
+  /** Under the rules 1, a `receive` takes an event from the mailbox as soon as it begins. */
+  protected override awaitEvent(wait: Wait, timeoutMs: number | undefined): void {
+    const early = isRules1(this.recorder) ? this.#earlyOutcome(wait, timeoutMs === 0) : undefined
+    if (early === undefined) super.awaitEvent(wait, timeoutMs)
+    else this.pass(early, wait)
+  }
+
+  #earlyOutcome(wait: Wait, isPoll: boolean): Outcome | undefined {
+    if (this.recorder.isReplay) return this.replayed.find(({ id }) => id === wait.id)
+    const claim = this.claimFor(wait)
+    return claim !== undefined || isPoll ? { id: wait.id, output: claim?.event } : undefined
+  }
+
+  /** The rules 1 record every result as it is. */
+  override takeResult(outcome: Outcome, isOfCleanUp: boolean): void {
+    super.takeResult(outcome, isOfCleanUp || isRules1(this.recorder))
+  }
+
+  override timeOut(id: string): void {
+    if (isRules1(this.recorder)) this.settle({ id, output: undefined }, 'timer')
+    else super.timeOut(id)
+  }
+
+  /** Under the rules 1, an event leaves the mailbox as soon as it is matched, and the error of a clean-up is ignored. */
+  protected override pass(outcome: Outcome, wait: Wait): void {
+    const { branch } = wait
+    const { cleanUpFailure } = branch
+    super.pass(outcome, wait)
+    if (!isRules1(this.recorder)) return
+    branch.cleanUpFailure = cleanUpFailure
+    super.consume(branch.claims)
+  }
+
+  override consume(claims: readonly Claim[]): void {
+    if (!isRules1(this.recorder)) super.consume(claims)
+  }
+
+  override release(claims: readonly Claim[]): void {
+    if (!isRules1(this.recorder)) super.release(claims)
+  }
+
+  protected override endsLate(wait: Wait): boolean {
+    return super.endsLate(wait) && (wait.kind === 'start' || !isRules1(this.recorder))
+  }
+
+  protected override cancelTimer(timer: WaitTimer): void {
+    if (isRules1(this.recorder)) this.recorder.effect({ type: 'cancel', id: timer.id })
+    else super.cancelTimer(timer)
+  }
+
+  /** A replay compares all the same: changed code may yield a call in an earlier entry than the one that has its hash. */
+  protected override noteInput(name: string, use: number, input: unknown): void {
+    if (hasHashes(this.recorder) || this.recorder.isReplay) super.noteInput(name, use, input)
+  }
+
+  protected override compareEvent(id: string, types: readonly string[], event: ActorEvent): void {
+    if (hasHashes(this.recorder) || this.recorder.recordedInputs instanceof InferredInputs)
+      super.compareEvent(id, types, event)
+  }
+
+  /** Without a copy, what the code changes in the error's `details` is recorded. */
+  protected override failureOf(error: ErrorValue): Settled {
+    return hasHashes(this.recorder) ? super.failureOf(error) : { ok: false, error: errorOf(error) }
+  }
+}
+
+class LegacyScheduler extends Scheduler {
+  /** The branches whose generators have not ended since they were stopped, in the order of the stops. */
+  readonly #stopped = new Set<Branch>()
+  #wasRules1 = true
+
+  /** Under the rules 1, the caller of a stopped generator may have continued. It is stopped again when the rules change. */
+  override open(): void {
+    const isChange = isRules1(this.recorder) !== this.#wasRules1
+    this.#wasRules1 = isRules1(this.recorder)
+    for (const branch of isChange ? [...this.#stopped] : []) {
+      const { state } = branch
+      if (state.is !== 'unwinding' || (state.unwinding as LegacyUnwinding).adopt()) continue
+      branch.state = RUNNING
+      this.stop(branch)
+    }
+    super.open()
+  }
+
+  /** Under the rules 1, a cancelled workflow may continue as new. */
+  override cancel(): void {
+    if (!isRules1(this.recorder) || this.next === undefined) super.cancel()
+  }
+
+  protected override stop(branch: Branch): void {
+    if (branch.state === RUNNING) this.#stopped.add(branch)
+    super.stop(branch)
+  }
+
+  protected override end(branch: Branch, result: Settled): void {
+    this.#stopped.delete(branch)
+    super.end(branch, result)
+  }
+
+  protected override endJoin(
+    branch: Branch,
+    how: Resumption,
+    claims: readonly Claim[],
+    failure?: Settled,
+  ): void {
+    super.endJoin(branch, how, claims, isRules1(this.recorder) ? undefined : failure)
+  }
+
+  protected override unwinding(steps: Step<unknown>, failure: Settled | undefined): Unwinding {
+    return new LegacyUnwinding(steps, failure, this.recorder)
+  }
+}
+
+/** Under the rules 1, the outermost generator is asked to return, and is then resumed as usual. */
+class LegacyUnwinding extends Unwinding {
+  readonly #outermost: Step<unknown>
+  readonly #recorder: Recorder
+  /** The number of frames when the stop was adopted. The last of these may have continued by no fault of its own. */
+  #adoptedDepth: number | undefined
+
+  constructor(outermost: Step<unknown>, failure: Settled | undefined, recorder: Recorder) {
+    super(outermost, failure)
+    this.#outermost = outermost
+    this.#recorder = recorder
+  }
+
+  override start(): Progress {
+    if (!isRules1(this.#recorder)) return super.start()
+    const { first } = this
+    if (this.frames.length === 0 || 'request' in first) return first
+    return resume(this.#outermost, first.ok ? 'stop' : first)
+  }
+
+  override resume(how: Settled): Progress {
+    return isRules1(this.#recorder) ? resume(this.#outermost, how) : super.resume(how)
+  }
+
+  /**
+   * Takes over a stop that was continued by other rules. Returns false if the pending step is not one of a `finally` block: then
+   * the generator has escaped its stop.
+   */
+  adopt(): boolean {
+    for (const [depth, { generator, delegate }] of this.frames.entries()) {
+      const now = suspended(generator)
+      if (now.delegate === delegate) continue
+      this.frames.length = depth + 1
+      this.#adoptedDepth = this.frames.length
+      return this.source() !== undefined && this.waitIn(now)
+    }
+    return true
+  }
+
+  protected override failByEscape(): void {
+    if (this.frames.length !== this.#adoptedDepth) super.failByEscape()
+  }
+}
+
+class LegacyStepMaker extends StepMaker {
+  readonly #repeatable = new WeakSet<Made>()
+
+  /**
+   * A run that has repeated this very step under older rules may go on doing so: its recorded steps depend on that, so corrected
+   * code could not replay them.
+   */
+  override repeated(made: Made): WorkflowMistake | undefined {
+    if (!hasHashes(this.recorder)) {
+      this.#repeatable.add(made)
+      return undefined
+    }
+    const mistake = super.repeated(made)
+    if (!this.#repeatable.has(made)) return mistake
+    const message = `${mistake?.message}. This run has done so before, and the step ends at once with undefined as it did then`
+    this.recorder.log({ level: 'warn', fields: {}, message, isOnce: true })
+    return undefined
+  }
+}
+
+/** For rows without hashes: takes the inputs from a replay by the code that recorded them, and compares a second replay with those. */
+export class InferredInputs extends RecordedInputs {
+  isComplete = false
+  readonly #inferred = new Map<string, number>()
+
+  override differs(name: string, use: number, input: unknown): boolean {
+    const [call, hash] = [`${use} ${name}`, inputHash(input)]
+    if (this.isComplete) return (this.#inferred.get(call) ?? hash) !== hash
+    if (!super.differs(name, use, input)) this.#inferred.set(call, hash)
+    return false
+  }
+}

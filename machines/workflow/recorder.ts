@@ -1,0 +1,84 @@
+/**
+ * Collects what a body does in the present entry. During a replay it collects nothing, since all of that was done before, and
+ * compares the inputs of steps with those that were recorded.
+ */
+import type { FormatGate } from '../../actors/model/formats.js'
+import type { Effect, LogLine } from '../../actors/model/logic.js'
+import { appended } from '../../actors/util/appended.js'
+import { stepId } from './pending-waits.js'
+import { type InputRun, type RecordedInputs, withInput } from './recorded-inputs.js'
+import { type Outcome, RULES, type Rules } from './recorded-steps.js'
+
+/** Whether to adopt a code change that the body asks for the first time. */
+export type Adopter = Pick<FormatGate, 'adoptsChange'>
+
+const NONE: readonly never[] = []
+
+export class Recorder {
+  at = 0
+  rules: Rules = RULES
+  /** Set during a step or a replay. Outside the engine, every code change is adopted. */
+  adopter: Adopter | undefined
+  /** Set during a replay. */
+  recordedInputs: RecordedInputs | undefined
+  /** The id of the first step that a replay has yielded with another input than was recorded, until that is logged. */
+  changedStep: string | undefined
+
+  effects: readonly Effect[] = NONE
+  logs: readonly LogLine[] = NONE
+  /** Replayed in this order, they lead to the same state. */
+  outcomes: readonly Outcome[] = NONE
+  /** The code changes that the body has asked for, and runs with. */
+  patches: readonly string[] = NONE
+  inputs: InputRun[] | undefined
+  /** All code changes that the body has asked for, also in earlier entries. */
+  #decided: Map<string, boolean> | undefined
+
+  get isReplay(): boolean {
+    return this.recordedInputs !== undefined
+  }
+
+  effect(effect: Effect): void {
+    if (!this.isReplay) this.effects = appended(this.effects, effect)
+  }
+
+  /** Removes an effect of the present entry. Returns false for one of an earlier entry. */
+  withdraw(effect: Effect): boolean {
+    const index = this.effects.lastIndexOf(effect)
+    if (index !== -1) (this.effects as Effect[]).splice(index, 1)
+    return index !== -1
+  }
+
+  log(line: LogLine): void {
+    if (!this.isReplay) this.logs = appended(this.logs, line)
+  }
+
+  outcome(outcome: Outcome): void {
+    if (!this.isReplay) this.outcomes = appended(this.outcomes, outcome)
+  }
+
+  /** @param use which call of that name it is */
+  input(name: string, use: number, input: unknown): void {
+    if (this.recordedInputs === undefined) this.inputs = withInput(this.inputs, name, use, input)
+    else if (this.recordedInputs.differs(name, use, input)) this.changedStep ??= stepId(name, use)
+  }
+
+  /** Whether the workflow runs with a change of its code. */
+  patched(change: string): boolean {
+    const known = this.#decided?.get(change)
+    if (known !== undefined) return known
+    const isAdopted = this.adopter?.adoptsChange(change) ?? true
+    this.#decided = (this.#decided ?? new Map<string, boolean>()).set(change, isAdopted)
+    if (isAdopted) this.patches = [...this.patches, change]
+    return isAdopted
+  }
+
+  /** Forgets what was collected. */
+  clear(): void {
+    this.effects = NONE
+    this.logs = NONE
+    this.outcomes = NONE
+    this.patches = NONE
+    this.inputs = undefined
+  }
+}

@@ -1,0 +1,160 @@
+/**
+ * Restores the body of a workflow by replaying its recorded steps, and compares what the code does with what was recorded.
+ *
+ * Invariant: a workflow whose code asks for other steps than those recorded does not continue. The step fails with an error
+ * that names both. So does one that gives a step another input, unless its definition asks for a warning.
+ */
+import { toErrorValue } from '../../actors/codec/codec.js'
+import type { Address } from '../../actors/model/address.js'
+import type { LogLine, RecordedCalls, ReplayProblem } from '../../actors/model/logic.js'
+import { required } from '../../actors/util/invariant.js'
+import { runDeterministically } from '../common/deterministic-window.js'
+import type { Body, BodyDefinition } from './body.js'
+import { newBody } from './legacy.js'
+import { Mailbox, type MailboxData } from './mailbox.js'
+import { stepId } from './pending-waits.js'
+import { RecordedInputs } from './recorded-inputs.js'
+import { inputIn, type Recorded, RULES, type Rules } from './recorded-steps.js'
+import { WorkflowMistake } from './steps.js'
+import { keyOf } from './stored-workflow.js'
+import type { WorkflowState } from './workflow-data.js'
+
+/**
+ * @param rules those by which the body will continue
+ * @throws WorkflowMistake when the code does not match the recorded steps
+ */
+export function restoredBody(
+  definition: BodyDefinition,
+  { recorded, data }: WorkflowState,
+  self: Address,
+  rules: Rules = RULES,
+): Body {
+  const rows = recorded.read()
+  const body = replay(definition, rows, data, keyOf(self), inputsOf(rows, undefined), rules)
+  const waits = body.waits.pending.ids
+  const missing = data.waits.find((id, index) => id !== waits[index])
+  if (missing !== undefined || waits.length > data.waits.length)
+    throw changedStep(missing ?? 'nothing more', body)
+  // What a fork has from its original is compared under the original's key. The rows are read again, since code changes them.
+  for (const key of new Set(rows.map(row => row.key))) {
+    if (key === undefined) continue
+    const inherited = recorded.read().slice(0, rows.findLastIndex(row => row.key === key) + 1)
+    const { recorder } = replay(definition, inherited, data, key, inputsOf(inherited, key))
+    body.recorder.changedStep ??= recorder.changedStep
+  }
+  // Its patches, and the effects of a `run` that is a plain function and returns a generator.
+  body.recorder.clear()
+  return body
+}
+
+/** For inspection. @throws WorkflowMistake, also for an input of which the definition only warns */
+export function strictlyReplayedBody(
+  definition: BodyDefinition,
+  { recorded, data }: WorkflowState,
+  self: Address,
+  inputs?: RecordedInputs,
+): Body {
+  const rows = recorded.read()
+  const body = replay(definition, rows, data, keyOf(self), inputs ?? inputsOf(rows, undefined))
+  if (body.recorder.changedStep !== undefined) throw changedInput(body.recorder.changedStep)
+  return body
+}
+
+export function replayProblem(
+  definition: BodyDefinition,
+  state: WorkflowState,
+  self: Address,
+): ReplayProblem | undefined {
+  try {
+    const body = restoredBody(definition, state, self)
+    const dropped = state.data.receives.find(type => body.waits.pending.receiverOf(type) === undefined)
+    if (dropped !== undefined) return changedStep(`receive ${dropped}`, body)
+    const id = body.recorder.changedStep
+    return id === undefined
+      ? undefined
+      : Object.assign(new WorkflowMistake(inputDiffers(id)), { isWarning: true })
+  } catch (error) {
+    return error instanceof Error ? error : new WorkflowMistake(toErrorValue(error).message)
+  }
+}
+
+/** @param key of the rows whose inputs are compared */
+function inputsOf(rows: readonly Recorded[], key: string | undefined): RecordedInputs {
+  return new RecordedInputs(rows.flatMap(row => (row.key === key && row.inputs) || []))
+}
+
+function replay(
+  definition: BodyDefinition,
+  rows: readonly Recorded[],
+  mailbox: MailboxData,
+  key: string,
+  inputs: RecordedInputs,
+  nextRules: Rules = RULES,
+): Body {
+  const patches = new Set(rows.flatMap(row => row.patches))
+  const adopter = { adoptsChange: (change: string) => patches.has(change) }
+  const start = { input: inputIn(rows), key, mailbox: new Mailbox(mailbox), adopter }
+  const oldest = rows.reduce((min, { rules }) => Math.min(min, rules) as Rules, nextRules)
+  let body: Body | undefined
+  for (const row of rows)
+    runDeterministically(row, () => {
+      // Within the first window, as in the live run: the defaults of `run`'s parameters may read the clock.
+      body ??= newBody(definition, start, oldest)
+      const unexpected = body.replay(row, inputs)
+      const id = body.recorder.changedStep
+      if (id !== undefined && definition.changedInput !== 'warn') throw changedInput(id)
+      if (unexpected !== undefined) throw changedStep(unexpected, body)
+    })
+  return required(body, 'a workflow has recorded its start')
+}
+
+/** Compares the calls in a state that today's code has rebuilt from a history with those that the workflow has recorded. */
+export const recordedCalls: RecordedCalls<WorkflowState> = {
+  isSameRun: (rebuilt, present) => isSameEntry(rebuilt.recorded.read()[0], present.recorded.read()[0]),
+
+  changed(rebuilt, present, which) {
+    const rows = rebuilt.recorded.read()
+    const shared = present.recorded.read().filter((row, index) => isSameEntry(row, rows[index]))
+    const recorded = new RecordedInputs(shared.flatMap(({ inputs = [] }) => inputs))
+    const finished = new Set(rows.flatMap(({ outcomes }) => outcomes.map(({ id }) => id)))
+    for (const [name, firstUse, ...hashes] of rows.flatMap(({ inputs = [] }) => inputs))
+      for (const [index, hash] of hashes.entries()) {
+        const id = stepId(name, firstUse + index)
+        const differs = (recorded.hashOf(name, firstUse + index) ?? hash) !== hash
+        if (differs && (which === 'all' || finished.has(id))) return id
+      }
+    return undefined
+  },
+}
+
+function isSameEntry(one: Recorded | undefined, other: Recorded | undefined): boolean {
+  return one !== undefined && one.at === other?.at && one.seed === other.seed
+}
+
+export function changedStep(recorded: string, body: Body): WorkflowMistake {
+  const waits =
+    body.waits.pending.all.map(({ id, types = [] }) => `'${[id, ...types].join(' ')}'`).join(', ') ||
+    'nothing: it has ended'
+  const { result } = body.scheduler
+  return new WorkflowMistake(
+    `the code of this workflow changed while it was running: its history has '${recorded}' next, but the code waits for ${waits}. ` +
+      "Guard the change with patched('…'), or give the new code a new version and list the old one under 'previous'",
+    result?.ok === false ? { cause: result.error } : {},
+  )
+}
+
+function changedInput(id: string): WorkflowMistake {
+  return new WorkflowMistake(
+    `${inputDiffers(id)}. Guard the change with patched('…'), or give the new code a new version and list the old one under ` +
+      "'previous'. If the change is harmless, set changedInput: 'warn'",
+  )
+}
+
+function inputDiffers(id: string): string {
+  return `the code of this workflow changed while it was running: it gives the step '${id}' another input than its history has`
+}
+
+export function inputWarning(id: string): LogLine {
+  const message = `${inputDiffers(id)}. It continues, because its definition has changedInput: 'warn'`
+  return { level: 'warn', fields: { step: id }, message, isOnce: true }
+}

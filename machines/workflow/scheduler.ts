@@ -1,0 +1,277 @@
+/**
+ * Runs the branches of a body: resumes their generators, begins the steps that these yield, and stops and ends branches.
+ *
+ * Deterministic: branches take turns in the order in which they became ready, until all of them wait.
+ */
+import { toErrorValue } from '../../actors/codec/codec.js'
+import {
+  ABANDONED,
+  abandonedBy,
+  BackgroundTask,
+  Branch,
+  delaysRestart,
+  failedTaskIn,
+  isCleaningUp,
+  NO_CLAIMS,
+  RUNNING,
+  STOPPING,
+  Turns,
+  Wait,
+} from './branch.js'
+import { Join, type JoinRequest } from './join.js'
+import type { Claim } from './mailbox.js'
+import type { Recorder } from './recorder.js'
+import { Awaitable, type Request, type StepMaker, WorkflowMistake } from './steps.js'
+import type { Step } from './types.js'
+import { ENDED, type Progress, type Resumption, resume, type Settled, Unwinding } from './unwinding.js'
+import type { Waits } from './waits.js'
+
+/** Maximum number of turns in one entry; each begins or ends a step. */
+const TURNS_MAX = 100_000
+const UNAWAITED_FAILURE =
+  'a task of begin failed: its error is thrown where the task is awaited, or else when the code that began it ends'
+
+interface Restart {
+  readonly input: unknown
+}
+
+export class Scheduler {
+  protected readonly recorder: Recorder
+  readonly #maker: StepMaker
+  readonly #waits: Waits
+  readonly #turns = new Turns()
+  readonly #main: Branch
+  /** Tasks that the code has stopped in its present turn. */
+  readonly #tasksToStop: BackgroundTask[] = []
+  #turnsTaken = 0
+  #isCancelled = false
+  #result: Settled | undefined
+  /** Once it is set, no branch has a turn anymore. */
+  #next: Restart | undefined
+  /** Becomes `#next` when the work that `continueAsNew` waits for has ended. */
+  #deferred: Restart | undefined
+
+  constructor(steps: Step<unknown>, recorder: Recorder, maker: StepMaker, waits: Waits) {
+    this.recorder = recorder
+    this.#maker = maker
+    this.#waits = waits
+    this.#main = new Branch(this.#turns, steps, undefined, result => {
+      if (!result.ok || this.#deferred === undefined) this.#result = result
+      else if (this.#isCancelled) this.#result = ENDED
+      else this.#next = this.#deferred
+    })
+    // No code has a reference to this generator, so it needs no mark.
+    this.#main.hasHadTurn = true
+  }
+
+  /** The result of the body; undefined while it runs. */
+  get result(): Settled | undefined {
+    return this.#result
+  }
+
+  /** The input of the next run, when the body has called `continueAsNew`. */
+  get next(): Restart | undefined {
+    return this.#result === undefined ? this.#next : undefined
+  }
+
+  get isCleaningUp(): boolean {
+    return isCleaningUp(this.#main)
+  }
+
+  /** Begins an entry, and in the first one the body. */
+  open(): void {
+    this.#turnsTaken = 0
+    this.run()
+  }
+
+  /** Returns when all branches wait. */
+  run(): void {
+    for (let turn = this.#turns.first; turn !== undefined && this.#next === undefined; turn = turn.next) {
+      if (this.#turnsTaken++ > TURNS_MAX)
+        throw new WorkflowMistake(
+          `the workflow took more than ${TURNS_MAX} steps without waiting for an activity, a timer or an event: check it for an endless loop`,
+        )
+      const { branch, how, wasRunning } = turn
+      if (!wasRunning || branch.state === RUNNING) this.#takeTurn(branch, how)
+      // Only now, since a task may stop itself.
+      if (this.#tasksToStop.length > 0 && this.#next === undefined)
+        for (const task of this.#tasksToStop.splice(0)) this.stop(task.branch)
+    }
+    this.#turns.clear()
+    if (this.#waits.isEmpty && this.#result === undefined && this.#next === undefined)
+      throw new WorkflowMistake('deadlock: tasks of begin wait for each other or for themselves')
+  }
+
+  /** A cancelled workflow does not continue as new. */
+  cancel(): void {
+    this.#isCancelled = true
+    if (this.#next === undefined) this.stop(this.#main)
+    else this.#result = ENDED
+  }
+
+  #takeTurn(branch: Branch, how: Resumption): void {
+    if (!branch.hasHadTurn) this.#maker.start(branch.steps, branch.isPlain)
+    branch.hasHadTurn = true
+    const progress = this.#resume(branch, how)
+    if ('request' in progress) {
+      this.#maker.assertAllTaken()
+      return this.#begin(branch, progress.request as Request)
+    }
+    this.#maker.assertAllTaken(progress.ok ? undefined : progress.error)
+    this.end(branch, progress)
+  }
+
+  #resume(branch: Branch, how: Resumption): Progress {
+    const { state, steps, isPlain } = branch
+    if (how !== 'stop' && !how.ok) branch.cleanUpFailure = undefined
+    const mayRun = state.is !== 'abandoned' && state.is !== 'ended'
+    if (mayRun && !isPlain) {
+      this.#waits.consume(branch.claims)
+      branch.claims = NO_CLAIMS
+    }
+    if (mayRun && how !== 'stop')
+      return state.is === 'unwinding' ? state.unwinding.resume(how) : resume(steps, how)
+    const failure = branch.cleanUpFailure
+    branch.cleanUpFailure = undefined
+    if (!mayRun || isPlain) return failure ?? ENDED
+    const unwinding = this.unwinding(steps, failure)
+    branch.state = { is: 'unwinding', unwinding }
+    return unwinding.start()
+  }
+
+  protected unwinding(steps: Step<unknown>, failure: Settled | undefined): Unwinding {
+    return new Unwinding(steps, failure)
+  }
+
+  #begin(branch: Branch, request: Request): void {
+    switch (request?.kind) {
+      case 'call':
+        return this.#waits.call(branch, request.name, request.input)
+      case 'sleep':
+        return this.#waits.sleep(branch, request.until)
+      case 'receive':
+        return this.#waits.receive(branch, request.types, request.timeoutMs)
+      case 'all':
+      case 'allSettled':
+      case 'race':
+      case 'shield':
+        return this.#join(branch, request)
+      case 'begin':
+        return this.#beginTask(branch, request.step)
+      case 'await':
+        return (request.task as BackgroundTask).await(branch, request.wantsResult)
+      case 'continueAsNew':
+        return this.#continueAsNew(branch, request.input)
+      case 'mistake':
+        throw request.mistake
+      default:
+        throw new WorkflowMistake(
+          'the workflow yielded a value that is not a step: write yield* (with the asterisk) before each step',
+        )
+    }
+  }
+
+  /** Stops what a running branch waits for. Then its `finally` blocks run, and may have steps of their own. */
+  protected stop(branch: Branch): void {
+    if (branch.state !== RUNNING) return
+    branch.state = STOPPING
+    this.#interrupt(branch)
+  }
+
+  #interrupt(branch: Branch): void {
+    this.#waits.release(branch.claims)
+    branch.claims = NO_CLAIMS
+    const { waits } = branch
+    if (waits instanceof Join) return waits.stop()
+    if (waits instanceof Wait) return this.#waits.interrupt(waits)
+    waits?.waiters.delete(branch)
+    branch.schedule('stop')
+  }
+
+  protected end(branch: Branch, result: Settled): void {
+    branch.state = { is: 'ended', result }
+    if (branch.tasks !== undefined) for (const task of branch.tasks) this.stop(task.branch)
+    passOnResult(branch)
+  }
+
+  #join(branch: Branch, request: JoinRequest): void {
+    const join = new Join<Branch>(request, {
+      begin: (steps, isPlain, ended) =>
+        new Branch(this.#turns, steps, isPlain ? (branch.codeBranch ?? branch) : undefined, ended),
+      stop: other => this.stop(other),
+      release: claims => this.#waits.release(claims),
+      ended: (how, claims, cleanUpFailure) => this.endJoin(branch, how, claims, cleanUpFailure),
+    })
+    branch.waits = join
+    join.start()
+  }
+
+  /** The error of a clean-up replaces the result of its join. */
+  protected endJoin(branch: Branch, how: Resumption, claims: readonly Claim[], failure?: Settled): void {
+    if (failure === undefined) branch.claims = claims
+    else {
+      branch.cleanUpFailure = failure
+      this.#waits.release(claims)
+    }
+    branch.schedule(how === 'stop' ? how : (failure ?? how))
+  }
+
+  #beginTask(branch: Branch, step: Step<unknown>): void {
+    const task = new BackgroundTask(
+      branch.codeBranch ?? branch,
+      own => new Branch(this.#turns, step, undefined, result => this.#endTask(own, result)),
+    )
+    const waitFor = (wantsResult: boolean) =>
+      new Awaitable(() => this.#maker.make('task', { kind: 'await', task, wantsResult }))
+    const stop = () => {
+      this.#tasksToStop.push(task)
+      return waitFor(false)
+    }
+    branch.schedule({ ok: true, value: Object.assign(waitFor(true), { stop }) })
+  }
+
+  #endTask(task: BackgroundTask, result: Settled): void {
+    if (!result.ok && task.waiters.size === 0 && task.owner.state.is !== 'ended') {
+      const fields = { error: toErrorValue(result.error) }
+      this.recorder.log({ level: 'warn', fields, message: UNAWAITED_FAILURE })
+    }
+    task.end(result)
+    passOnResult(task.owner)
+  }
+
+  /** The error of a task that no code has seen is thrown instead, since the restart would lose it. */
+  #continueAsNew(caller: Branch, input: unknown): void {
+    const failed = failedTaskIn(this.#main)
+    if (failed !== undefined) return failed.await(caller, true)
+    if (this.#deferred !== undefined || delaysRestart(this.#main)) {
+      this.#deferred ??= { input }
+      return this.#abandon(caller)
+    }
+    this.#waits.clear()
+    this.#next = { input }
+    if (this.#isCancelled) this.cancel()
+  }
+
+  /** Ends the body without running its code. Like any stop, that waits for shields and awaited attempts, and then stops the tasks. */
+  #abandon(caller: Branch): void {
+    for (const branch of abandonedBy(caller, this.#main)) {
+      if (branch.state.is === 'ended') continue
+      const isInterrupted = branch.state === RUNNING || branch === caller || branch.waits !== undefined
+      branch.state = ABANDONED
+      if (isInterrupted) this.#interrupt(branch)
+    }
+  }
+}
+
+/** Does so once the branch and its tasks have ended. Without an error of its own, it fails with one that no code has seen. */
+function passOnResult(branch: Branch): void {
+  const { state, tasks } = branch
+  if (state.is !== 'ended') return
+  let { result } = state
+  if (tasks !== undefined)
+    for (const task of tasks) {
+      if (task.result === undefined) return
+      if (result.ok) result = task.result
+    }
+  branch.ended(result, branch.claims)
+}

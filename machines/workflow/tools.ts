@@ -1,0 +1,139 @@
+/** The first argument of a workflow's `run`: a function for each of its actors, and the tools. types.ts describes them. */
+import { inspect, types } from 'node:util'
+import { normalize } from '../../actors/codec/codec.js'
+import { setOwn } from '../../actors/codec/special.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import type { Effect } from '../../actors/model/logic.js'
+import { Reference } from '../../actors/model/reference.js'
+import { required } from '../../actors/util/invariant.js'
+import { childLogger, type Logger } from '../../actors/util/logger.js'
+import { runDeterministically } from '../common/deterministic-window.js'
+import { seedWithActor } from '../common/random.js'
+import type { AnySchemas } from '../common/schema-types.js'
+import { parseNow, schemaFor } from '../common/schemas.js'
+import type { Mailbox } from './mailbox.js'
+import type { Recorder } from './recorder.js'
+import { type StepMaker, storable, WorkflowMistake } from './steps.js'
+import type { Waits } from './waits.js'
+
+/** The body that the tools belong to. */
+interface Owner {
+  readonly definition: {
+    readonly actors: ReadonlyMap<string, unknown>
+    readonly replies?: AnySchemas | undefined
+  }
+  readonly context: unknown
+  readonly mailbox: Mailbox
+  readonly recorder: Recorder
+  readonly waits: Waits
+}
+
+export function toolsOf(body: Owner, maker: StepMaker, key: string): object {
+  const { recorder, context } = body
+  const { actors } = body.definition
+  const tools = Object.assign(new WithLog(recorder, !actors.has('log')), {
+    reply: reply.bind(undefined, body),
+    begin: maker.begin.bind(maker),
+    shield: maker.shield.bind(maker),
+    all: maker.join.bind(maker, 'all'),
+    allSettled: maker.join.bind(maker, 'allSettled'),
+    race: maker.race.bind(maker),
+    sleep: maker.sleep.bind(maker),
+    receive: maker.receive.bind(maker),
+    continueAsNew: (input: unknown) => maker.make('continueAsNew', { kind: 'continueAsNew', input }),
+    context,
+    key,
+    sendTo: (actor: unknown, event: ActorEvent) =>
+      recorder.effect({ type: 'send', ...recipient(actor), event: storable('an event it sends', event) }),
+    emit: (event: ActorEvent) =>
+      recorder.effect({ type: 'publish', event: storable('an event it emits', event) }),
+    patched: recorder.patched.bind(recorder),
+  })
+  // Released workflows may have actors named log, reply, begin or shield, which take precedence.
+  for (const name of actors.keys())
+    setOwn(tools, name, (input: unknown) => maker.make(name, { kind: 'call', name, input }))
+  return tools
+}
+
+function recipient(actor: unknown): Pick<Extract<Effect, { type: 'send' }>, 'to' | 'instance'> {
+  if (actor instanceof Reference) {
+    const { address: to, instance } = actor
+    return instance === undefined ? { to } : { to, instance }
+  }
+  throw new TypeError(
+    `sendTo expects ref(type, key) or a reference that came in an event, found ${typeof actor}`,
+  )
+}
+
+/** Only the first reply counts, and only if the event is a call. */
+function reply(body: Owner, event: ActorEvent, value: unknown): void {
+  const { received } = body.waits
+  if (received?.has(event) !== true)
+    throw new WorkflowMistake(
+      `reply: expected the event object that receive returned, found ${inspect(event, { depth: 0 })}: pass the event itself, not a copy`,
+    )
+  const call = received.get(event)
+  received.set(event, undefined)
+  if (call === undefined || body.recorder.isReplay) return
+  const copy = storable(`the reply to '${event.type}'`, parsedReply(body, event, call, value))
+  required(body.mailbox.calls, 'a call that was received is pending').reply(call, copy)
+}
+
+function parsedReply(
+  { definition, recorder }: Owner,
+  { type }: ActorEvent,
+  call: string,
+  value: unknown,
+): unknown {
+  const schema = schemaFor(definition.replies, type)
+  if (schema === undefined) return value
+  // A replay does not run the schema, so it must not use up the random numbers of the workflow's code.
+  const window = { at: recorder.at, seed: seedWithActor(0, call) }
+  const parsed = runDeterministically(window, () => parseNow(schema, value))
+  if (parsed.problem === undefined) return parsed.value
+  throw new WorkflowMistake(
+    `reply: expected the reply to '${type}' to match its schema, found ${parsed.problem}`,
+  )
+}
+
+/** An object whose own property `log` makes the logger when it is read, which most code never does. */
+class WithLog {
+  readonly #recorder: Recorder
+
+  constructor(recorder: Recorder, hasLog: boolean) {
+    this.#recorder = recorder
+    if (hasLog) Object.defineProperty(this, 'log', WithLog.#property)
+  }
+
+  /** Shared, since an object with a getter of its own is slow to make. */
+  static readonly #property: PropertyDescriptor & ThisType<WithLog> = {
+    enumerable: true,
+    configurable: true,
+    get() {
+      return loggerOf(this.#recorder)
+    },
+  }
+}
+
+const LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const
+
+/** It only collects lines: the engine writes them once their step is committed. */
+function loggerOf(recorder: Recorder): Logger {
+  const methods = LEVELS.map(level => [
+    level,
+    (fields: object, message: string) => recorder.log({ level, fields: copyOf(fields), message }),
+  ])
+  return childLogger(Object.fromEntries(methods), {})
+}
+
+/** The code may change the values before the line is written. Errors, and what cannot be copied, are passed as they are. */
+function copyOf(fields: object): object {
+  const copied = (value: unknown) => {
+    try {
+      return types.isNativeError(value) ? value : normalize(value)
+    } catch {
+      return value
+    }
+  }
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, copied(value)]))
+}

@@ -1,0 +1,274 @@
+/**
+ * The steps of a body that are ended from outside: calls, `sleep` and `receive`. Beginning and stopping them causes effects, and
+ * their outcomes are recorded and resume their branches.
+ */
+import { copyKnown } from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import { errorOf } from '../../actors/errors/wire-error.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { isCancellable, type Source } from '../../actors/model/logic.js'
+import { required } from '../../actors/util/invariant.js'
+import { type ActorKind, type Branch, Wait, type WaitTimer } from './branch.js'
+import type { Claim, Mailbox } from './mailbox.js'
+import { PendingWaits, stepId } from './pending-waits.js'
+import type { Outcome } from './recorded-steps.js'
+import type { Recorder } from './recorder.js'
+import { type CallKind, CHILD, INVOCATION, StepQueue } from './step-queue.js'
+import { storable } from './steps.js'
+import type { Settled } from './unwinding.js'
+
+/** What has ended a wait by itself; the other ways to end it are then cancelled. */
+type EndedBy = 'result' | 'timer' | 'nothing'
+
+const NONE: readonly never[] = []
+
+export class Waits {
+  /** Queued calls are not among them. */
+  readonly pending = new PendingWaits<Wait>()
+  readonly queue = new StepQueue<Wait, WaitTimer>()
+  /** The events that the code has received, each with the id of its call while that has no reply. */
+  received: WeakMap<object, string | undefined> | undefined
+  protected readonly recorder: Recorder
+  protected readonly mailbox: Mailbox
+  readonly #actors: ReadonlyMap<string, ActorKind>
+  /** How often each name was used: the second `charge` gets the id `charge.2`. */
+  readonly #uses = new Map<string, number>()
+  /** The pending `receive`s with `timeoutMs: 0`. */
+  #polls: Set<Wait> | undefined
+  #timersBegun = 0
+  #endingCount = 0
+
+  constructor(actors: ReadonlyMap<string, ActorKind>, mailbox: Mailbox, recorder: Recorder) {
+    this.#actors = actors
+    this.mailbox = mailbox
+    this.recorder = recorder
+  }
+
+  get isEmpty(): boolean {
+    return this.pending.size === 0 && this.queue.isEmpty
+  }
+
+  /** Ids of the pending calls whose actors were asked to end. */
+  get ending(): readonly string[] {
+    return this.#endingCount === 0 ? NONE : this.pending.all.filter(one => one.isEnding).map(({ id }) => id)
+  }
+
+  /** Whether an event in the mailbox has a receiver. */
+  get hasBacklog(): boolean {
+    return this.pending.hasReceivers && this.mailbox.has(this.#receiverOf)
+  }
+
+  readonly #receiverOf = (type: string): string | undefined => this.pending.receiverOf(type)?.id
+
+  call(branch: Branch, name: string, given: unknown): void {
+    const use = this.#use(name)
+    const id = stepId(name, use)
+    const input = storable(`the input of '${id}'`, given)
+    this.noteInput(name, use, input)
+    const kind = required(this.#actors.get(name), 'a call names an actor of its workflow')
+    const wait = new Wait(id, branch)
+    wait.kind = kind
+    wait.start =
+      callKindOf(kind) === CHILD
+        ? { type: 'spawn', id, src: name, input, syncSnapshot: false }
+        : { type: 'invoke', id, src: name, input }
+    wait.endsLate = endsLate(kind, given)
+    branch.waits = wait
+    if (this.queue.addCall(wait, callKindOf(kind))) this.#start(wait)
+  }
+
+  sleep(branch: Branch, until: number | Date): void {
+    const wait = new Wait(stepId('sleep', this.#use('sleep')), branch)
+    this.#beginTimer(wait, typeof until === 'number' ? until : until.getTime() - this.recorder.at)
+    branch.waits = wait
+    this.pending.add(wait)
+  }
+
+  receive(branch: Branch, types: readonly string[], timeoutMs: number | undefined): void {
+    const wait = new Wait(stepId('receive', this.#use('receive')), branch)
+    wait.types = types
+    this.awaitEvent(wait, timeoutMs)
+  }
+
+  protected awaitEvent(wait: Wait, timeoutMs: number | undefined): void {
+    if (timeoutMs === 0) this.#polls = (this.#polls ?? new Set<Wait>()).add(wait)
+    else if (timeoutMs !== undefined) this.#beginTimer(wait, timeoutMs)
+    wait.branch.waits = wait
+    this.pending.add(wait)
+  }
+
+  /** Ends an entry: starts the queued calls and sets the queued timers that there is room for. */
+  close(): void {
+    const { queue } = this
+    if (queue.isEmpty) return
+    for (const kind of [INVOCATION, CHILD] as const)
+      for (let call = queue.nextCall(kind); call !== undefined; call = queue.nextCall(kind)) this.#start(call)
+    for (let timer = queue.nextTimer(); timer !== undefined; timer = queue.nextTimer())
+      this.#setTimer(timer, timer.dueAt - this.recorder.at)
+  }
+
+  /** Takes the result of a call. That of an actor that was asked to end is dropped, unless it is an error of its clean-up. */
+  takeResult(outcome: Outcome, isOfCleanUp: boolean): void {
+    const isDropped = this.pending.get(outcome.id)?.isEnding === true && !isOfCleanUp
+    this.settle(isDropped ? { id: outcome.id, output: undefined } : outcome, 'result')
+  }
+
+  /** Ends a `sleep` or a `receive`. A buffered event of a type that the latter waits for comes before its time-out. */
+  timeOut(id: string): void {
+    const wait = this.pending.get(id)
+    const claim = wait && this.claimFor(wait)
+    this.settle({ id, output: claim?.event, call: claim?.call }, 'timer')
+  }
+
+  /** Passes the oldest event that has a receiver to the `receive` that began first. Returns whether there was one. */
+  deliver(): boolean {
+    const claim = this.pending.hasReceivers ? this.mailbox.claim(this.#receiverOf) : undefined
+    return claim !== undefined && this.settle({ id: claim.id, output: claim.event, call: claim.call })
+  }
+
+  /** Ends the oldest `receive` that does not wait. Returns whether there was one. */
+  endPoll(): boolean {
+    const poll = this.#polls?.values().next().value
+    return poll !== undefined && this.settle({ id: poll.id, output: undefined })
+  }
+
+  /** Returns whether a step waited for the outcome. */
+  settle(outcome: Outcome, by: EndedBy = 'nothing'): boolean {
+    const wait = this.pending.get(outcome.id)
+    if (wait === undefined) return false
+    this.#leave(wait, by)
+    this.pass(outcome, wait)
+    return true
+  }
+
+  /** Records an outcome, and resumes the branch with it. */
+  protected pass(outcome: Outcome, { id, branch, types, isEnding }: Wait): void {
+    this.recorder.outcome(outcome)
+    if (isEnding) {
+      if ('error' in outcome) branch.cleanUpFailure = this.failureOf(outcome.error)
+      return branch.schedule('stop')
+    }
+    if ('error' in outcome) return branch.schedule(this.failureOf(outcome.error))
+    // A copy, since the code may change the value. In a replay no other code has a reference to it.
+    const value = this.recorder.isReplay ? outcome.output : copyKnown(outcome.output)
+    if (types !== undefined && value !== undefined) {
+      const event = outcome.output as ActorEvent
+      this.compareEvent(id, types, event)
+      branch.claims = [{ id, event }]
+      this.received = (this.received ?? new WeakMap()).set(value as object, outcome.call)
+    }
+    branch.schedule({ ok: true, value })
+  }
+
+  /** Ends the wait of a branch that was stopped, or asks its actor to end. */
+  interrupt(wait: Wait): void {
+    if (wait.isEnding) return
+    if (!this.endsLate(wait)) {
+      this.#leave(wait, 'nothing')
+      return wait.branch.schedule('stop')
+    }
+    wait.isEnding = true
+    this.#endingCount++
+    this.recorder.effect({ type: 'stop', id: wait.id, isAwaited: true })
+  }
+
+  /** For a restart: ends all waits without resuming their branches. */
+  clear(): void {
+    for (const wait of this.pending.all) this.#leave(wait, 'nothing')
+    this.queue.clear()
+  }
+
+  /** Removes events that the code gets from the mailbox. A replay begins with a mailbox that they have left already. */
+  consume(claims: readonly Claim[]): void {
+    if (claims.length > 0 && !this.recorder.isReplay) this.mailbox.consume(claims)
+  }
+
+  /** Frees events that will not reach the code. */
+  release(claims: readonly Claim[]): void {
+    if (claims.length > 0 && !this.recorder.isReplay) this.mailbox.release(claims)
+  }
+
+  protected claimFor({ id, types }: Wait): Claim | undefined {
+    return types && this.mailbox.claim(type => (types.includes(type) ? id : undefined))
+  }
+
+  protected noteInput(name: string, use: number, input: unknown): void {
+    this.recorder.input(name, use, input)
+  }
+
+  /** The input of a `receive` is its types. They may change, as long as they include that of the recorded event. */
+  protected compareEvent(id: string, types: readonly string[], event: ActorEvent): void {
+    if (!types.includes(event.type)) this.recorder.changedStep ??= id
+  }
+
+  /** From a copy, since the code may change the error's `details` before the outcome is stored. */
+  protected failureOf(error: ErrorValue): Settled {
+    return { ok: false, error: errorOf(copyKnown(error)) }
+  }
+
+  protected endsLate(wait: Wait): boolean {
+    return wait.endsLate && !this.queue.has(wait)
+  }
+
+  /** A timer of this entry is not set at all, so that processing a backlog causes no effects. */
+  protected cancelTimer({ id, effect }: WaitTimer): void {
+    if (effect === undefined || !this.recorder.withdraw(effect)) this.recorder.effect({ type: 'cancel', id })
+  }
+
+  #use(name: string): number {
+    const use = (this.#uses.get(name) ?? 0) + 1
+    this.#uses.set(name, use)
+    return use
+  }
+
+  #start(call: Wait): void {
+    this.recorder.effect(required(call.start, 'a call is started once'))
+    call.start = undefined
+    this.pending.add(call)
+  }
+
+  #leave(wait: Wait, by: EndedBy): void {
+    const { id, types, timer, kind } = wait
+    if (kind !== undefined && !this.queue.removeCall(wait, callKindOf(kind))) return
+    this.pending.delete(wait)
+    if (wait.isEnding) this.#endingCount--
+    if (types !== undefined) this.#polls?.delete(wait)
+    if (timer !== undefined && this.queue.removeTimer(timer) && by !== 'timer') this.cancelTimer(timer)
+    if (kind !== undefined && by !== 'result') this.recorder.effect({ type: 'stop', id })
+  }
+
+  #beginTimer(wait: Wait, delayMs: number): void {
+    const dueAt = this.recorder.at + Math.max(0, delayMs)
+    wait.timer = { id: wait.id, dueAt, number: ++this.#timersBegun, effect: undefined }
+    // The engine refuses a delay that is not finite.
+    if (this.queue.addTimer(wait.timer) || !Number.isFinite(delayMs)) this.#setTimer(wait.timer, delayMs)
+  }
+
+  #setTimer(timer: WaitTimer, delayMs: number): void {
+    timer.effect = { type: 'timer', id: timer.id, delayMs, event: { type: timer.id } }
+    this.recorder.effect(timer.effect)
+  }
+}
+
+export function kindOf(source: Source): ActorKind {
+  if (source.kind === 'child') return isCancellable(source) ? 'cancellable child' : 'child'
+  const task = source.kind === 'each' ? source.of : source
+  if (task.kind === 'activity') return task.policy.onStop === 'wait' ? 'awaited attempt' : 'invocation'
+  if (task.kind === 'ask' || task.isDetached) return 'invocation'
+  return source.kind === 'each' ? 'each start' : 'start'
+}
+
+function callKindOf(kind: ActorKind): CallKind {
+  return kind === 'child' || kind === 'cancellable child' ? CHILD : INVOCATION
+}
+
+function endsLate(kind: ActorKind, input: unknown): boolean {
+  if (kind === 'start') return isWaitedFor(input)
+  if (kind === 'each start') return Array.isArray(input) && input.some(isWaitedFor)
+  return kind === 'cancellable child' || kind === 'awaited attempt'
+}
+
+/** Whether to wait for the end of a cancelled actor; see `starts`. */
+function isWaitedFor(input: unknown): boolean {
+  return ((input as { cancel?: unknown } | undefined)?.cancel ?? 'wait') === 'wait'
+}
