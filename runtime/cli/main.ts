@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * The command line `perdure`. Each command has its own file. An error is one line on standard error, and determines the
+ * The command line `perdure`. Each command, or group of related ones, has a file. An error is one line on standard error, and determines the
  * exit code.
  */
 import { CommanderError } from 'commander'

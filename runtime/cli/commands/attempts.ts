@@ -1,19 +1,12 @@
-/**
- * `perdure done` and `perdure beat`: results and heartbeats of external workers, by the token of the attempt.
- */
+/** `perdure done` and `perdure beat`: results and heartbeats of external workers, by the token of the attempt. */
 import { Command } from 'commander'
 import { defined } from '../../../actors/util/defined.js'
 import { json } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
-import { printJson, printLine } from '../output/output.js'
-import { receiptText } from '../output/text.js'
+import { printReceipt } from '../output/text.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
-interface Flags extends SourceFlags {
-  readonly json?: boolean
-}
-
-interface CompleteFlags extends Flags {
+interface CompleteFlags extends SourceFlags {
   readonly error?: string
   readonly code?: string
   readonly retry: boolean
@@ -53,12 +46,10 @@ async function complete(token: string, output: unknown, flags: CompleteFlags): P
   const { error: message, code, retry } = flags
   const error = message === undefined ? undefined : { message, retry, ...defined({ code }) }
   const receipt = await withApi(flags, api => api.complete({ token, ...defined({ output, error }) }))
-  if (flags.json) printJson(receipt)
-  else printLine(`the attempt is completed: ${receiptText(receipt)}`)
+  printReceipt(receipt, 'the attempt is completed', flags)
 }
 
-async function beat(token: string, details: unknown, flags: Flags): Promise<void> {
+async function beat(token: string, details: unknown, flags: SourceFlags): Promise<void> {
   const receipt = await withApi(flags, api => api.beat({ token, ...defined({ details }) }))
-  if (flags.json) printJson(receipt)
-  else printLine(`the heartbeat is recorded: ${receiptText(receipt)}`)
+  printReceipt(receipt, 'the heartbeat is recorded', flags)
 }

@@ -11,7 +11,6 @@ import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../source
 interface Flags extends SourceFlags {
   readonly by?: string
   readonly limit: number
-  readonly json?: boolean
 }
 
 export function auditCommand(): Command {

@@ -17,13 +17,9 @@ import { exitCodeOf, exitCodes } from '../output/exit-codes.js'
 import { interruptible } from '../output/interruption.js'
 import { printError, printJson, printLine } from '../output/output.js'
 import { formatTime } from '../output/text.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { type SourceFlags, withApi, withCluster, withSourceOptions } from '../sources/source.js'
 
-interface Flags extends ClusterFlags {
-  readonly json?: boolean
-}
-
-interface RestoreFlags extends Flags {
+interface RestoreFlags extends ClusterFlags {
   readonly shards?: number
   readonly replicas?: number
   readonly workDir?: string
@@ -96,15 +92,12 @@ export function restoreCommand(): Command {
   ])
 }
 
-async function backup(dir: string, flags: Flags & SourceFlags): Promise<void> {
+async function backup(dir: string, flags: SourceFlags): Promise<void> {
   const to = resolve(dir)
   if (serversOf(flags) === undefined)
     return printCopied({ ...(await withApi(flags, api => api.backup({ to }))), to }, flags)
-  const [{ withCluster }, { copiesOf }, { backupCluster }] = await Promise.all([
-    import('../sources/cluster.js'),
-    import('../../member/api/member-replies.js'),
-    import('../../backup/cluster-backup.js'),
-  ])
+  const { copiesOf } = await import('../../member/api/member-replies.js')
+  const { backupCluster } = await import('../../backup/cluster-backup.js')
   const report = await run('backup', flags, deps =>
     withCluster(flags, cluster => {
       const members = async () => (await cluster.tables()).members.map(({ id }) => id)
@@ -144,11 +137,9 @@ async function restore(
   return restoreDirectory(resolve(from), resolve(dir), flags)
 }
 
-async function restoreDirectory(from: string, to: string, flags: Flags): Promise<void> {
-  const [{ restoreJournal }, { readClusterManifest }] = await Promise.all([
-    import('../../../journal/index.js'),
-    import('../../backup/backup-format.js'),
-  ])
+async function restoreDirectory(from: string, to: string, flags: ClusterFlags): Promise<void> {
+  const { restoreJournal } = await import('../../../journal/index.js')
+  const { readClusterManifest } = await import('../../backup/backup-format.js')
   if (readClusterManifest(from) === undefined) {
     const copied = await interruptible(signal => restoreJournal(from, to, { signal }))
     const whole = dirname(from)
@@ -168,11 +159,9 @@ async function restoreDirectory(from: string, to: string, flags: Flags): Promise
 }
 
 async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> {
-  const [{ connectCluster }, { clusterOf }, { restoreToCluster }] = await Promise.all([
-    import('../../../cluster/index.js'),
-    import('../sources/cluster.js'),
-    import('../../backup/restore.js'),
-  ])
+  const { connectCluster } = await import('../../../cluster/index.js')
+  const { clusterOf } = await import('../sources/cluster.js')
+  const { restoreToCluster } = await import('../../backup/restore.js')
   const { clusterName: name, shards, replicas, workDir: workDirectory = tmpdir() } = flags
   const report = await run('restore', flags, async deps => {
     const connection = await connectCluster(clusterOf(flags), 'perdure-restore', limits)
@@ -193,7 +182,7 @@ async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> 
 /** Errors of the NATS client have no code of ours, and are no faults of Perdure. */
 async function run<Report>(
   what: string,
-  flags: Flags,
+  flags: ClusterFlags,
   work: (deps: RebuildDeps) => Promise<Report>,
 ): Promise<Report> {
   const { thisProcess } = await import('../../compose.js')
@@ -216,7 +205,7 @@ async function run<Report>(
 /** A denied request may fail in any way, also with a timeout, so the denial is reported in its place. */
 async function asMember<Report>(
   connection: ClusterConnection,
-  { clusterName }: Flags,
+  { clusterName }: ClusterFlags,
   work: Promise<Report>,
 ): Promise<Report> {
   try {
@@ -233,7 +222,7 @@ async function asMember<Report>(
   }
 }
 
-function printCopied(reply: BackupReply, { json }: Flags): void {
+function printCopied(reply: BackupReply, { json }: ClusterFlags): void {
   if (json) return printJson(reply)
   const { to, position, bytes } = reply
   printLine(`${to} contains everything up to position ${position} (${bytes.toLocaleString('en')} bytes)`)
@@ -241,7 +230,7 @@ function printCopied(reply: BackupReply, { json }: Flags): void {
 
 function printReport<Report extends { readonly warnings: readonly string[] }>(
   report: Report,
-  { json }: Flags,
+  { json }: ClusterFlags,
   lines: readonly string[],
 ): void {
   if (json) return printJson(report)
@@ -249,16 +238,8 @@ function printReport<Report extends { readonly warnings: readonly string[] }>(
   for (const line of lines) printLine(line)
 }
 
-function restoredCounts({
-  actors,
-  entries,
-  events,
-  messages,
-  commands,
-  deadLetters,
-  groups,
-  blobs,
-}: RestoreReport): string[] {
+function restoredCounts(report: RestoreReport): string[] {
+  const { actors, entries, events, messages, commands, deadLetters, groups, blobs } = report
   return [
     formatCounts({ actors, entries, events, blobs, 'consumer groups': groups }),
     formatCounts({

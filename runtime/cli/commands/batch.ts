@@ -2,7 +2,7 @@
 import { Command } from 'commander'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { ActorView } from '../../../actors/contract/views.js'
-import { InvalidEventError, PerdureError, StepFailedError } from '../../../actors/errors/errors.js'
+import { PerdureError, StepFailedError } from '../../../actors/errors/errors.js'
 import { addressOf } from '../../../actors/model/address.js'
 import { defined } from '../../../actors/util/defined.js'
 import {
@@ -15,7 +15,7 @@ import { BATCH_START_ID, isBuiltInProblem } from '../../features/batches/client.
 import { mintCommandId } from '../../util/command-id.js'
 import { eventOf, nonEmpty, payload } from '../input/arguments.js'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
-import { unknownState } from '../input/known-names.js'
+import { assertKnownType, unknownFilter } from '../input/known-names.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { interruptible } from '../output/interruption.js'
@@ -24,7 +24,6 @@ import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.
 
 interface Flags extends SourceFlags, FilterFlags {
   readonly id?: string
-  readonly json?: boolean
 }
 
 /** Interval between progress lines. */
@@ -36,58 +35,48 @@ export function batchCommand(): Command {
     .description(
       'Batches: the operation is applied once to each matching active actor. A batch continues if this command is stopped.',
     )
-    .addCommand(sendSubcommand())
-    .addCommand(terminateSubcommand())
-    .addCommand(retrySubcommand())
-    .addCommand(upgradeSubcommand())
+    .addCommand(
+      subcommand(
+        'send',
+        'Send an event to each matching actor.',
+        `CANCEL '{"by":"ann"}' --where 'customer=ann' --id ann-left`,
+      )
+        .argument('<event>', "the event's type")
+        .argument('[fields]', "the event's other fields, a JSON object", payload)
+        .action((type, event, fields, flags) => run(type, { send: eventOf(event, fields) }, flags)),
+    )
+    .addCommand(
+      subcommand(
+        'terminate',
+        'Terminate each matching actor. Their histories are kept.',
+        `'made by mistake' --in approval --idle 30d`,
+      )
+        .argument('<reason>', 'recorded in their histories', nonEmpty)
+        .action((type, reason, flags) => run(type, { terminate: reason }, flags)),
+    )
+    .addCommand(
+      subcommand('retry', 'Retry the failed activities of each matching actor now.', '--in charging').action(
+        (type, flags) => run(type, { retry: true }, flags),
+      ),
+    )
+    .addCommand(
+      subcommand(
+        'upgrade',
+        "Move each matching actor to the newest version, as 'upgrade' does.",
+        '--version 1',
+      ).action((type, flags) => run(type, { upgrade: true }, flags)),
+    )
   return withHelp(command, [
     `batch send order CANCEL --where 'customer=ann'`,
     `batch terminate order 'made by mistake' --in approval --idle 30d`,
   ])
 }
 
-function sendSubcommand(): Command {
-  const command = new Command('send')
-    .description('Send an event to each matching actor.')
-    .argument('<type>', 'the actor type')
-    .argument('<event>', "the event's type")
-    .argument('[fields]', "the event's other fields, a JSON object", payload)
-    .action((type: string, event: string, fields: Record<string, unknown> | undefined, flags: Flags) =>
-      run(type, { send: eventOf(event, fields) }, flags),
-    )
+/** @param example what follows the type */
+function subcommand(name: string, description: string, example: string): Command {
+  const command = new Command(name).description(description).argument('<type>', 'the actor type')
   return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
-    `batch send order CANCEL '{"by":"ann"}' --where 'customer=ann' --id ann-left`,
-  ])
-}
-
-function terminateSubcommand(): Command {
-  const command = new Command('terminate')
-    .description('Terminate each matching actor. Their histories are kept.')
-    .argument('<type>', 'the actor type')
-    .argument('<reason>', 'recorded in their histories', nonEmpty)
-    .action((type: string, reason: string, flags: Flags) => run(type, { terminate: reason }, flags))
-  return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
-    `batch terminate order 'made by mistake' --in approval --idle 30d`,
-  ])
-}
-
-function retrySubcommand(): Command {
-  const command = new Command('retry')
-    .description('Retry the failed activities of each matching actor now.')
-    .argument('<type>', 'the actor type')
-    .action((type: string, flags: Flags) => run(type, { retry: true }, flags))
-  return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
-    'batch retry order --in charging',
-  ])
-}
-
-function upgradeSubcommand(): Command {
-  const command = new Command('upgrade')
-    .description("Move each matching actor to the newest version, as 'upgrade' does.")
-    .argument('<type>', 'the actor type')
-    .action((type: string, flags: Flags) => run(type, { upgrade: true }, flags))
-  return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
-    'batch upgrade order --version 1',
+    `batch ${name} order ${example}`,
   ])
 }
 
@@ -108,13 +97,7 @@ export async function runBatch(input: BatchInput, flags: Flags): Promise<void> {
     withApi(
       flags,
       async api => {
-        const { types } = await api.describe()
-        if (!types.some(one => one.type === type) && !isBuiltInProblem(type, input.query.problem))
-          throw new InvalidEventError(
-            address,
-            `a type of ${types.map(one => one.type).join(', ')}`,
-            `'${type}'`,
-          )
+        if (!isBuiltInProblem(type, input.query.problem)) await assertKnownType(api, address, type)
         const problem = await invalidFilterReason(api, input.query)
         if (problem !== undefined) return problem
         await api.start({ address, input, id: BATCH_START_ID })
@@ -140,8 +123,7 @@ async function invalidFilterReason(
   api: Api,
   { type, state, tag }: BatchInput['query'],
 ): Promise<string | undefined> {
-  const problem =
-    (state && (await unknownState(api, type, state))) || (tag && (await unknownState(api, type, `#${tag}`)))
+  const problem = await unknownFilter(api, { type, state: state || undefined, tag: tag || undefined })
   return problem && (await api.count({ type, ...defined({ state, tag }) })) === 0 ? problem : undefined
 }
 

@@ -1,6 +1,4 @@
-/**
- * `perdure completion`: prints a script for command completion in a shell.
- */
+/** `perdure completion`: prints a script for command completion in a shell. */
 import tab from '@bomb.sh/tab/commander'
 import type { Command } from 'commander'
 import { withHelp } from '../input/with-help.js'

@@ -19,7 +19,7 @@ import { type AccessFlags, listeningOf, withAccessOptions } from '../input/token
 import { withHelp } from '../input/with-help.js'
 import { CONSOLE_PORT, type Listening, serveConsole } from '../output/local-server.js'
 import { printError, printLine } from '../output/output.js'
-import { actorsOption, dataDirectory, type SourceFlags, withSource } from '../sources/source.js'
+import { actorsOption, dataDirectory, type SourceFlags, withCluster, withSource } from '../sources/source.js'
 
 interface Flags extends SourceFlags, AccessFlags {
   readonly redact?: readonly string[]
@@ -59,12 +59,10 @@ async function run(flags: Flags): Promise<void> {
     for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, resolve)
   })
   const servers = formatServers(flags)
-  if (servers !== undefined) {
-    const { withCluster } = await import('../sources/cluster.js')
+  if (servers !== undefined)
     return withCluster(flags, ({ api, clock }) =>
       serve({ name: servers, api, blobs: api.blobs, clock, listening }, flags, stopped),
     )
-  }
   const path = dataDirectory(flags.path)
   const clock = new SystemClock()
   const live = controlApi({ path, clock, limits })

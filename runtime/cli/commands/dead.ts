@@ -1,6 +1,4 @@
-/**
- * `perdure dead`: lists, counts, redrives or removes dead letters.
- */
+/** `perdure dead`: lists, counts, redrives or removes dead letters. */
 import { Command } from 'commander'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { DeadLetterView, ReceiptReply, TellReply } from '../../../actors/contract/views.js'
@@ -10,13 +8,9 @@ import { idOf } from '../../../actors/model/address.js'
 import { nonEmpty, parseInteger, pastTime } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
-import { formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
+import { fields, formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
 import { formatTime, formatValue, receiptText } from '../output/text.js'
 import { pagesOf, reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
-
-interface Flags extends SourceFlags {
-  readonly json?: boolean
-}
 
 /** Times are in milliseconds since 1970. */
 interface Filter {
@@ -114,18 +108,24 @@ function listSubcommand(): Command {
   return withHelp(withFilter(command), ['dead list', 'dead list --type order --since 2h'])
 }
 
-async function list(flags: Flags & Filter & { readonly limit?: number }): Promise<void> {
+async function list(flags: SourceFlags & Filter & { readonly limit?: number }): Promise<void> {
   await withApi(flags, async api => {
     const letters = lettersOf(api, flags, flags.limit)
     if (flags.json) {
       for await (const letter of letters) printJson(letter)
       return
     }
-    const rows: string[][] = []
+    const rows = []
     for await (const one of letters)
-      rows.push([one.id, formatTime(one.at), one.address, one.event, errorText(one)])
-    if (rows.length === 0) printLine('no dead letters')
-    else printTable(['id', 'time', 'actor', 'event', 'error'], rows)
+      rows.push({
+        id: one.id,
+        time: formatTime(one.at),
+        actor: one.address,
+        event: one.event,
+        error: errorText(one),
+      })
+    if (rows.length === 0) return printLine('no dead letters')
+    printTable(rows, fields('id', 'time', 'actor', 'event', 'error'))
   })
 }
 
@@ -136,7 +136,7 @@ function countSubcommand(): Command {
   return withHelp(withFilter(command), ['dead count', 'dead count --since 1d'])
 }
 
-async function count(flags: Flags & Filter): Promise<void> {
+async function count(flags: SourceFlags & Filter): Promise<void> {
   const causes = new Map<string, { count: number; type: string; event: string; error: string }>()
   await withApi(flags, async api => {
     for await (const { address, event, error } of lettersOf(api, flags)) {
@@ -148,11 +148,7 @@ async function count(flags: Flags & Filter): Promise<void> {
   const rows = [...causes.values()].sort((one, other) => other.count - one.count)
   if (flags.json) for (const row of rows) printJson(row)
   else if (rows.length === 0) printLine('no dead letters')
-  else
-    printTable(
-      ['letters', 'type', 'event', 'error'],
-      rows.map(row => Object.values(row).map(String)),
-    )
+  else printTable(rows, { letters: one => String(one.count), ...fields('type', 'event', 'error') })
 }
 
 function showSubcommand(): Command {
@@ -163,7 +159,7 @@ function showSubcommand(): Command {
   return withHelp(withSourceOptions(command), ['dead show <id>', 'dead show <id> --json | jq .command'])
 }
 
-async function show(id: string, flags: Flags): Promise<void> {
+async function show(id: string, flags: SourceFlags): Promise<void> {
   const letter = await withApi(flags, api => api.deadLetter({ id }))
   if (letter === undefined) throw new DeadLetterNotFoundError(id)
   if (flags.json) return printJson(letter)
@@ -187,7 +183,7 @@ interface LetterAction {
   apply(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | TellReply>
 }
 
-type LetterActionFlags = Flags & Filter & { readonly reason?: string; readonly all?: boolean }
+type LetterActionFlags = SourceFlags & Filter & { readonly reason?: string; readonly all?: boolean }
 
 function actionSubcommand(name: string, description: string, how: LetterAction): Command {
   const command: Command = new Command(name)

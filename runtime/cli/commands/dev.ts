@@ -1,6 +1,4 @@
-/**
- * `perdure dev`: as `run`, with a restart after each change of the module or its imports, and after a crash.
- */
+/** `perdure dev`: as `run`, with a restart after each change of the module or its imports, and after a crash. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { type FSWatcher, watch } from 'node:fs'

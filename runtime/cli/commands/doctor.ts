@@ -1,6 +1,4 @@
-/**
- * `perdure doctor`: checks a data directory or a cluster for problems.
- */
+/** `perdure doctor`: checks a data directory or a cluster for problems. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
@@ -10,14 +8,13 @@ import { each, nonEmpty } from '../input/arguments.js'
 import { type ClusterFlags, serversOf, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
-import { printJson, printLine, printTable } from '../output/output.js'
-import { dataDirectory } from '../sources/source.js'
+import { fields, printJson, printLine, printTable } from '../output/output.js'
+import { dataDirectory, withCluster } from '../sources/source.js'
 
 interface Flags extends ClusterFlags {
   readonly monitor?: readonly string[]
   readonly path?: string
   readonly actors?: string
-  readonly json?: boolean
 }
 
 export function doctorCommand(): Command {
@@ -69,11 +66,9 @@ function goneFindings(error: unknown): readonly Finding[] {
 }
 
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
-  const [{ clusterOf, withCluster }, { clusterFindings }, { expiryFindingsOf }] = await Promise.all([
-    import('../sources/cluster.js'),
-    import('../../member/doctor/cluster-findings.js'),
-    import('../../system/findings.js'),
-  ])
+  const { clusterOf } = await import('../sources/cluster.js')
+  const { clusterFindings } = await import('../../member/doctor/cluster-findings.js')
+  const { expiryFindingsOf } = await import('../../system/findings.js')
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
     const findings = await clusterFindings(cluster, options)
@@ -117,10 +112,7 @@ async function doctor(flags: Flags, command: Command): Promise<void> {
   const findings = await findingsOf(flags, command)
   if (findings.some(one => one.verdict === 'bad')) process.exitCode = exitCodes.no
   if (flags.json) return findings.forEach(printJson)
-  printTable(
-    ['', 'about', 'found'],
-    findings.map(({ verdict, about, found }) => [verdict, about, found]),
-  )
+  printTable(findings, { '': one => one.verdict, ...fields('about', 'found') })
   const advised = findings.filter(one => one.advice !== undefined && one.verdict !== 'good')
   if (advised.length === 0) return
   printLine('')

@@ -1,6 +1,4 @@
-/**
- * `perdure drain`: moves a member's shards to other members, before its machine is stopped.
- */
+/** `perdure drain`: moves a member's shards to other members, before its machine is stopped. */
 import { existsSync, readdirSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -12,11 +10,10 @@ import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { printJson, printLine } from '../output/output.js'
-import { dataDirectory, pathOption } from '../sources/source.js'
+import { dataDirectory, pathOption, withCluster } from '../sources/source.js'
 
 interface Flags extends ClusterFlags {
   readonly path: string
-  readonly json?: boolean
 }
 
 export function drainCommand(): Command {
@@ -33,16 +30,8 @@ export function drainCommand(): Command {
 }
 
 async function drain(named: string | undefined, flags: Flags): Promise<void> {
-  const [{ withCluster }, { drainMember }] = await Promise.all([
-    import('../sources/cluster.js'),
-    import('../../member/api/member-replies.js'),
-  ])
-  const {
-    member,
-    drained,
-    histories = [],
-    lastCopies = [],
-  } = await withCluster(flags, async cluster => {
+  const { drainMember } = await import('../../member/api/member-replies.js')
+  const result = await withCluster(flags, async cluster => {
     const { members } = await cluster.tables()
     const member = selectedMember(named, members, flags)
     for (;;) {
@@ -52,6 +41,7 @@ async function drain(named: string | undefined, flags: Flags): Promise<void> {
         printLine(`waiting for the histories of shards ${result.fetched.join(', ')} to be copied`)
     }
   })
+  const { member, drained, histories = [], lastCopies = [] } = result
   if (!drained) process.exitCode = exitCodes.no
   if (flags.json) return printJson({ member, drained, ...(histories.length > 0 && { histories }) })
   if (lastCopies.length > 0)

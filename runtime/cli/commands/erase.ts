@@ -10,7 +10,6 @@ import { reasonOption, type SourceFlags, withApi, withSourceOptions } from '../s
 interface Flags extends SourceFlags {
   readonly wait?: boolean
   readonly reason?: string
-  readonly json?: boolean
 }
 
 export function eraseCommand(): Command {

@@ -1,6 +1,4 @@
-/**
- * `perdure export`: exports a machine for diagram tools, or the histories of actors for analysis tools.
- */
+/** `perdure export`: exports a machine for diagram tools, or the histories of actors for analysis tools. */
 
 import { Command, Option } from 'commander'
 import type { Api } from '../../../actors/contract/contract.js'
@@ -159,9 +157,8 @@ async function exportMachine(
     )
   const asked = type ?? (isModule ? undefined : idOf(what.includes('/') ? address(what) : `${what}/`).type)
   const definition = selectDefinition(await definitionsOf(module), asked, module)
-  if (format === 'mermaid')
-    printText((await import('../../../machines/statechart/diagram/export.js')).toMermaid(definition))
-  else printText((await import('../../../machines/statechart/diagram/export.js')).toStately(definition))
+  const { toMermaid, toStately } = await import('../../../machines/statechart/diagram/export.js')
+  printText(format === 'mermaid' ? toMermaid(definition) : toStately(definition))
 }
 
 function selectDefinition(

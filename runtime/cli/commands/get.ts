@@ -10,7 +10,6 @@ import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../s
 
 interface Flags extends SourceFlags {
   readonly at?: number
-  readonly json?: boolean
 }
 
 export function getCommand(): Command {

@@ -1,6 +1,4 @@
-/**
- * `perdure history`: the entries of an actor, optionally with new ones as they are committed.
- */
+/** `perdure history`: the entries of an actor, optionally with new ones as they are committed. */
 import { Command, Option } from 'commander'
 import type { Api } from '../../../actors/contract/contract.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
@@ -18,7 +16,6 @@ interface Flags extends SourceFlags {
   readonly limit?: number
   readonly last?: number
   readonly follow?: boolean
-  readonly json?: boolean
 }
 
 export function historyCommand(): Command {

@@ -7,12 +7,12 @@ import type { Attributes } from '../../../actors/model/attributes.js'
 import { positionOf } from '../../../actors/model/list.js'
 import { parseInteger } from '../input/arguments.js'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
-import { unknownState } from '../input/known-names.js'
+import { unknownFilter } from '../input/known-names.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { printError, printJson, printLine, printTable } from '../output/output.js'
 import { formatState, formatTime } from '../output/text.js'
-import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { all, pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 /** Default number of rows. */
 const defaultRows = 100
@@ -24,7 +24,6 @@ interface Flags extends SourceFlags, FilterFlags {
   readonly longest?: boolean
   readonly limit?: number
   readonly count?: boolean
-  readonly json?: boolean
 }
 
 export function listCommand(): Command {
@@ -62,57 +61,41 @@ async function list(type: string | undefined, flags: Flags): Promise<void> {
   const order = (['newest', 'oldest', 'longest'] as const).find(name => flags[name])
   const asked: Input<'list'> = { ...filter, orderBy: flags.orderBy, order }
   await withApi(flags, async api => {
-    if (flags.count) return printCount(await api.count(filter), flags)
-    if (flags.json) {
-      for await (const one of pagesOf<ListedView>(after => pageOf(api, asked, after), flags.limit))
-        printJson(one)
-      return
+    if (flags.count) {
+      const count = await api.count(filter)
+      return flags.json ? printJson({ count }) : printLine(String(count))
     }
-    await printRows(api, asked, flags.limit ?? defaultRows)
+    if (!flags.json) return printRows(api, asked, flags.limit ?? defaultRows)
+    for await (const one of listed(api, asked, flags.limit)) printJson(one)
   })
 }
 
-function pageOf(api: Api, asked: Input<'list'>, last: ListedView | undefined) {
-  const after = last && positionOf({ ...last, address: last.id }, asked)
-  return api.list({ ...asked, after })
-}
-
-function printCount(count: number, { json }: Flags): void {
-  if (json) printJson({ count })
-  else printLine(String(count))
+function listed(api: Api, asked: Input<'list'>, limit: number | undefined): AsyncGenerator<ListedView> {
+  const after = (last?: ListedView) => last && positionOf({ ...last, address: last.id }, asked)
+  return pagesOf<ListedView>(last => api.list({ ...asked, after: after(last) }), limit)
 }
 
 async function printRows(api: Api, asked: Input<'list'>, limit: number): Promise<void> {
-  const rows: ListedView[] = []
-  for await (const one of pagesOf<ListedView>(after => pageOf(api, asked, after), limit + 1)) rows.push(one)
+  const rows = await all(listed(api, asked, limit + 1))
   if (rows.length === 0) return printNone(api, asked)
   const shown = rows.slice(0, limit)
   const isByAge = (asked.order ?? asked.olderThanMs ?? asked.newerThanMs) !== undefined
-  const hasAttributes = shown.some(one => one.attributes !== undefined)
   printTable(
-    [
-      'actor',
-      'state',
-      'status',
-      'tags',
-      'version',
-      'entries',
-      ...(isByAge ? ['started'] : []),
-      'last',
-      ...(hasAttributes ? ['attributes'] : []),
-    ],
-    shown.map(one => [
-      one.id,
-      formatState(one.value),
-      [one.status, one.quarantined && 'quarantined', one.retrying && 'retrying'].filter(Boolean).join(', '),
-      one.tags.join(' '),
-      one.version,
-      one.seq,
-      ...(isByAge ? [formatTime(one.startedAt)] : []),
-      formatTime(one.at),
-      ...(hasAttributes ? [formatAttributes(one.attributes)] : []),
-    ]),
-    [5],
+    shown,
+    {
+      actor: one => one.id,
+      state: one => formatState(one.value),
+      status: one =>
+        [one.status, one.quarantined && 'quarantined', one.retrying && 'retrying'].filter(Boolean).join(', '),
+      tags: one => one.tags.join(' '),
+      version: one => one.version,
+      entries: one => one.seq,
+      started: isByAge && (one => formatTime(one.startedAt)),
+      last: one => formatTime(one.at),
+      attributes:
+        shown.some(one => one.attributes !== undefined) && (one => formatAttributes(one.attributes)),
+    },
+    ['entries'],
   )
   if (rows.length > limit)
     printError(`showing the first ${limit} actors: use --limit for more, or --count for the total`)
@@ -125,12 +108,9 @@ function formatAttributes(attributes: Attributes = {}): string {
 }
 
 /** An empty list is an error only if the filter names a state or tag that does not exist. */
-async function printNone(api: Api, { type, state, tag }: Input<'list'>): Promise<void> {
-  for (const name of [state, tag === undefined ? undefined : `#${tag}`]) {
-    const why = name === undefined ? undefined : await unknownState(api, type, name)
-    if (why === undefined) continue
-    process.exitCode = exitCodes.no
-    return printError(why)
-  }
-  printLine('no actors')
+async function printNone(api: Api, asked: Input<'list'>): Promise<void> {
+  const why = await unknownFilter(api, asked)
+  if (why === undefined) return printLine('no actors')
+  process.exitCode = exitCodes.no
+  printError(why)
 }

@@ -1,16 +1,11 @@
-/**
- * `perdure members`: the members of a cluster.
- */
+/** `perdure members`: the members of a cluster. */
 import { Command } from 'commander'
 import type { MemberRow } from '../../../cluster/index.js'
 import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine, printTable } from '../output/output.js'
 import { formatTime } from '../output/text.js'
-
-interface Flags extends ClusterFlags {
-  readonly json?: boolean
-}
+import { withCluster } from '../sources/source.js'
 
 export function membersCommand(): Command {
   const command = new Command('members')
@@ -26,27 +21,27 @@ export function membersCommand(): Command {
   ])
 }
 
-async function members(flags: Flags): Promise<void> {
-  const { withCluster } = await import('../sources/cluster.js')
+async function members(flags: ClusterFlags): Promise<void> {
   const { members: rows } = await withCluster(flags, cluster => cluster.tables())
   if (flags.json) return rows.forEach(printJson)
   if (rows.length === 0) return printLine('no members')
   printTable(
-    ['member', 'state', 'owns', 'standby', 'heartbeat ms ago', 'since', 'host', 'pid', 'versions'],
-    rows.map(one => [
-      one.id,
-      stateOf(one),
-      one.owns.length,
-      one.standsBy.length,
-      one.silentMs,
-      formatTime(one.since),
-      one.host,
-      String(one.pid),
-      Object.entries(one.versions)
-        .map(([type, version]) => `${type}@${version}`)
-        .join(' '),
-    ]),
-    [2, 3, 4],
+    rows,
+    {
+      member: one => one.id,
+      state: stateOf,
+      owns: one => one.owns.length,
+      standby: one => one.standsBy.length,
+      'heartbeat ms ago': one => one.silentMs,
+      since: one => formatTime(one.since),
+      host: one => one.host,
+      pid: one => String(one.pid),
+      versions: one =>
+        Object.entries(one.versions)
+          .map(pair => pair.join('@'))
+          .join(' '),
+    },
+    ['owns', 'standby', 'heartbeat ms ago'],
   )
 }
 

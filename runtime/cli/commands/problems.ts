@@ -10,9 +10,17 @@ import { kindOfProblem, memberPositionOf } from '../../../actors/model/problem.j
 import { BATCH_TYPE, type BatchInput } from '../../features/batches/batch-workflow.js'
 import { parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
-import { formatFields, printError, printJson, printLine, printTable, printText } from '../output/output.js'
+import {
+  fields,
+  formatFields,
+  printError,
+  printJson,
+  printLine,
+  printTable,
+  printText,
+} from '../output/output.js'
 import { formatTime } from '../output/text.js'
-import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { all, pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 import { runBatch, withIdOption } from './batch.js'
 
 /** Default number of members. */
@@ -22,7 +30,6 @@ interface Flags extends SourceFlags {
   readonly type?: string
   readonly id?: string
   readonly limit?: number
-  readonly json?: boolean
   readonly preview?: boolean
 }
 
@@ -68,16 +75,14 @@ async function listProblems(flags: Flags): Promise<void> {
   else if (problems.length === 0) printLine('no problems')
   else
     printTable(
-      ['problem', 'count', 'type', 'activity', 'last', 'cause'],
-      problems.map(one => [
-        one.id,
-        one.count,
-        one.type,
-        one.activity ?? '',
-        formatTime(one.lastAt),
-        causeText(one),
-      ]),
-      [1],
+      problems,
+      {
+        problem: one => one.id,
+        ...fields('count', 'type', 'activity'),
+        last: one => formatTime(one.lastAt),
+        cause: causeText,
+      },
+      ['count'],
     )
   if (more > 0)
     printError(
@@ -104,20 +109,13 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
     const problem = (await api.problems({ type })).problems.find(one => one.id === id)
     if (problem !== undefined) printText(`${problemText(problem)}\n`)
     const limit = flags.limit ?? defaultRows
-    const rows: ProblemMember[] = []
-    for await (const member of members(limit + 1)) rows.push(member)
-    const hasLetters = rows[0]?.letter !== undefined
-    printTable(
-      ['actor', ...(hasLetters ? ['dead letter'] : []), 'last', 'error'],
-      rows
-        .slice(0, limit)
-        .map(one => [
-          one.address,
-          ...(hasLetters ? [one.letter] : []),
-          formatTime(one.at),
-          one.error?.message ?? '',
-        ]),
-    )
+    const rows = await all(members(limit + 1))
+    printTable(rows.slice(0, limit), {
+      actor: one => one.address,
+      'dead letter': rows[0]?.letter !== undefined && (one => one.letter),
+      last: one => formatTime(one.at),
+      error: one => one.error?.message,
+    })
     if (rows.length > limit) printError(`showing the first ${limit} members: use --limit for more`)
   })
 }
@@ -165,8 +163,7 @@ async function previewRetry(problem: string, flags: Flags): Promise<void> {
   for (const [type, count] of published)
     printLine(`${count} published '${type}' after the failure: check that no consumer has compensated for it`)
   if (left === 0) return
-  const rows = reasons.map(({ count, example, reason }) => [count, example, reason])
-  printTable(['left', 'example', 'reason'], rows, [0])
+  printTable(reasons, { left: one => one.count, ...fields('example', 'reason') }, ['left'])
 }
 
 /** @throws PerdureError `NotFound` */

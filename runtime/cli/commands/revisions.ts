@@ -23,7 +23,6 @@ interface Flags extends SourceFlags {
   readonly reason?: string
   readonly rerun?: boolean
   readonly newKeys?: true
-  readonly json?: boolean
 }
 
 const RERUN = ['--rerun', 'run again what was in progress at that entry'] as const

@@ -164,12 +164,12 @@ async function run(module: string, flags: Flags): Promise<void> {
     })
     return { runtime, actors }
   }
-  const begun = flags.dev ? withNewVersions(definitions, begin, printNewVersion) : begin(definitions)
+  const begun = flags.dev ? withNewVersions(definitions, begin) : begin(definitions)
   const { runtime, actors } = await begun
   let server: HttpServer | undefined
   let page: HttpServer | undefined
   // Keeps the process running when neither a control socket nor a port does; only a signal ends it.
-  const held = setInterval(() => {}, 60_000)
+  const keepAlive = setInterval(() => {}, 60_000)
   try {
     if (flags.http !== undefined)
       server = await startHttpServer(runtime, flags.http, flags.metrics === true, listening)
@@ -189,7 +189,7 @@ async function run(module: string, flags: Flags): Promise<void> {
       process.exitCode = exitCodes.unavailable
     }
   } finally {
-    clearInterval(held)
+    clearInterval(keepAlive)
     await page?.close()
     // The server stays open meanwhile: workers renew their leases during the grace period.
     await runtime.stop({ graceMs: flags.grace })
@@ -218,14 +218,7 @@ async function memberClusterOptions(flags: Flags, path: string) {
     )
   const { clusterOf } = await import('../sources/cluster.js')
   const { member, shards, replicas, acceptLogLoss, acceptShardLoss } = flags
-  return {
-    ...clusterOf(flags),
-    member,
-    shards,
-    replicas,
-    acceptLogLoss,
-    acceptShardLoss,
-  }
+  return { ...clusterOf(flags), member, shards, replicas, acceptLogLoss, acceptShardLoss }
 }
 
 /** The requested actors, or some of every type. */
@@ -238,12 +231,7 @@ function inspectOptions(
   const isImplied = redact !== undefined && console === undefined && authorize === undefined
   if (stately === undefined && !isImplied) return {}
   const actors = inspect ?? definitions.map(({ type }) => ({ type }))
-  return {
-    inspect: {
-      actors,
-      ...(typeof stately === 'number' && { port: stately }),
-    },
-  }
+  return { inspect: { actors, ...(typeof stately === 'number' && { port: stately }) } }
 }
 
 /** One line with the running version, its data and its addresses. */
@@ -278,9 +266,6 @@ function untilStopped({ dev }: Flags): Promise<undefined> {
   })
 }
 
-/** Called for each version that is replaced by a new one. */
-type VersionReplaced = (type: string, before: string, now: string) => void
-
 /**
  * Calls `begin` with the definitions as they are. If some have changed since their actors started, calls it again with new
  * versions of these.
@@ -289,7 +274,6 @@ type VersionReplaced = (type: string, before: string, now: string) => void
 async function withNewVersions<Result>(
   definitions: readonly Definition[],
   begin: (definitions: readonly Definition[]) => Promise<Result>,
-  onReplaced: VersionReplaced,
 ): Promise<Result> {
   try {
     return await begin(definitions)
@@ -298,12 +282,11 @@ async function withNewVersions<Result>(
     if (changed === undefined) throw error
     const { type, version, fingerprint } = changed[behavior]
     const now = `${version}-${fingerprint.slice(0, 6)}`
-    onReplaced(type, version, now)
+    printNewVersion(type, version, now)
     const renamed = { ...changed, version: now, [behavior]: { ...changed[behavior], version: now } }
     return withNewVersions(
       definitions.map(one => (one === changed ? renamed : one)),
       begin,
-      onReplaced,
     )
   }
 }

@@ -1,8 +1,5 @@
-/**
- * `perdure schedule`: creates, shows, pauses, triggers and removes schedules.
- */
+/** `perdure schedule`: creates, shows, pauses, triggers and removes schedules. */
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { ActorView, AskReply, ListedView } from '../../../actors/contract/views.js'
 import {
@@ -14,69 +11,70 @@ import {
 import { limits } from '../../../actors/limits/limits.js'
 import { type Address, addressOf, idOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
-import { admitPattern } from '../../features/schedules/client.js'
+import { admitCalendar, admitPattern } from '../../features/schedules/client.js'
 import { SCHEDULE_TYPE } from '../../features/schedules/schedule-actor.js'
-import { assertPattern } from '../../features/schedules/ticks.js'
 import type { ScheduleContext, SchedulePlan } from '../../features/schedules/types.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { nonEmpty, payload } from '../input/arguments.js'
+import { assertKnownType } from '../input/known-names.js'
 import { withHelp } from '../input/with-help.js'
-import { printError, printJson, printLine, printTable } from '../output/output.js'
+import { fields, printError, printJson, printLine, printTable } from '../output/output.js'
 import { formatTime, formatValue } from '../output/text.js'
 import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
-interface Flags extends SourceFlags {
-  readonly json?: boolean
-}
-
-interface SetFlags extends Flags {
+interface SetFlags extends SourceFlags {
   readonly timeZone: string
   readonly missed: SchedulePlan['missed']
   readonly overlap: SchedulePlan['overlap']
 }
 
 export function scheduleCommand(): Command {
+  const listing = new Command('list')
+    .description('List the schedules. Works on a stopped runtime too.')
+    .action(list)
   const command = new Command('schedule')
     .summary('actors started by a cron pattern: set, list, pause, trigger')
     .description('Schedules: at each tick of a cron pattern an actor is started.')
     .addCommand(setSubcommand())
+    .addCommand(withHelp(withSourceOptions(listing), ['schedule list']))
     .addCommand(
-      withHelp(
-        withSourceOptions(
-          new Command('list').description('List the schedules. Works on a stopped runtime too.'),
-        ).action(list),
-        ['schedule list'],
+      subcommand('pause', 'Start nothing until it is resumed.', " 'a reason'")
+        .argument('<reason>', 'shown in the list', nonEmpty)
+        .action((id, reason, flags) => change(id, { type: 'PAUSE', reason }, 'is paused', flags)),
+    )
+    .addCommand(
+      subcommand('resume', 'Continue with the next tick.').action((id, flags) =>
+        change(id, { type: 'RESUME' }, 'is resumed', flags),
       ),
     )
+    .addCommand(subcommand('trigger', 'Start an actor now.').action(trigger))
     .addCommand(
-      eventSubcommand('pause', 'Start nothing until it is resumed.', 'is paused', reason => ({
-        type: 'PAUSE',
-        reason,
-      })).argument('<reason>', 'shown in the list', nonEmpty),
+      subcommand(
+        'backfill',
+        'Start an actor for each tick of a past period.',
+        ' 2026-05-01T00:00:00Z 2026-05-04T00:00:00Z',
+      )
+        .argument('<from>', 'start of the period, inclusive: 2026-05-01T02:00:00Z', date)
+        .argument('<to>', 'end of the period, inclusive: 2026-05-04T02:00:00Z', date)
+        .action(backfill),
     )
     .addCommand(
-      eventSubcommand(
-        'resume',
-        'Continue with the next tick.',
-        'is resumed',
-        () => ({ type: 'RESUME' }),
-        'clock.waiting',
-      ),
-    )
-    .addCommand(triggerSubcommand())
-    .addCommand(backfillSubcommand())
-    .addCommand(
-      eventSubcommand(
-        'remove',
-        'Remove the schedule. Actors that it has started keep running.',
-        'is removed',
-        () => ({ type: 'REMOVE' }),
+      subcommand('remove', 'Remove the schedule. Actors that it has started keep running.').action(
+        (id, flags) => change(id, { type: 'REMOVE' }, 'is removed', flags),
       ),
     )
   return withHelp(command, [
     `schedule set nightly '0 3 * * *' report '{"for":"ann"}' --time-zone Europe/Berlin`,
     `schedule pause nightly 'the printer is broken'`,
   ])
+}
+
+/** @param example what follows the id */
+function subcommand(name: string, description: string, example = ''): Command {
+  const command = new Command(name)
+    .description(description)
+    .argument('<id>', 'the id of the schedule', nonEmpty)
+  return withHelp(withSourceOptions(command), [`schedule ${name} nightly${example}`])
 }
 
 function setSubcommand(): Command {
@@ -118,16 +116,10 @@ async function set(
 ): Promise<void> {
   const address = addressOf(SCHEDULE_TYPE, id)
   const pattern = { cron, timeZone }
-  try {
-    assertPattern(pattern)
-  } catch (error) {
-    throw new InvalidEventError(address, 'a cron pattern and a time zone', toErrorValue(error).message)
-  }
+  admitCalendar(address, pattern)
   const plan: SchedulePlan = { pattern, type, input: input ?? {}, missed, overlap }
   const snapshot = await withApi(flags, async api => {
-    const { types } = await api.describe()
-    if (!types.some(one => one.type === type))
-      throw new InvalidEventError(address, `a type of ${types.map(one => one.type).join(', ')}`, `'${type}'`)
+    await assertKnownType(api, address, type)
     const warning = await admitPattern(address, pattern, new SystemClock().now(), async () => {
       const view = await api.get({ address })
       return view && contextOf(view).plan.pattern
@@ -139,27 +131,22 @@ async function set(
   printLine(`${id} starts ${type} at '${cron}', ${timeZone}`)
 }
 
-async function list(flags: Flags): Promise<void> {
+async function list(flags: SourceFlags): Promise<void> {
   const schedules = await withApi(flags, schedulesOf)
-  if (flags.json) {
-    for (const one of schedules) printJson(one)
-    return
-  }
+  if (flags.json) return schedules.forEach(printJson)
   if (schedules.length === 0) return printLine('no schedules')
   printTable(
-    ['schedule', 'starts', 'cron', 'time zone', 'next', 'started', 'skipped', 'failed', 'last failure'],
-    schedules.map(one => [
-      one.id,
-      one.type,
-      one.cron,
-      one.timeZone,
-      one.paused === undefined ? formatTime(one.next) : `paused: ${one.paused}`,
-      one.started,
-      one.skipped,
-      one.failed,
-      formatValue(one.failure),
-    ]),
-    [5, 6, 7],
+    schedules,
+    {
+      schedule: one => one.id,
+      starts: one => one.type,
+      cron: one => one.cron,
+      'time zone': one => one.timeZone,
+      next: one => (one.paused === undefined ? formatTime(one.next) : `paused: ${one.paused}`),
+      ...fields('started', 'skipped', 'failed'),
+      'last failure': one => formatValue(one.failure),
+    },
+    ['started', 'skipped', 'failed'],
   )
 }
 
@@ -184,15 +171,7 @@ function scheduleView(view: ActorView) {
   return { id: idOf(view.id).key, type, ...pattern, input, missed, overlap, ...times }
 }
 
-function triggerSubcommand(): Command {
-  const command = new Command('trigger')
-    .description('Start an actor now.')
-    .argument('<id>', 'the id of the schedule', nonEmpty)
-    .action(trigger)
-  return withHelp(withSourceOptions(command), ['schedule trigger nightly'])
-}
-
-async function trigger(id: string, flags: Flags): Promise<void> {
+async function trigger(id: string, flags: SourceFlags): Promise<void> {
   await withApi(flags, async api => {
     const { snapshot } = await askSchedule(api, id, { type: 'TRIGGER' })
     const { triggered, failed, plan } = contextOf(snapshot)
@@ -204,19 +183,7 @@ async function trigger(id: string, flags: Flags): Promise<void> {
   })
 }
 
-function backfillSubcommand(): Command {
-  const command = new Command('backfill')
-    .description('Start an actor for each tick of a past period.')
-    .argument('<id>', 'the id of the schedule', nonEmpty)
-    .argument('<from>', 'start of the period, inclusive: 2026-05-01T02:00:00Z', date)
-    .argument('<to>', 'end of the period, inclusive: 2026-05-04T02:00:00Z', date)
-    .action(backfill)
-  return withHelp(withSourceOptions(command), [
-    'schedule backfill nightly 2026-05-01T00:00:00Z 2026-05-04T00:00:00Z',
-  ])
-}
-
-async function backfill(id: string, from: number, to: number, flags: Flags): Promise<void> {
+async function backfill(id: string, from: number, to: number, flags: SourceFlags): Promise<void> {
   if (from > to) {
     const found = `${formatTime(from)} and ${formatTime(to)}`
     throw new InvalidEventError(addressOf(SCHEDULE_TYPE, id), 'two dates, the earlier first', found)
@@ -260,33 +227,20 @@ function date(text: string): number {
   return time
 }
 
-/** @param until the state to wait for */
-function eventSubcommand(
-  name: string,
-  description: string,
-  done: string,
-  eventOf: (reason: string) => ActorEvent,
-  until?: string,
-): Command {
-  const command = new Command(name)
-    .description(description)
-    .argument('<id>', 'the id of the schedule', nonEmpty)
-  command.action(async (id: string, ...given: unknown[]) => {
-    const reason = typeof given[0] === 'string' ? given[0] : ''
-    const flags = command.opts<Flags>()
-    const { handled, snapshot } = await withApi(flags, api => askSchedule(api, id, eventOf(reason), until))
-    if (flags.json) return printJson({ handled, ...scheduleView(snapshot) })
-    printLine(handled ? `${id} ${done}` : `${id} is unchanged`)
-  })
-  return withHelp(withSourceOptions(command), [
-    `schedule ${name} nightly${name === 'pause' ? " 'a reason'" : ''}`,
-  ])
+async function change(id: string, event: ActorEvent, done: string, flags: SourceFlags): Promise<void> {
+  const { handled, snapshot } = await withApi(flags, api => askSchedule(api, id, event))
+  if (flags.json) return printJson({ handled, ...scheduleView(snapshot) })
+  printLine(handled ? `${id} ${done}` : `${id} is unchanged`)
 }
 
 /** @throws NotStartedError if the schedule does not exist or was removed. */
-async function askSchedule(api: Api, id: string, event: ActorEvent, until?: string): Promise<AskReply> {
+async function askSchedule(api: Api, id: string, event: ActorEvent): Promise<AskReply> {
   const address: Address = addressOf(SCHEDULE_TYPE, id)
-  const reply = await api.ask({ address, event, until })
+  const reply = await api.ask({
+    address,
+    event,
+    until: event.type === 'RESUME' ? 'clock.waiting' : undefined,
+  })
   if (isRemoved(reply.snapshot) && event.type !== 'REMOVE') throw new NotStartedError(address)
   return reply
 }

@@ -1,6 +1,4 @@
-/**
- * `perdure send`, `ask` and `call`: send an event to an actor, and show a receipt, its state, or its reply.
- */
+/** `perdure send`, `ask` and `call`: send an event to an actor, and show a receipt, its state, or its reply. */
 import { Command } from 'commander'
 import { toReplyJson } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
@@ -15,14 +13,10 @@ import { formatFields, printError, printJson, printLine, printReply, printText }
 import { receiptText, viewText } from '../output/text.js'
 import { type SourceFlags, withApi, withCommandId, withSourceOptions } from '../sources/source.js'
 
-interface SendFlags extends SourceFlags {
+interface Flags extends SourceFlags {
   readonly start?: unknown
   readonly id?: string
   readonly delay?: number
-  readonly json?: boolean
-}
-
-interface AskFlags extends SendFlags {
   readonly until?: string
   readonly timeout?: number
 }
@@ -36,7 +30,7 @@ export function sendCommand(): Command {
     'Send an event to an actor. Returns when the event is applied and durable.',
   )
     .option(...DELAY)
-    .action(send)
+    .action(withEvent(send))
   return withHelp(withSourceOptions(command), [
     `send order/o-1 APPROVE '{"by":"ann"}'`,
     `send order/o-2 CANCEL --delay 10m --id cancel-o-2`,
@@ -53,7 +47,7 @@ export function askCommand(): Command {
     .option(...DELAY)
     .option('--until <state>', "wait for this state: a path 'a.b', a '#tag', or 'done'")
     .option('--timeout <time>', 'how long to wait for the reply: 10s, 5m', duration)
-    .action(ask)
+    .action(withEvent(ask))
   return withHelp(withSourceOptions(command), [
     `ask order/o-1 APPROVE '{"by":"ann"}'`,
     `ask order/o-1 APPROVE '{"by":"ann"}' --until done --timeout 30s`,
@@ -67,7 +61,7 @@ export function callCommand(): Command {
     'Send an event to a workflow and show, as JSON, what its code passes to reply.',
   )
     .option('--timeout <time>', 'how long to wait for the reply: 10s, 5m', duration)
-    .action(call)
+    .action(withEvent(call))
   return withHelp(withSourceOptions(command), [`call cart/c-1 ADD '{"sku":"a"}' --id click-1`])
 }
 
@@ -82,36 +76,29 @@ function eventCommand(name: string, summary: string, description: string): Comma
     .option('--id <id>', 'idempotency key: a repeated command gets the first reply')
 }
 
-async function send(
-  actor: Address,
-  type: string,
-  fields: Record<string, unknown> | undefined,
-  flags: SendFlags,
-): Promise<void> {
+/** Makes the request from the arguments that the three commands share. */
+function withEvent(run: (request: Input<'tell'>, flags: Flags) => Promise<void>) {
+  return (actor: Address, type: string, fields: Record<string, unknown> | undefined, flags: Flags) => {
+    const start = flags.start === undefined ? undefined : { input: flags.start }
+    return run({ address: actor, event: eventOf(type, fields), start, delayMs: flags.delay }, flags)
+  }
+}
+
+async function send(request: Input<'tell'>, flags: Flags): Promise<void> {
   const { reply, why } = await withCommandId(flags.id, id =>
-    withApi(flags, async api => {
-      const reply = await api.tell(requestOf(actor, type, fields, { ...flags, id }))
-      return { reply, why: await unhandledReason(api, actor, type, reply) }
-    }),
+    withApi(flags, async api => withReason(api, request, await api.tell({ ...request, id }))),
   )
   if (!reply.handled) process.exitCode = exitCodes.no
   if (flags.json) return printJson(reply)
   printLine(receiptText(reply, why))
 }
 
-async function ask(
-  actor: Address,
-  type: string,
-  fields: Record<string, unknown> | undefined,
-  flags: AskFlags,
-): Promise<void> {
+async function ask(request: Input<'tell'>, flags: Flags): Promise<void> {
   const { until, timeout: timeoutMs } = flags
   const { reply, why } = await withCommandId(flags.id, id => {
-    const request = { ...requestOf(actor, type, fields, { ...flags, id }), until, timeoutMs }
     const work = async (api: Api) => {
-      if (until !== undefined && !flags.json) await warnOfUnknownEvent(api, actor, type, until)
-      const reply = await api.ask(request)
-      return { reply, why: await unhandledReason(api, actor, type, reply) }
+      if (until !== undefined && !flags.json) await warnOfUnknownEvent(api, request, until)
+      return withReason(api, request, await api.ask({ ...request, id, until, timeoutMs }))
     }
     return interruptible(signal => withApi(flags, work, signal))
   })
@@ -121,52 +108,30 @@ async function ask(
   printText(viewText(reply.snapshot))
 }
 
-async function call(
-  actor: Address,
-  type: string,
-  fields: Record<string, unknown> | undefined,
-  flags: AskFlags,
-): Promise<void> {
-  const response = await withCommandId(flags.id, id => {
-    const request = { ...requestOf(actor, type, fields, { ...flags, id }), timeoutMs: flags.timeout }
-    return interruptible(signal => withApi(flags, api => api.call(request), signal))
-  })
+async function call(request: Input<'tell'>, flags: Flags): Promise<void> {
+  const response = await withCommandId(flags.id, id =>
+    interruptible(signal =>
+      withApi(flags, api => api.call({ ...request, id, timeoutMs: flags.timeout }), signal),
+    ),
+  )
   if (flags.json) printJson(response)
   else if (response.reply === undefined) printLine(receiptText(response))
   else printLine(toReplyJson(response.reply))
 }
 
 /** Otherwise a misspelled event would end in a time-out that does not name the mistake. */
-async function warnOfUnknownEvent(api: Api, actor: Address, type: string, until: string): Promise<void> {
-  const why = await unknownEvent(api, actor, type).catch(() => undefined)
+async function warnOfUnknownEvent(api: Api, { address, event }: Input<'tell'>, until: string): Promise<void> {
+  const why = await unknownEvent(api, address, event.type).catch(() => undefined)
   if (why !== undefined) printError(`${why}. Still waiting for '${until}'`)
 }
 
-/**
- * The reason why an event was not handled; undefined if it was. An error while finding the reason is ignored, since the
- * command itself succeeded.
- */
-async function unhandledReason(
+/** Adds why the event was not handled, if so. An error while finding that out is ignored, since the command itself succeeded. */
+async function withReason<Reply extends TellReply>(
   api: Api,
-  actor: Address,
-  type: string,
-  { handled }: TellReply,
-): Promise<string | undefined> {
-  if (handled) return undefined
-  return whyUnhandled(api, actor, type).catch(() => `its state has no transition for ${type}`)
-}
-
-function requestOf(
-  actor: Address,
-  type: string,
-  fields: Record<string, unknown> | undefined,
-  { start, id, delay }: SendFlags,
-): Input<'tell'> {
-  return {
-    address: actor,
-    event: eventOf(type, fields),
-    start: start === undefined ? undefined : { input: start },
-    id,
-    delayMs: delay,
-  }
+  { address, event }: Input<'tell'>,
+  reply: Reply,
+) {
+  const plain = `its state has no transition for ${event.type}`
+  const why = reply.handled ? undefined : await whyUnhandled(api, address, event.type).catch(() => plain)
+  return { reply, why }
 }

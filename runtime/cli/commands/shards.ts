@@ -1,14 +1,9 @@
-/**
- * `perdure shards`: the members that have each shard, and how far the copies are.
- */
+/** `perdure shards`: the members that have each shard, and how far the copies are. */
 import { Command } from 'commander'
 import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
-import { printJson, printTable } from '../output/output.js'
-
-interface Flags extends ClusterFlags {
-  readonly json?: boolean
-}
+import { fields, printJson, printTable } from '../output/output.js'
+import { withCluster } from '../sources/source.js'
 
 export function shardsCommand(): Command {
   const command = new Command('shards')
@@ -26,42 +21,22 @@ export function shardsCommand(): Command {
   ])
 }
 
-async function shards(flags: Flags): Promise<void> {
-  const [{ withCluster }, { shardReports }] = await Promise.all([
-    import('../sources/cluster.js'),
-    import('../sources/shard-reports.js'),
-  ])
+async function shards(flags: ClusterFlags): Promise<void> {
+  const { shardReports } = await import('../sources/shard-reports.js')
   const reports = await withCluster(flags, shardReports)
   if (flags.json) return reports.forEach(printJson)
   printTable(
-    [
-      'shard',
-      'owner',
-      'standby',
-      'position',
-      'lag',
-      'waiting',
-      'epoch',
-      'log',
-      'sequence',
-      'checkpoint',
-      'floor',
-      'trouble',
-    ],
-    reports.map(one => [
-      one.shard,
-      one.owner ?? '-',
-      one.standby ?? '-',
-      one.position,
-      one.lag,
-      one.waiting,
-      one.epoch,
-      one.incarnation,
-      one.sequence,
-      one.image,
-      one.floor,
-      one.trouble,
-    ]),
-    [0, 3, 4, 5, 6, 7, 8, 9, 10],
+    reports,
+    {
+      shard: one => one.shard,
+      owner: one => one.owner ?? '-',
+      standby: one => one.standby ?? '-',
+      ...fields('position', 'lag', 'waiting', 'epoch'),
+      log: one => one.incarnation,
+      sequence: one => one.sequence,
+      checkpoint: one => one.image,
+      ...fields('floor', 'trouble'),
+    },
+    ['shard', 'position', 'lag', 'waiting', 'epoch', 'log', 'sequence', 'checkpoint', 'floor'],
   )
 }

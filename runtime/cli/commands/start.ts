@@ -13,7 +13,6 @@ import { runCommand } from './run.js'
 interface Flags extends SourceFlags {
   readonly id?: string
   readonly timeout?: number
-  readonly json?: boolean
 }
 
 const DESCRIPTION = 'Start an actor. If it already exists, nothing changes, and this is no error.'

@@ -1,16 +1,10 @@
-/**
- * `perdure stats`: the runtime of a directory, and its metrics.
- */
+/** `perdure stats`: the runtime of a directory, and its metrics. */
 import { Command } from 'commander'
 import type { Description, Stats } from '../../../actors/contract/views.js'
 import { withHelp } from '../input/with-help.js'
-import { formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
+import { fields, formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
 import { formatTime } from '../output/text.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
-
-interface Flags extends SourceFlags {
-  readonly json?: boolean
-}
 
 export function statsCommand(): Command {
   const command = new Command('stats')
@@ -22,18 +16,13 @@ export function statsCommand(): Command {
   return withHelp(withSourceOptions(command), ['stats', 'stats --path ./data --json'])
 }
 
-async function stats(flags: Flags): Promise<void> {
+async function stats(flags: SourceFlags): Promise<void> {
   const [description, numbers] = await withApi(flags, api => Promise.all([api.describe(), api.stats()]))
   if (flags.json) return printJson({ ...description, ...numbers })
   printText(formatFields(fieldsOf(description, numbers)))
   if (numbers.actors.length === 0) return
   printLine('')
-  const { actors } = numbers
-  printTable(
-    ['type', 'version', 'status', 'actors'],
-    actors.map(({ type, version, status, count }) => [type, version, status, count]),
-    [3],
-  )
+  printTable(numbers.actors, { ...fields('type', 'version', 'status'), actors: one => one.count }, ['actors'])
 }
 
 function fieldsOf(

@@ -1,16 +1,18 @@
-/**
- * `perdure system`: load, schedules, queues and consumer groups of a runtime or a cluster.
- */
+/** `perdure system`: load, schedules, queues and consumer groups of a runtime or a cluster. */
 import { Command } from 'commander'
 import type { GroupView, QueueView, SystemView } from '../../../actors/contract/system.js'
 import { withHelp } from '../input/with-help.js'
-import { formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
+import {
+  type Columns,
+  fields,
+  formatFields,
+  printJson,
+  printLine,
+  printTable,
+  printText,
+} from '../output/output.js'
 import { formatTime } from '../output/text.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
-
-interface Flags extends SourceFlags {
-  readonly json?: boolean
-}
 
 export function systemCommand(): Command {
   const command = new Command('system')
@@ -23,29 +25,25 @@ export function systemCommand(): Command {
   return withHelp(withSourceOptions(command), ['system', 'system --json | jq .queues'])
 }
 
-async function system(flags: Flags): Promise<void> {
+async function system(flags: SourceFlags): Promise<void> {
   const view = await withApi(flags, api => api.system())
   if (flags.json) return printJson(view)
   const { schedules, queues = [], groups, notices } = view
   printText(formatFields(fieldsOf(view)))
-  printSection(
-    ['schedule', 'starts', 'cron', 'time zone', 'next tick'],
-    schedules.map(({ id, type, cron, timeZone, ticks, paused }) => [
-      id,
-      type,
-      cron,
-      timeZone,
-      paused === undefined ? formatTime(ticks[0]) : `paused: ${paused}`,
-    ]),
-  )
-  printSection(
-    ['queue', 'activity', 'waiting', 'running', 'runs on'],
-    queues.map(one => [one.queue ?? '', one.activity, one.waiting, one.running, runsOn(one)]),
-  )
-  printSection(
-    ['consumer group', 'reads', 'unread', 'pending', 'retrying', 'handled'],
-    groups.map(one => [one.name, one.type, unreadOf(one), one.pending, one.retrying, one.handled]),
-  )
+  printSection(schedules, {
+    schedule: one => one.id,
+    starts: one => one.type,
+    cron: one => one.cron,
+    'time zone': one => one.timeZone,
+    'next tick': ({ paused, ticks }) => (paused === undefined ? formatTime(ticks[0]) : `paused: ${paused}`),
+  })
+  printSection(queues, { ...fields('queue', 'activity', 'waiting', 'running'), 'runs on': runsOn })
+  printSection(groups, {
+    'consumer group': one => one.name,
+    reads: one => one.type,
+    unread: unreadOf,
+    ...fields('pending', 'retrying', 'handled'),
+  })
   if (notices.length > 0) printLine('')
   for (const notice of notices) printLine(notice)
 }
@@ -62,10 +60,10 @@ function fieldsOf({ at, position, commandsWaiting, activitiesRunning, load, clus
   ] as const
 }
 
-function printSection(head: readonly string[], rows: readonly (readonly (string | number)[])[]): void {
-  if (rows.length === 0) return
+function printSection<Item>(items: readonly Item[], columns: Columns<Item>): void {
+  if (items.length === 0) return
   printLine('')
-  printTable(head, rows)
+  printTable(items, columns)
 }
 
 function runsOn({ hasWorker, isElsewhere, workers = [] }: QueueView): string {

@@ -9,7 +9,7 @@ import { explained } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
 import { address, parseInteger, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
-import { printJson, printLine, printTable } from '../output/output.js'
+import { fields, printJson, printLine, printTable } from '../output/output.js'
 import { formatCaller, formatTime, formatValue } from '../output/text.js'
 import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
@@ -17,7 +17,6 @@ interface Flags extends SourceFlags {
   readonly after?: number
   readonly before?: number
   readonly limit?: number
-  readonly json?: boolean
 }
 
 export function timelineCommand(): Command {
@@ -45,40 +44,37 @@ async function timeline(actor: Address, flags: Flags): Promise<void> {
   if (flags.json) return printJson(found)
   if (found.after >= found.firstSeq) printLine(`earlier entries: --before ${found.after + 1}`)
   else if (found.firstSeq > 1) printLine(`entries before ${found.firstSeq} are no longer kept`)
-  printTable(
-    ['entry', 'time', 'took', 'kind', 'name', 'status', 'details'],
-    found.rows.flatMap(linesOf),
-    [0, 2],
-  )
+  const columns = fields('entry', 'time', 'took', 'kind', 'name', 'status', 'details')
+  printTable(found.rows.flatMap(linesOf), columns, ['entry', 'took'])
   if (found.to < found.lastSeq) printLine(`later entries: --after ${found.to}`)
   if (found.incomplete !== undefined)
     printLine(`inputs and the start of first attempts are missing: ${found.incomplete}`)
 }
 
 /** A single attempt says nothing that its row does not, except for its worker. */
-function linesOf(row: TimelineRow): string[][] {
+function linesOf(row: TimelineRow): Record<string, string>[] {
   const { kind, name, task, status, attempts = [] } = row
   const isListed = attempts.some(one => one.attempt > 1 || one.worker !== undefined || one.status !== status)
-  const attemptLine = (one: TimelineAttempt) => [
+  const attemptLine = (one: TimelineAttempt) => ({
     ...spanOf(one),
-    '',
-    `  attempt ${one.attempt}`,
-    one.status,
-    [one.worker && `on ${one.worker}`, errorText(one)].filter(Boolean).join(': '),
-  ]
+    name: `  attempt ${one.attempt}`,
+    status: one.status,
+    details: [one.worker && `on ${one.worker}`, errorText(one)].filter(Boolean).join(': '),
+  })
+  const label = task === undefined ? name : `${name}[${task}]`
   return [
-    [...spanOf(row), kind, task === undefined ? name : `${name}[${task}]`, status, detailsOf(row, isListed)],
+    { ...spanOf(row), kind, name: label, status, details: detailsOf(row, isListed) },
     ...(isListed ? attempts.map(attemptLine) : []),
   ]
 }
 
-function spanOf({ seq, endSeq, startedAt, endedAt }: TimelineRow | TimelineAttempt): string[] {
+function spanOf({ seq, endSeq, startedAt, endedAt }: TimelineRow | TimelineAttempt) {
   const hasLength = startedAt !== undefined && endedAt !== undefined && seq !== endSeq
-  return [
-    String(seq ?? endSeq ?? ''),
-    formatTime(startedAt ?? endedAt),
-    hasLength ? took(endedAt - startedAt) : '',
-  ]
+  return {
+    entry: String(seq ?? endSeq ?? ''),
+    time: formatTime(startedAt ?? endedAt),
+    took: hasLength ? took(endedAt - startedAt) : '',
+  }
 }
 
 const UNITS = [
@@ -95,10 +91,10 @@ function took(ms: number): string {
 
 function detailsOf(row: TimelineRow, hasAttempts: boolean): string {
   const { kind, actor, caller, input, output, dueAt, endSeq } = row
-  const { type: _, ...fields } = Object(input)
+  const { type: _, ...payload } = Object(input)
   const isEvent = (kind === 'event' || kind === 'timer') && Object(input).type === row.name
   const shown =
-    isEvent || kind === 'operation' ? (Object.keys(fields).length === 0 ? undefined : fields) : input
+    isEvent || kind === 'operation' ? (Object.keys(payload).length === 0 ? undefined : payload) : input
   const parts = [
     caller && formatCaller(caller),
     caller?.reason,

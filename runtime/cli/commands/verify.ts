@@ -1,6 +1,4 @@
-/**
- * `perdure verify`: replays a journal with the current code, and reports differences.
- */
+/** `perdure verify`: replays a journal with the current code, and reports differences. */
 import { Command } from 'commander'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Difference } from '../../engine/ports/observer.js'
@@ -13,7 +11,6 @@ import { dataDirectory, withApi } from '../sources/source.js'
 interface Flags extends ClusterFlags {
   readonly actors?: string
   readonly quarantine?: boolean
-  readonly json?: boolean
 }
 
 export function verifyCommand(): Command {

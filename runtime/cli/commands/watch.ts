@@ -1,6 +1,4 @@
-/**
- * `perdure watch`: shows the states of actors as they change.
- */
+/** `perdure watch`: shows the states of actors as they change. */
 import { Command } from 'commander'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { ActorView } from '../../../actors/contract/views.js'
@@ -11,10 +9,6 @@ import { interruptible } from '../output/interruption.js'
 import { printLine, printView } from '../output/output.js'
 import { formatState, formatTime } from '../output/text.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
-
-interface Flags extends SourceFlags {
-  readonly json?: boolean
-}
 
 export function watchCommand(): Command {
   const command = new Command('watch')
@@ -30,7 +24,7 @@ export function watchCommand(): Command {
   ])
 }
 
-async function watch(actors: readonly Address[], flags: Flags): Promise<void> {
+async function watch(actors: readonly Address[], flags: SourceFlags): Promise<void> {
   await interruptible(signal =>
     withApi(flags, async api => {
       await Promise.all(actors.map(actor => follow(api, actor, signal, flags.json ? printView : printState)))

@@ -15,9 +15,8 @@ import { typeView } from '../../api/common/views.js'
 import { ControlConnection } from '../../api/control/connection.js'
 import { runningHolder } from '../../api/control/socket-path.js'
 import { lettersExpireAt } from '../../engine/maintenance/dead-letter-ages.js'
-import { Bindings } from '../../engine/step/bindings.js'
+import type { Bindings } from '../../engine/step/bindings.js'
 import { checkDefinitions } from '../../engine/verify/versions.js'
-import { builtInDefinitions } from '../../features/built-in.js'
 import { shardDirectory, shardsSetAside } from '../../member/shards/shard-directory.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '../../shard/directory-mode.js'
 import {
@@ -29,9 +28,8 @@ import {
   versionFindings,
 } from '../../system/findings.js'
 import { SystemClock } from '../../util/system-clock.js'
-import { definitionsOf } from '../input/definitions.js'
 import { formatTime } from '../output/text.js'
-import { openReadOnly } from '../sources/offline.js'
+import { bindingsOf, openReadOnly } from '../sources/offline.js'
 import { findRuntime } from '../sources/source.js'
 
 const RESTORE = "restore a backup into a new directory ('perdure restore')"
@@ -48,10 +46,7 @@ const JOURNAL_ADVICE: Partial<Record<SetupErrorCode, string>> = {
 export async function directoryFindings(path: string, actors: string | undefined): Promise<Finding[]> {
   const isOfMember = shardsIn(path).length > 0 || existsSync(join(path, MEMBER_FILE))
   const isEmbedded = existsSync(join(path, 'journal.db')) || !isOfMember
-  const bindings =
-    actors === undefined
-      ? undefined
-      : new Bindings(await definitionsOf(actors), { builtIn: builtInDefinitions() })
+  const bindings = actors === undefined ? undefined : await bindingsOf(actors)
   const { finding, running } = await runtimeFinding(path)
   const types = bindings?.types.map(type => typeView(bindings, type)) ?? running?.types
   const ofActors = (journal: Journal) => [
@@ -150,19 +145,13 @@ function recordFindings(journal: string, { damagedRecords }: JournalIntegrity): 
 function memberFindings(path: string): Finding[] {
   const aside = [...new Set(shardsSetAside(path))]
   const advice = 'the log has replaced them: delete shard-N.set-aside-… once you no longer need their history'
-  return [
-    clusterFinding(path),
-    ...(aside.length === 0
-      ? []
-      : [
-          {
-            about: 'journals set aside',
-            verdict: 'note',
-            found: `of shards ${aside.join(', ')}`,
-            advice,
-          } as const,
-        ]),
-  ]
+  const note: Finding = {
+    about: 'journals set aside',
+    verdict: 'note',
+    found: `of shards ${aside.join(', ')}`,
+    advice,
+  }
+  return aside.length === 0 ? [clusterFinding(path)] : [clusterFinding(path), note]
 }
 
 function clusterFinding(path: string): Finding {
@@ -228,14 +217,8 @@ function definitionFindings(bindings: Bindings, journal: Journal): Finding[] {
     return []
   } catch (error) {
     if (!(error instanceof SetupError) || error.code !== 'InvalidDefinition') throw error
-    return [
-      {
-        about: 'definitions',
-        verdict: 'bad',
-        found: 'the runtime would refuse to start with them',
-        advice: error.message,
-      },
-    ]
+    const found = 'the runtime would refuse to start with them'
+    return [{ about: 'definitions', verdict: 'bad', found, advice: error.message }]
   }
 }
 

@@ -8,6 +8,7 @@ import { type Command, Option } from 'commander'
 export interface ClusterFlags {
   readonly nats?: string
   readonly clusterName?: string
+  readonly json?: boolean
 }
 
 export function natsOption(what: string): Option {

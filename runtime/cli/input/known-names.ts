@@ -2,8 +2,9 @@
  * Suggests existing events and states for an unknown name, from the result of `describe`.
  */
 
-import type { Api } from '../../../actors/contract/contract.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { TypeView } from '../../../actors/contract/views.js'
+import { InvalidEventError } from '../../../actors/errors/errors.js'
 import { type Address, parentOf, typeOf } from '../../../actors/model/address.js'
 import { nearestFirst } from '../../../actors/util/similar-names.js'
 
@@ -39,12 +40,22 @@ async function eventsOf(api: Api, actor: Address): Promise<TypeView['events']> {
   return Object.keys(events ?? {}).some(type => type.includes('*')) ? undefined : events
 }
 
-/** Explains that a state or `#tag` does not exist in the type; undefined when it may exist. */
-export async function unknownState(
+/** @throws InvalidEventError about `actor` if the runtime does not have the type */
+export async function assertKnownType(api: Api, actor: Address, type: string): Promise<void> {
+  const types = (await typesOf(api)).map(one => one.type)
+  if (!types.includes(type)) throw new InvalidEventError(actor, `a type of ${types.join(', ')}`, `'${type}'`)
+}
+
+/** Explains that the state or the tag of a filter does not exist in its type; undefined when both may exist. */
+export async function unknownFilter(
   api: Api,
-  type: string | undefined,
-  state: string,
+  { type, state, tag }: Input<'count'>,
 ): Promise<string | undefined> {
+  const ofState = state === undefined ? undefined : await unknownState(api, type, state)
+  return ofState ?? (tag === undefined ? undefined : unknownState(api, type, `#${tag}`))
+}
+
+async function unknownState(api: Api, type: string | undefined, state: string): Promise<string | undefined> {
   const types = (await typesOf(api)).filter(one => type === undefined || one.type === type)
   const names = new Set<string>()
   for (const { states } of types) {

@@ -64,10 +64,6 @@ function detail(command: Command): string {
   switch (command.kind) {
     case 'start':
       return command.input === undefined ? '' : ` ${formatValue(command.input)}`
-    case 'message': {
-      const { type: _, ...fields } = command.event
-      return Object.keys(fields).length === 0 ? '' : ` ${formatValue(fields)}`
-    }
     case 'result': {
       const { token, outcome } = command
       const attempt = token.attempt > 1 ? ` attempt ${token.attempt}` : ''
@@ -75,8 +71,9 @@ function detail(command: Command): string {
     }
     case 'timer':
       return ` ${command.timer}`
+    case 'message':
     case 'operator': {
-      const { type: _, ...rest } = commandAsEvent(command)
+      const { type: _, ...rest } = command.kind === 'message' ? command.event : commandAsEvent(command)
       return Object.keys(rest).length === 0 ? '' : ` ${formatValue(rest)}`
     }
   }
@@ -109,17 +106,8 @@ export interface HistoryLine {
   readonly position: number
 }
 
-export function historyLine({
-  address,
-  seq,
-  position,
-  at,
-  command,
-  outcome,
-  value,
-  error,
-  unreceived,
-}: JournalEntry): HistoryLine {
+export function historyLine(entry: JournalEntry): HistoryLine {
+  const { address, seq, position, at, command, outcome, value, error, unreceived } = entry
   const { type, ...payload } = commandAsEvent(command)
   return {
     id: address,

@@ -25,11 +25,6 @@ export function printText(text: string): void {
   process.stdout.write(visibleLines(text.endsWith('\n') ? text : `${text}\n`))
 }
 
-/** Prints text with styles. Text from clients in it must have been escaped. */
-function printStyled(text: string): void {
-  process.stdout.write(`${text}\n`)
-}
-
 /** Prints an error to standard error. */
 export function printError(message: string): void {
   process.stderr.write(`perdure: ${errorText(message)}`)
@@ -76,51 +71,62 @@ function readable({ state: _, ...view }: ActorView): object {
   return view
 }
 
+/** By its heading, the cell of each column for an item. A column that is `false` is left out. */
+export type Columns<Item> = Readonly<Record<string, ((item: Item) => unknown) | false>>
+
+/** Columns that are named after the fields that they show. */
+export function fields<Name extends string>(
+  ...names: Name[]
+): Columns<{ readonly [Field in Name]?: unknown }> {
+  return Object.fromEntries(names.map(name => [name, item => item[name]]))
+}
+
 /**
- * Prints rows under a header, without borders, so that `grep` and `awk` can process them. Not wider than the terminal.
- * @param right columns that are aligned to the right.
+ * Prints a row for each item under a header, without borders, so that `grep` and `awk` can process them. Not wider than the terminal.
+ * @param right headings of the columns that are aligned to the right.
  */
-export function printTable(
-  head: readonly string[],
-  rows: readonly (readonly unknown[])[],
-  right: readonly number[] = [],
+export function printTable<Item>(
+  items: readonly Item[],
+  columns: Columns<Item>,
+  right: readonly string[] = [],
 ): void {
-  const [heads = [], ...cells] = fitToWidth(
-    [head.map(word => word.toUpperCase()), ...rows.map(row => row.map(cell))],
+  const shown = Object.entries(columns).flatMap(([name, of]) => (of === false ? [] : { name, of }))
+  const rows = items.map(item => shown.map(({ of }) => cell(of(item))))
+  const [head = [], ...cells] = fitToWidth(
+    [shown.map(({ name }) => name.toUpperCase()), ...rows],
     terminalColumns(),
   )
-  const table = new Table({
-    head: [...heads],
-    colAligns: head.map((_, index) => (right.includes(index) ? 'right' : 'left')),
-    chars: bare,
-    style: { 'padding-left': 0, 'padding-right': 2, head: [], border: [] },
+  const table = plainTable({
+    head: [...head],
+    colAligns: shown.map(({ name }) => (right.includes(name) ? 'right' : 'left')),
   })
   for (const row of cells) table.push([...row])
   const [heading = '', ...lines] = trimmedRight(table.toString()).split('\n')
-  printStyled(hasColors() ? BOLD.join(heading) : heading)
+  // Not escaped, since it has styles; it holds no text from clients.
+  process.stdout.write(
+    `${process.stdout.isTTY && process.stdout.hasColors() ? BOLD.join(heading) : heading}\n`,
+  )
   if (lines.length > 0) printText(lines.join('\n'))
 }
 
 /** Prints names on the left and values on the right; a list takes one line for each item. */
 export function formatFields(fields: readonly (readonly [string, unknown])[]): string {
-  const table = new Table({
-    chars: bare,
-    style: { 'padding-left': 0, 'padding-right': 2, head: [], border: [] },
-  })
+  const table = plainTable()
   table.push(...fields.filter(([, value]) => value !== undefined).map(([name, value]) => [name, cell(value)]))
   return trimmedRight(table.toString())
 }
 
-function hasColors(): boolean {
-  return process.stdout.isTTY === true && process.stdout.hasColors()
-}
-
-const bare = Object.fromEntries(
+const NO_BORDERS = Object.fromEntries(
   [
     ...['top', 'top-mid', 'top-left', 'top-right', 'bottom', 'bottom-mid', 'bottom-left', 'bottom-right'],
     ...['left', 'left-mid', 'mid', 'mid-mid', 'right', 'right-mid', 'middle'],
   ].map(name => [name, '']),
 )
+
+function plainTable(options?: Table.TableConstructorOptions): Table.Table {
+  const style = { 'padding-left': 0, 'padding-right': 2, head: [], border: [] }
+  return new Table({ ...options, chars: NO_BORDERS, style })
+}
 
 function cell(value: unknown): string {
   if (value === undefined || value === null) return ''
@@ -154,7 +160,8 @@ export function cut(text: string, columns: number): string {
   if (columns === Number.POSITIVE_INFINITY || stringWidth(text) <= columns) return text
   let kept = ''
   let width = 1
-  for (const { segment } of characters(text)) {
+  segmenter ??= new Intl.Segmenter()
+  for (const { segment } of segmenter.segment(text)) {
     width += stringWidth(segment)
     if (width > columns) break
     kept += segment
@@ -180,9 +187,4 @@ export function fitToWidth(
     else break
   }
   return rows.map(row => row.map((text, column) => cut(text, widths[column] ?? columns)))
-}
-
-function characters(text: string): Intl.Segments {
-  segmenter ??= new Intl.Segmenter()
-  return segmenter.segment(text)
 }

@@ -14,7 +14,7 @@ import type {
 import { explained } from '../../../actors/errors/wire-error.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import { stateLeaves } from '../../api/common/views.js'
-import { formatFields } from './output.js'
+import { formatFields, printJson, printLine } from './output.js'
 
 /** Maximum number of lines for each kind of pending work. */
 const LINES_MAX = 10
@@ -27,44 +27,26 @@ const stateTexts: Readonly<Record<PendingView['state'], string>> = {
   parked: 'has a result that could not be applied yet',
 }
 
-export function viewText({
-  id,
-  value,
-  context,
-  status,
-  output,
-  error,
-  tags,
-  seq,
-  version,
-  at,
-  quarantine,
-  terminated,
-  cancelled,
-  startedBy,
-  heartbeats = [],
-  pending = [],
-  timers = [],
-  children = [],
-}: ActorView): string {
+export function viewText(view: ActorView): string {
+  const { quarantine, tags, heartbeats = [], pending = [], timers = [], children = [] } = view
   return formatFields([
-    ['actor', id],
-    ['state', formatState(value)],
-    ['status', status],
-    ['cancelled', cancelled],
-    ['terminated', terminated],
-    ['started by', startedBy],
+    ['actor', view.id],
+    ['state', formatState(view.value)],
+    ['status', view.status],
+    ['cancelled', view.cancelled],
+    ['terminated', view.terminated],
+    ['started by', view.startedBy],
     ['quarantine', quarantine && quarantineText(quarantine)],
     ...heartbeats.map((one): [string, string] => ['heartbeat', heartbeatText(one)]),
     ...firstLines('activity', pending, pendingText),
     ...firstLines('timer', timers, timerText),
     ...firstLines('child', children, String),
     ['tags', tags.length === 0 ? undefined : tags.join(' ')],
-    ['version', version],
-    ['entry', `${seq}, at ${formatTime(at)}`],
-    ['context', pretty(context)],
-    ['output', pretty(output)],
-    ['error', pretty(error)],
+    ['version', view.version],
+    ['entry', `${view.seq}, at ${formatTime(view.at)}`],
+    ['context', pretty(view.context)],
+    ['output', pretty(view.output)],
+    ['error', pretty(view.error)],
   ])
 }
 
@@ -120,6 +102,16 @@ export function formatTime(at: number | undefined): string {
 /** A value as JSON in one line. */
 export function formatValue(value: unknown): string {
   return value === undefined ? '' : toJson(value)
+}
+
+/** Prints the receipt of a command, after what has happened. */
+export function printReceipt(
+  receipt: ReceiptReply,
+  done: string,
+  { json }: { readonly json?: boolean },
+): void {
+  if (json) printJson(receipt)
+  else printLine(`${done}: ${receiptText(receipt)}`)
 }
 
 /** @param unhandled the reason why the event changed nothing, if so. */

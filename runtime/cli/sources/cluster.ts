@@ -31,22 +31,11 @@ export function clusterOf(flags: ClusterFlags) {
   return name === undefined ? options : { ...options, name }
 }
 
-/** Returns the result of `use` for the cluster. The signal aborts all waiting. */
-export async function withCluster<Result>(
-  flags: ClusterFlags,
-  use: (cluster: ConnectedCluster) => Promise<Result>,
-  signal?: AbortSignal,
-): Promise<Result> {
+export async function connectTo(flags: ClusterFlags): Promise<ConnectedCluster> {
   const clock = new SystemClock()
   const access = await openCluster({ cluster: clusterOf(flags), clock, limits, mintId: mintCommandId })
-  const close = () => void access.close().catch(() => {})
-  signal?.addEventListener('abort', close, { once: true })
-  try {
-    const checkCluster = () => clusterFindings({ ...access, clock }, { cluster: clusterOf(flags) })
-    const api = apiOf(access.client, limits, mintCommandId, { checkCluster })
-    const tables = () => readTables(access.connection, access.layout, () => clock.now())
-    return await use({ ...access, clock, api, tables })
-  } finally {
-    await access.close()
-  }
+  const checkCluster = () => clusterFindings({ ...access, clock }, { cluster: clusterOf(flags) })
+  const api = apiOf(access.client, limits, mintCommandId, { checkCluster })
+  const tables = () => readTables(access.connection, access.layout, () => clock.now())
+  return { ...access, clock, api, tables }
 }

@@ -34,10 +34,7 @@ export async function withJournal<Result>(
   clock: Clock,
   use: (api: Api) => Promise<Result>,
 ): Promise<Result> {
-  const bindings =
-    actors === undefined
-      ? undefined
-      : new Bindings(await definitionsOf(actors), { builtIn: builtInDefinitions() })
+  const bindings = actors === undefined ? undefined : await bindingsOf(actors)
   const journal = openReadOnly(path)
   try {
     if (bindings !== undefined) bindHistories(bindings, journal)
@@ -50,12 +47,17 @@ export async function withJournal<Result>(
   }
 }
 
+/** The definitions of a module, and the built-in ones. @throws SetupError */
+export async function bindingsOf(module: string): Promise<Bindings> {
+  return new Bindings(await definitionsOf(module), { builtIn: builtInDefinitions() })
+}
+
 /** The verbs that change a journal without a runtime. */
 function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api> {
   // The file is replaced, so nothing else may have it open.
   const rewrite = <Result>(use: (journal: Journal) => Promise<Result>) => {
     reader.close()
-    return withHeldJournal(path, clock, use)
+    return withLockedJournal(path, clock, use)
   }
   const commit = async (target: Address, operation: Operation, caller: Caller | undefined) => {
     if (parentOf(target) !== undefined)
@@ -67,7 +69,7 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
       order: operation,
       ...(caller && { caller }),
     } as const
-    return withHeldJournal(path, clock, journal => commitOperation(command, { journal, clock, limits }))
+    return withLockedJournal(path, clock, journal => commitOperation(command, { journal, clock, limits }))
   }
   return {
     quarantine: async ({ address, reason, caller }) =>
@@ -82,7 +84,7 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
 }
 
 /** Returns the result of `use` for the journal opened for writing. @throws SetupError `DirectoryHeld` */
-async function withHeldJournal<Result>(
+async function withLockedJournal<Result>(
   path: string,
   clock: Clock,
   use: (journal: Journal) => Promise<Result>,

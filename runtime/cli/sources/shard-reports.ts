@@ -3,11 +3,12 @@
  */
 
 import { limits } from '../../../actors/limits/limits.js'
-import { type CheckpointRow, readCheckpoints, readTail, type ShardRow } from '../../../cluster/index.js'
+import { readCheckpoints, readTail, type ShardRow } from '../../../cluster/index.js'
 import { copiesOf } from '../../member/api/member-replies.js'
 import type { LocalShard } from '../../member/api/member-views.js'
 import type { ConnectedCluster } from './cluster.js'
 
+/** `perdure shards --json` prints it, so the names of its fields are released. */
 export interface ShardReport extends ShardRow {
   /** Position of the owner's journal: its number of committed entries. */
   readonly position?: number
@@ -43,14 +44,9 @@ export async function shardReports(cluster: ConnectedCluster): Promise<readonly 
   const checkpoints = await readCheckpoints({ ...cluster, limits })
   return tables.shards.map((row, index) => ({
     ...reportOf(row, copies, tails[index]),
-    ...checkpointReport(checkpoints[index]),
+    image: checkpoints[index]?.checkpoints[0]?.position,
+    floor: checkpoints[index]?.floor?.position,
   }))
-}
-
-function checkpointReport(row: CheckpointRow | undefined): Pick<ShardReport, 'image' | 'floor'> {
-  const image = row?.checkpoints[0]?.position
-  const floor = row?.floor?.position
-  return { image, floor }
 }
 
 type Tail = Awaited<ReturnType<typeof readTail>>

@@ -18,6 +18,7 @@ import { findControl } from '../../api/control/socket-path.js'
 import { mintLastingId } from '../../util/command-id.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../input/cluster-flags.js'
+import type { ConnectedCluster } from './cluster.js'
 
 /** Options of every command that reads a data directory or a cluster. */
 export interface SourceFlags extends ClusterFlags {
@@ -82,10 +83,7 @@ export async function withApi<Result>(
   signal?: AbortSignal,
 ): Promise<Result> {
   const use = (api: Api) => work(asThisUser(api))
-  if (serversOf(flags) !== undefined) {
-    const { withCluster } = await import('./cluster.js')
-    return withCluster(flags, ({ api }) => use(api), signal)
-  }
+  if (serversOf(flags) !== undefined) return withCluster(flags, ({ api }) => use(api), signal)
   const path = dataDirectory(flags.path)
   const clock = new SystemClock()
   const live = await findRuntime(path, clock)
@@ -99,6 +97,21 @@ export async function withApi<Result>(
     return await use(live)
   } finally {
     close()
+  }
+}
+
+/** Returns the result of `use` for the cluster. The signal aborts all waiting. */
+export async function withCluster<Result>(
+  flags: ClusterFlags,
+  use: (cluster: ConnectedCluster) => Promise<Result>,
+  signal?: AbortSignal,
+): Promise<Result> {
+  const cluster = await (await import('./cluster.js')).connectTo(flags)
+  signal?.addEventListener('abort', () => void cluster.close().catch(() => {}), { once: true })
+  try {
+    return await use(cluster)
+  } finally {
+    await cluster.close()
   }
 }
 
@@ -154,6 +167,13 @@ export async function* pagesOf<Item>(
     if (page.length === 0) return
     last = page.at(-1)
   }
+}
+
+/** As `Array.fromAsync`, which Node.js 20 lacks. */
+export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const found: Item[] = []
+  for await (const item of items) found.push(item)
+  return found
 }
 
 /**

@@ -7,15 +7,13 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import { limitsWith } from '../../../actors/limits/limits.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { eventTimeLimits } from '../../embedded/event-time.js'
-import { Bindings } from '../../engine/step/bindings.js'
+import type { Bindings } from '../../engine/step/bindings.js'
 import { tryUpgrades, type UpgradeTrial } from '../../engine/verify/upgrade-trial.js'
 import { type VerifyReport, verifyJournal } from '../../engine/verify/verify.js'
 import { assertVersioned, checkDefinitions } from '../../engine/verify/versions.js'
-import { builtInDefinitions } from '../../features/built-in.js'
 import { demoDefinitions } from '../../util/demo-program.js'
 import { SystemClock } from '../../util/system-clock.js'
-import { definitionsOf } from '../input/definitions.js'
-import { openReadOnly } from './offline.js'
+import { bindingsOf, openReadOnly } from './offline.js'
 
 export interface Verified extends VerifyReport {
   /** Versions, such as `order@1`, whose functions have changed since the journal's actors started. */
@@ -31,8 +29,7 @@ export interface Verified extends VerifyReport {
  * start.
  */
 export async function verifyDirectory(path: string, module: string | undefined): Promise<Verified> {
-  const definitions = await definitionsOf(module ?? fileURLToPath(demoDefinitions))
-  const bindings = new Bindings(definitions, { builtIn: builtInDefinitions() })
+  const bindings = await bindingsOf(module ?? fileURLToPath(demoDefinitions))
   const journal = openReadOnly(path)
   try {
     if (module === undefined) assertOfDemo(path, journal, bindings)

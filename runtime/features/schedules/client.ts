@@ -98,11 +98,7 @@ async function planOf<L extends AnyActorLogic>(
   options: ScheduleOptions<L>,
 ): Promise<SchedulePlan> {
   const { cron, timeZone = 'UTC', start, input, missed = 'last', overlap = 'skip' } = options
-  try {
-    assertPattern({ cron, timeZone })
-  } catch (error) {
-    throw new InvalidEventError(address, 'a cron pattern and a time zone', (error as Error).message)
-  }
+  admitCalendar(address, { cron, timeZone })
   if (start?.[behavior] === undefined)
     throw new InvalidEventError(
       address,
@@ -122,6 +118,15 @@ async function planOf<L extends AnyActorLogic>(
   const plan = { pattern: { cron, timeZone }, type, input: { ...input }, missed, overlap }
   await assertStartable(address, plan, start[behavior], service)
   return plan
+}
+
+/** @throws InvalidEventError for an invalid pattern or time zone */
+export function admitCalendar(address: Address, pattern: Pattern): void {
+  try {
+    assertPattern(pattern)
+  } catch (error) {
+    throw new InvalidEventError(address, 'a cron pattern and a time zone', (error as Error).message)
+  }
 }
 
 /** Checks the key and the input of a tick. */

@@ -8,7 +8,7 @@ import { callsTools, modelAt, says, startModelServer } from '../../../examples/a
 import { refunds } from '../../../examples/agents/refunds.js'
 import { chatMessages, chatResponse } from '../../../machines/agent/index.js'
 import { asJson } from '../../../machines/agent/messages.js'
-import { withCluster } from '../../../runtime/cli/sources/cluster.js'
+import { withCluster } from '../../../runtime/cli/sources/source.js'
 import { connect } from '../../../runtime/index.js'
 import { haltAfter } from '../../support/agent-fixture.js'
 import { ChatPage } from '../../support/chat-page.js'
