@@ -10,6 +10,7 @@ import { Packr } from 'msgpackr'
 import { type ErrorValue, type TracedErrorValue, UnserialisableError } from '../errors/errors.js'
 import { limits } from '../limits/limits.js'
 import { prototypeHere } from '../util/realm.js'
+import { SharedList } from '../util/shared-list.js'
 import { blobJson, UNSTORED_BLOB, withBlobs } from './blob.js'
 import { hasOpaqueKeys } from './classes.js'
 import { describe, errorValueOf, stackOf } from './error-value.js'
@@ -367,6 +368,7 @@ function rewriteObject(value: object, form: Form, depth: number): unknown {
   const prototype = prototypeHere(value)
   if (prototype === Array.prototype) return rewriteArray(value as unknown[], form, depth)
   if (prototype === Object.prototype) return rewritePlain(value as Record<string, unknown>, form, depth)
+  if (value instanceof SharedList) return rewriteArray([...value], form, depth)
   const special = dismantle(value)
   if (special === undefined) return refuse(value instanceof Blob ? UNSTORED_BLOB : describe(value))
   if (Buffer.isBuffer(special.parts)) return form.special(special)
@@ -437,6 +439,7 @@ function copy(value: unknown): unknown {
   const prototype = prototypeHere(value)
   if (prototype === Array.prototype) return copyItems(value as unknown[])
   if (prototype !== Object.prototype) {
+    if (value instanceof SharedList) return copyItems([...value])
     const { kind, parts } = dismantle(value) as Parts
     // `assemble` copies bytes itself.
     return assemble(kind, Buffer.isBuffer(parts) ? parts : copy(parts))

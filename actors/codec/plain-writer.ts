@@ -2,7 +2,9 @@
  * Writes plain values (numbers, strings, lists, objects) as MessagePack, in one pass into one growing buffer. Nearly all payloads, states, entries and records
  * are plain. At the first value that is not, `write` returns false and removes what it has written. The bytes are the same as msgpackr's.
  */
+
 import { prototypeHere } from '../util/realm.js'
+import { itemsOf, SharedList } from '../util/shared-list.js'
 import { type EncodedGroup, GROUP_ITEMS, groupsOf, KEPT_ITEMS_MIN } from './kept-list.js'
 import { wordsOfKey } from './known-keys.js'
 
@@ -137,7 +139,8 @@ export class PlainWriter {
   #object(value: object, depth: number): boolean {
     const prototype = prototypeHere(value)
     if (prototype === Array.prototype) return this.#list(value as readonly unknown[], depth)
-    if (prototype !== Object.prototype) return false
+    if (prototype !== Object.prototype)
+      return value instanceof SharedList && this.#list(itemsOf(value), depth)
     if (this.#checksSymbols && Object.getOwnPropertySymbols(value).length > 0) return false
     // Not `for…in`: after one unusual object, Node 26 optimizes and deoptimizes that loop without end (a quarter more CPU in a member).
     const keys = Object.keys(value)

@@ -9,6 +9,7 @@ import { Reference } from '../model/reference.js'
 import { isError, NativeDate, prototypeHere } from '../util/realm.js'
 import { assembleBlob, dismantleBlob } from './blob.js'
 import { decodeInstance, encodeInstance } from './classes.js'
+import { SplitBytes } from './split-bytes.js'
 
 /** Converting a bigint to or from decimal takes time quadratic in its length. */
 export const BIGINT_DIGITS_MAX = 4_096
@@ -41,6 +42,7 @@ const dismantlers = new Map<unknown, (value: never) => Parts>([
   [RegExp.prototype, (value: RegExp) => ({ kind: 'regexp', parts: [value.source, value.flags] })],
   [Reference.prototype, dismantleReference],
   [Uint8Array.prototype, (value: Uint8Array) => ({ kind: 'bytes', parts: bufferOf(value) })],
+  [SplitBytes.prototype, (value: SplitBytes) => ({ kind: 'bytes', parts: bufferOf(value.bytes) })],
   [Buffer.prototype, (value: Buffer) => ({ kind: 'buffer', parts: value })],
   [
     ArrayBuffer.prototype,

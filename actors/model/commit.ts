@@ -14,9 +14,8 @@ import type { AuditRecord } from './audit.js'
 import type { ActorEvent, Command, ReparsedValues } from './command.js'
 import type { IndexedId } from './command-id.js'
 import type { Capacity } from './formats.js'
-import type { RecordLists } from './large-record.js'
 import type { Policies } from './logic.js'
-import type { ActorRecord } from './record.js'
+import type { ActorRecord, RecordLists } from './record.js'
 
 export interface Commit {
   /** Position of its first entry: one more than the last of the commit before. */

@@ -14,7 +14,7 @@ import type {
   StepContext,
   Stimulus,
 } from './logic.js'
-import type { ActorRecord } from './record.js'
+import type { ActorRecord, PlainRecord } from './record.js'
 import type { StartInput } from './revision.js'
 
 /** The property of a public definition that holds its behavior. */
@@ -127,11 +127,12 @@ export function upgradesByReplay(from: Behavior, { migration }: Behavior): boole
 
 export interface OldActor {
   readonly behavior: Behavior
-  readonly record: ActorRecord
+  readonly record: PlainRecord
 }
 
 /** The new state, the invocations and timers that continue, and the effects to apply after that. */
-export interface Resumed extends Pick<ActorRecord, 'state' | 'invocations' | 'timers'> {
+export interface Resumed extends Pick<ActorRecord, 'invocations' | 'timers'> {
+  readonly state: Uint8Array
   readonly effects: readonly Effect[]
   /** If a workflow has ended at once: the events that were still in its mailbox. */
   readonly unreceived?: readonly ActorEvent[] | undefined

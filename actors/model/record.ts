@@ -1,9 +1,15 @@
 /**
  * The record of an actor: everything about it after a certain entry. Whatever else the journal keeps (due timers, actors with work, lists by state) is an
  * index on records. A record is a pure fold of the actor's entries; `verify` proves that.
+ *
+ * Successive records share a large state (actors/codec/split-bytes.ts) and long lists (actors/util/shared-list.ts), so these are not plain bytes and arrays.
+ * `joined`, `itemsOf` and `plainRecord` build those, in time proportional to their size.
  */
 
+import { joined, type StateBytes } from '../codec/split-bytes.js'
 import type { ErrorValue } from '../errors/errors.js'
+import { type ById, itemChanges, itemIn, itemsOf, SHARED_ITEMS_MIN, SharedList } from '../util/shared-list.js'
+import { type Difference, VersionedMap } from '../util/versioned-map.js'
 import type { Address, InstanceId } from './address.js'
 import type { Attributes } from './attributes.js'
 import type { ActorEvent, Command, InvocationToken, MemberSession } from './command.js'
@@ -26,12 +32,12 @@ export interface ActorRecord {
   readonly at: number
   readonly status: ActorStatus
   /** State of its logic, encoded. */
-  readonly state: Uint8Array
+  readonly state: StateBytes
   /** For a child: its logic, and the invocation to notify when it ends. */
   readonly child?: ParentLink
   readonly timers: readonly Timer[]
-  readonly invocations: readonly Invocation[]
-  readonly children: readonly Child[]
+  readonly invocations: ById<Invocation>
+  readonly children: ById<Child>
   /** Last epoch and last timer number that were used. */
   readonly epoch: number
   readonly timer: number
@@ -59,9 +65,39 @@ export interface ActorRecord {
   readonly resumePoint?: Uint8Array
 }
 
+/** A record for code that reads all of it, or puts its parts into a command. */
+export interface PlainRecord extends ActorRecord {
+  readonly state: Uint8Array
+  readonly invocations: readonly PlainInvocation[]
+  readonly children: readonly Child[]
+}
+
+export interface PlainInvocation extends Invocation {
+  readonly tasks: readonly Task[]
+}
+
+export function plainRecord(record: ActorRecord): PlainRecord {
+  const { state, invocations, children } = record
+  return {
+    ...record,
+    state: joined(state),
+    invocations: plainInvocations(invocations),
+    children: itemsOf(children),
+  }
+}
+
+export function plainInvocations(invocations: ById<Invocation>): readonly PlainInvocation[] {
+  return itemsOf(invocations).map(invocation => ({ ...invocation, tasks: itemsOf(invocation.tasks) }))
+}
+
 /** Whether an activity has failed and waits for its next attempt. */
 export function isRetrying({ invocations }: Pick<ActorRecord, 'invocations'>): boolean {
-  return invocations.some(({ tasks }) => tasks.some(({ state }) => state === 'waiting'))
+  return hasTask(invocations, ({ state }) => state === 'waiting')
+}
+
+/** Reads all tasks. */
+export function hasTask(invocations: ById<Invocation>, matches: (task: Task) => boolean): boolean {
+  return itemsOf(invocations).some(({ tasks }) => itemsOf(tasks).some(matches))
 }
 
 /** When the engine must act for a task: to begin its next attempt, or to end one that is too late. Undefined: never. */
@@ -124,7 +160,7 @@ export interface Invocation {
   /** After that time no attempt begins, and an ask is given up. */
   readonly deadlineAt: number
   /** One task, or one for each item of an `each`. */
-  readonly tasks: readonly Task[]
+  readonly tasks: TaskList
   /** It was stopped, and waits for the end of the attempts that run. No further attempt begins. */
   readonly isStopping?: true
   /** Trace context of the step that has started it, for its attempts. */
@@ -216,4 +252,159 @@ export function childInstance(parentIncarnation: number, epoch: number): Instanc
 export function isInstance({ incarnation, child }: ActorRecord, instance: InstanceId): boolean {
   if (instance === ownInstance(incarnation)) return true
   return child !== undefined && instance === childInstance(child.token.incarnation, child.token.epoch)
+}
+
+class SharedTasks extends SharedList<number, Task> {
+  readonly unfinished: number
+  /** No task before this index is queued. */
+  readonly queuedFrom: number
+
+  constructor(byIndex: VersionedMap<number, Task>, unfinished: number, queuedFrom: number) {
+    super(byIndex)
+    this.unfinished = unfinished
+    this.queuedFrom = queuedFrom
+  }
+}
+
+type TaskList = readonly Task[] | SharedTasks
+
+export type RecordLists = Pick<ActorRecord, 'invocations' | 'children'>
+
+/** Whether commits handle the changes of these lists instead of all items. */
+export function areLong(lists: RecordLists): boolean {
+  return lists.invocations.length >= SHARED_ITEMS_MIN || itemCount(lists) >= SHARED_ITEMS_MIN
+}
+
+/** The number of tasks and children. */
+export function itemCount({ invocations, children }: RecordLists): number {
+  if (!(invocations instanceof SharedList)) return countTasks(invocations) + children.length
+  return invocations.byKey.mapGroups(countTasks).reduce((sum, count) => sum + count, children.length)
+}
+
+function countTasks(invocations: readonly Invocation[]): number {
+  let count = 0
+  for (let at = 0; at < invocations.length; at++) count += invocations[at]!.tasks.length
+  return count
+}
+
+/** The lowest `position` among the invocations; Infinity if there are none. */
+export function firstPosition(invocations: ById<Invocation>): number {
+  if (invocations instanceof SharedList) return Math.min(...invocations.byKey.mapGroups(firstPosition))
+  let first = Number.POSITIVE_INFINITY
+  for (const { position } of invocations) first = Math.min(first, position)
+  return first
+}
+
+/** The invocation with the epoch of a token. An upgrade may have changed its id. */
+export function invocationIn(
+  invocations: ById<Invocation>,
+  { id, epoch }: Pick<InvocationToken, 'id' | 'epoch'>,
+): Invocation | undefined {
+  const named = itemIn(invocations, id)
+  return named?.epoch === epoch ? named : itemsOf(invocations).find(one => one.epoch === epoch)
+}
+
+/** A long array of tasks is converted once, so that the invocations which are made from it share their tasks with it too. */
+const sharedByArray = new WeakMap<readonly Task[], SharedTasks>()
+
+/** An array only if the list is short. */
+function shared(tasks: TaskList): TaskList {
+  if (tasks instanceof SharedTasks || tasks.length < SHARED_ITEMS_MIN) return tasks
+  let converted = sharedByArray.get(tasks)
+  if (converted === undefined) {
+    const byIndex = VersionedMap.of(tasks, (_, at) => at)
+    converted = new SharedTasks(byIndex, tasks.filter(isUnfinished).length, nextQueued(byIndex, 0))
+    sharedByArray.set(tasks, converted)
+  }
+  return converted
+}
+
+function nextQueued(tasks: VersionedMap<number, Task>, from: number): number {
+  let index = from
+  while (index < tasks.size && tasks.get(index)!.state !== 'queued') index++
+  return index
+}
+
+function isUnfinished({ state }: Task): boolean {
+  return state !== 'done' && state !== 'failed'
+}
+
+export function taskAt({ tasks }: Invocation, index: number): Task | undefined {
+  return tasks instanceof SharedTasks ? tasks.byKey.get(index) : tasks[index]
+}
+
+export function withTask(invocation: Invocation, index: number, task: Task): Invocation {
+  const before = shared(invocation.tasks)
+  if (!(before instanceof SharedTasks)) return { ...invocation, tasks: before.with(index, task) }
+  const byIndex = before.byKey.with(index, task)
+  const change = Number(isUnfinished(task)) - Number(isUnfinished(before.byKey.get(index)!))
+  const from = task.state === 'queued' ? Math.min(index, before.queuedFrom) : before.queuedFrom
+  return {
+    ...invocation,
+    tasks: new SharedTasks(byIndex, before.unfinished + change, nextQueued(byIndex, from)),
+  }
+}
+
+export function hasUnfinishedTask(invocation: Invocation): boolean {
+  const tasks = shared(invocation.tasks)
+  return tasks instanceof SharedTasks ? tasks.unfinished > 0 : tasks.some(isUnfinished)
+}
+
+/** The index of the first queued task; -1 if there is none. */
+export function firstQueued(invocation: Invocation): number {
+  const tasks = shared(invocation.tasks)
+  if (!(tasks instanceof SharedTasks)) return tasks.findIndex(({ state }) => state === 'queued')
+  return tasks.queuedFrom < tasks.length ? tasks.queuedFrom : -1
+}
+
+/** All of few tasks. Of many, the one in each state that is due first. */
+export function earliestTasks(invocation: Invocation): readonly Task[] {
+  const tasks = shared(invocation.tasks)
+  if (!(tasks instanceof SharedTasks)) return tasks
+  return tasks.byKey.mapGroups(earliestByState).reduce<Task[]>(keepEarliest, [])
+}
+
+function earliestByState(tasks: readonly Task[]): readonly Task[] {
+  return keepEarliest([], tasks)
+}
+
+function keepEarliest(earliest: Task[], tasks: readonly Task[]): Task[] {
+  for (const task of tasks) {
+    let at = 0
+    while (at < earliest.length && earliest[at]!.state !== task.state) at++
+    if (at === earliest.length || (task.dueAt ?? 0) < (earliest[at]!.dueAt ?? 0)) earliest[at] = task
+  }
+  return earliest
+}
+
+export interface InvocationChange extends Difference<string, Invocation> {
+  /** Set if it has many tasks, and differs only in those with these indexes. */
+  readonly indexes: readonly number[] | undefined
+}
+
+export function invocationChanges(
+  older: ById<Invocation>,
+  newer: ById<Invocation>,
+): readonly InvocationChange[] {
+  return itemChanges(older, newer).map(({ key, before, after }) => ({
+    key,
+    before,
+    after,
+    indexes: before && after && changedTasks(before, after),
+  }))
+}
+
+function changedTasks(before: Invocation, after: Invocation): readonly number[] | undefined {
+  const was = shared(before.tasks)
+  const is = shared(after.tasks)
+  if (!(was instanceof SharedTasks && is instanceof SharedTasks) || was.length !== is.length) return undefined
+  const fields = Object.keys({ ...before, ...after }) as (keyof Invocation)[]
+  if (fields.some(field => field !== 'tasks' && before[field] !== after[field])) return undefined
+  const logged = is.byKey.since(was.byKey)?.map(({ key }) => key)
+  return logged ?? is.byKey.keys().filter(index => is.byKey.get(index) !== was.byKey.get(index))
+}
+
+/** The indexes of the tasks that a change concerns. @param invocation its `before` or `after` */
+export function indexesIn(invocation: Invocation, { indexes }: InvocationChange): Iterable<number> {
+  return indexes ?? itemsOf(invocation.tasks).keys()
 }

@@ -8,6 +8,7 @@
  */
 
 import { createHash } from 'node:crypto'
+import { joined } from '../codec/split-bytes.js'
 import type { Address } from './address.js'
 import type { Command, Operation, OperatorCommand } from './command.js'
 import type { ActorRecord } from './record.js'
@@ -62,5 +63,5 @@ export function wasStoppedByWaiter({ status, child, link, cancelled }: ActorReco
 
 /** Identifies one end of an actor. It changes when the actor is reset or started again, but not with commands that it ignores. */
 export function endOf({ incarnation, status, epoch, timer, state }: ActorRecord): string {
-  return `${incarnation}.${status}.${epoch}.${timer}.${createHash('sha256').update(state).digest('base64url')}`
+  return `${incarnation}.${status}.${epoch}.${timer}.${createHash('sha256').update(joined(state)).digest('base64url')}`
 }

@@ -6,7 +6,7 @@
 import { PerdureError } from '../errors/errors.js'
 import type { Address } from './address.js'
 import type { Command, Operation, OperatorCommand, RevisionOperation } from './command.js'
-import type { ActorRecord, Child, Timer } from './record.js'
+import type { Child, PlainRecord, Timer } from './record.js'
 
 /** The input that an actor was started with. A wrapper, since the input itself may be undefined. */
 export interface StartInput {
@@ -16,7 +16,7 @@ export interface StartInput {
 /** An actor as it was after one of its entries. */
 export interface RestorePoint
   extends Pick<
-    ActorRecord,
+    PlainRecord,
     | 'address'
     | 'incarnation'
     | 'version'

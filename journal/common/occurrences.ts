@@ -7,6 +7,7 @@ import type { JournalEntry } from '../../actors/model/commit.js'
 import { type Cause, type CausedOccurrence, causeOf, familyOf } from '../../actors/model/problem.js'
 import type { ActorRecord, Invocation, Task } from '../../actors/model/record.js'
 import type { StoredDeadLetter } from '../../actors/ports/journal.js'
+import { itemsOf } from '../../actors/util/shared-list.js'
 
 /** Where the failures of an actor are looked up, in this order. Entries are newest first. */
 export interface Past {
@@ -30,8 +31,8 @@ const RETRIED: ReadonlySet<Task['state']> = new Set(['waiting', 'offered', 'read
 /** Tasks whose last attempt has failed, and whose next one waits, is queued or runs. */
 export function retriedTasks({ address, invocations, quarantine }: Work): RetriedTask[] {
   if (quarantine !== undefined) return []
-  return invocations.flatMap(invocation =>
-    invocation.tasks.flatMap((task, index) => {
+  return itemsOf(invocations).flatMap(invocation =>
+    itemsOf(invocation.tasks).flatMap((task, index) => {
       const { error, state } = task
       if (error === undefined || !RETRIED.has(state) || invocation.isStopping) return []
       const cause = causeOf('retrying', address, invocation.src, error)

@@ -1,23 +1,29 @@
 /**
- * The stored form of the changes in a record's invocations and children (actors/model/list-changes.ts). A list of changes
+ * The stored form of the changes in a record's invocations and children. A list of changes
  * has the id of each removed item, and each added or replaced item, in the order in which they are applied.
  *
  * Invariant: applying the changes to the lists that they were made from gives the newer lists exactly.
  */
+
+import {
+  type Child,
+  type Invocation,
+  type InvocationChange,
+  invocationChanges,
+  itemCount,
+  type RecordLists,
+  type Task,
+  taskAt,
+  withTask,
+} from '../../actors/model/record.js'
 import {
   type ById,
   type Identified,
-  itemCount,
+  itemChanges,
   itemIn,
-  type RecordLists,
-  taskAt,
-  taskCount,
   withItem,
   withoutItem,
-  withTask,
-} from '../../actors/model/large-record.js'
-import { type InvocationChange, invocationChanges, itemChanges } from '../../actors/model/list-changes.js'
-import type { Child, Invocation, Task } from '../../actors/model/record.js'
+} from '../../actors/util/shared-list.js'
 
 /** An invocation in which only some tasks were replaced. */
 interface ReplacedTasks {
@@ -44,7 +50,7 @@ export function changedLists(older: RecordLists, newer: RecordLists): ChangedLis
 }
 
 function sizeOf({ after, indexes }: InvocationChange): number {
-  return indexes?.length ?? (after === undefined ? 1 : taskCount(after))
+  return indexes?.length ?? (after === undefined ? 1 : after.tasks.length)
 }
 
 function storedChange({ key, after, indexes }: InvocationChange): string | Invocation | ReplacedTasks {
@@ -78,7 +84,7 @@ function withTasks(
   { id, indexes, tasks }: ReplacedTasks,
 ): ById<Invocation> | undefined {
   const before = itemIn(list, id)
-  if (before === undefined || indexes.some(index => index >= taskCount(before))) return undefined
+  if (before === undefined || indexes.some(index => index >= before.tasks.length)) return undefined
   return withItem(
     list,
     indexes.reduce((changed, index, at) => withTask(changed, index, tasks[at]!), before),

@@ -13,8 +13,7 @@ import { LogMismatchError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Commit, InboxPosition, LoggedCommit, StateAt, StatesBefore } from '../../actors/model/commit.js'
-import { areLong, partsOf } from '../../actors/model/large-record.js'
-import type { ActorRecord } from '../../actors/model/record.js'
+import { type ActorRecord, areLong } from '../../actors/model/record.js'
 import {
   applyPatch,
   isPatched,
@@ -105,13 +104,12 @@ class CommitWriter {
   #count(commit: Commit, packed: Buffer, bases: ReadonlyMap<Address, StateAt>): Digests {
     const digests: Digests = []
     commit.records.forEach(({ record }, index) => {
-      const { address, status } = record
-      const parts = partsOf(record)
+      const { address, status, state } = record
       const base = bases.get(address)
       if (base !== undefined && isPatched(recordAt(packed, index))) {
         this.#chains.wrotePatch(address, stateBytes(recordAt(packed, index)))
         digests.push([index, digestOf(base)])
-      } else if (parts.state.length >= limits.patchedStateBytesMin || areLong(parts))
+      } else if (state.length >= limits.patchedStateBytesMin || areLong(record))
         this.#chains.wroteFull(address, recordAt(packed, index).length)
       // Replicas forget an ended actor at different times, so its state cannot be the base of a patch.
       if (status !== 'active') this.#chains.forget(address)

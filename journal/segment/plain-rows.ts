@@ -16,6 +16,7 @@ import type { Address } from '../../actors/model/address.js'
 import type { InvocationToken, Outcome, ResultCommand } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { ActorRecord, Invocation, RecentCommand, Task } from '../../actors/model/record.js'
+import { itemsOf } from '../../actors/util/shared-list.js'
 import {
   childFields,
   commandFields,
@@ -253,8 +254,8 @@ export function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean 
     to.item(undefined) &&
     to.item(record.child) &&
     writeRows(to, timerFields, record.timers) &&
-    writeInvocations(to, record.invocations) &&
-    writeRows(to, childFields, record.children) &&
+    writeInvocations(to, itemsOf(record.invocations)) &&
+    writeRows(to, childFields, itemsOf(record.children)) &&
     to.number(record.epoch) &&
     to.number(record.timer) &&
     writeRecent(to, record) &&
@@ -275,7 +276,7 @@ function writeInvocations(to: PlainWriter, invocations: readonly Invocation[]): 
       to.number(invocation.startedAt) &&
       to.number(invocation.position) &&
       to.number(invocation.deadlineAt) &&
-      writeTasks(to, invocation.tasks) &&
+      writeTasks(to, itemsOf(invocation.tasks)) &&
       writeFields(to, invocationFields, invocation, TASKS_AT + 1, length)
     if (!isWritten) return false
   }

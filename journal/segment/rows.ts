@@ -21,8 +21,7 @@ import type {
   ResolvedLetter,
   StateAt,
 } from '../../actors/model/commit.js'
-import { areShared, largeRecord, partsOf, type RecordLists } from '../../actors/model/large-record.js'
-import type { ActorRecord, RecentCommand } from '../../actors/model/record.js'
+import type { ActorRecord, PlainRecord, RecentCommand, RecordLists } from '../../actors/model/record.js'
 import { type ChangedLists, changedLists, withChanges } from './changed-lists.js'
 import {
   childFields,
@@ -161,7 +160,7 @@ const CHANGES_HEAD_BYTES = 4
 /** Writes a length prefix, all fields except the state, then the encoded state. */
 export function writeRecord(to: PlainWriter, record: ActorRecord): void {
   writeFields(to, record, 0)
-  const { state } = partsOf(record)
+  const { state } = record
   if (state instanceof SplitBytes) to.writeBytes(state.head.bytes)
   to.writeBytes(state instanceof SplitBytes ? state.tail : state)
 }
@@ -171,13 +170,12 @@ export function writeRecord(to: PlainWriter, record: ActorRecord): void {
  * lists, and a patch of its state.
  */
 export function writePatchedRecord(to: PlainWriter, { record, before }: RecordChange, base: StateAt): void {
-  const parts = partsOf(record)
-  const changes = before?.seq === base.seq ? changedLists(partsOf(before), parts) : undefined
-  const patch =
-    parts.state.length < limits.patchedStateBytesMin ? undefined : patchOf(base.state, parts.state)
+  const { state } = record
+  const changes = before?.seq === base.seq ? changedLists(before, record) : undefined
+  const patch = state.length < limits.patchedStateBytesMin ? undefined : patchOf(base.state, state)
   if (changes === undefined && patch === undefined) return writeRecord(to, record)
   if (changes === undefined) writeFields(to, record, PATCHED)
-  else writeFields(to, withoutLists(record), PATCHED + WITH_CHANGES)
+  else writeFields(to, { ...record, invocations: [], children: [] }, PATCHED + WITH_CHANGES)
   const seq = Buffer.allocUnsafe(SEQ_BYTES)
   seq.writeDoubleLE(base.seq)
   to.writeBytes(seq)
@@ -186,7 +184,7 @@ export function writePatchedRecord(to: PlainWriter, { record, before }: RecordCh
     writeKnown(to, changes)
     to.setUint32(lengthAt, to.length - lengthAt - CHANGES_HEAD_BYTES)
   }
-  to.writeBytes(patch ?? literalPatch(parts.state))
+  to.writeBytes(patch ?? literalPatch(state))
 }
 
 function writeFields(to: PlainWriter, record: ActorRecord, flags: number): void {
@@ -199,13 +197,6 @@ function writeFields(to: PlainWriter, record: ActorRecord, flags: number): void 
     writeKnown(to, row)
   }
   to.setUint32(lengthAt, to.length - start + flags)
-}
-
-/** Reads neither the lists nor the state, which a large record would build. */
-function withoutLists(record: ActorRecord): ActorRecord {
-  const fields: Record<string, unknown> = { state: undefined, invocations: [], children: [] }
-  for (const name in record) if (!(name in fields)) fields[name] = record[name as keyof ActorRecord]
-  return fields as unknown as ActorRecord
 }
 
 export function isPatched(bytes: Buffer, from = 0): boolean {
@@ -275,11 +266,11 @@ function stateAt(bytes: Buffer): number {
 }
 
 /** Decodes an unpatched record. */
-export function unpackRecord(bytes: Buffer): ActorRecord {
+export function unpackRecord(bytes: Buffer): PlainRecord {
   const fields = unpackAround(bytes)
   // Copied: a view would retain the row's buffer, and would be a Buffer instead of a plain Uint8Array.
   fields.state = new Uint8Array(bytes.subarray(stateAt(bytes)))
-  return fields as unknown as ActorRecord
+  return fields as unknown as PlainRecord
 }
 
 /** Decodes a patched record. @param applied the result of its patch */
@@ -289,8 +280,7 @@ export function unpackPatched(bytes: Buffer, applied: StateAt): ActorRecord {
   const { state } = applied
   const plainState =
     state instanceof SplitBytes ? state : new Uint8Array(state.buffer, state.byteOffset, state.length)
-  const parts = { state: plainState, invocations, children }
-  return areShared(parts) ? largeRecord(fields, parts) : Object.assign(fields, parts)
+  return Object.assign(fields, { state: plainState, invocations, children })
 }
 
 /** Decodes all fields except the state. */

@@ -22,7 +22,7 @@ import type {
   ResolvedLetter,
   StatesBefore,
 } from '../../actors/model/commit.js'
-import { partsOf } from '../../actors/model/large-record.js'
+import type { ActorRecord } from '../../actors/model/record.js'
 import {
   commandRow,
   deadLetterRow,
@@ -154,8 +154,8 @@ export interface SegmentContents {
 }
 
 export interface RecordContents {
-  /** Includes the state if it is already in memory. */
-  readonly record: RecordHead & { readonly state?: Uint8Array }
+  /** The whole record if it is in memory already. */
+  readonly record: ActorRecord | (RecordHead & { readonly state?: undefined })
   readonly index: RecordIndex
   readonly persistSnapshot: boolean
 }
@@ -250,7 +250,7 @@ function writeRecords(
   frames.endPart()
   for (const change of records) {
     const { record, persistSnapshot, before } = change
-    const isLarge = before !== undefined || partsOf(record).state.length >= limits.patchedStateBytesMin
+    const isLarge = before !== undefined || record.state.length >= limits.patchedStateBytesMin
     // A persisted snapshot must be readable without a base, so it is never a patch.
     const base = isLarge && !persistSnapshot ? statesBefore(record.address) : undefined
     if (base === undefined) writeRecord(to, record)

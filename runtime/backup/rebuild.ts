@@ -7,9 +7,11 @@
  * Invariants: memory does not grow with the number of actors, entries or events; a message between two actors of one new shard is pending
  * there, so no later message overtakes it.
  */
+
 import TinyQueue from 'tinyqueue'
 import { readBlob } from '../../actors/codec/blob.js'
 import { encodedLength } from '../../actors/codec/codec.js'
+import { joined } from '../../actors/codec/split-bytes.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
@@ -181,7 +183,7 @@ export class Rebuild {
         if (record.status === 'active')
           this.#offsets.addGroup(
             record.address,
-            logic.snapshot(logic.decode(record.state)).context as GroupState,
+            logic.snapshot(logic.decode(joined(record.state))).context as GroupState,
           )
       }
       for (const { command } of journal.deadLetters()) this.#offsets.addDeadLetter(command)

@@ -13,10 +13,11 @@ import type { Limits } from '../../actors/limits/limits.js'
 import { type Address, addressOf, childAddress, rootOf } from '../../actors/model/address.js'
 import type { Command, InvocationToken, ResultCommand } from '../../actors/model/command.js'
 import { behavior } from '../../actors/model/definition.js'
-import type { Invocation, Task } from '../../actors/model/record.js'
+import { hasTask, type Invocation, type Task, taskAt } from '../../actors/model/record.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
+import { itemsOf } from '../../actors/util/shared-list.js'
 import type { ActorDefinition, AnyDefinition } from '../../machines/index.js'
 import { inOrder, messageCommand, receipt } from '../client/handle/sending.js'
 import type { Receipt } from '../client/handle/types.js'
@@ -332,7 +333,7 @@ function waitsInRealTime({ state }: Task): boolean {
 
 function waitsOf(instance: ActorInstance): readonly Wait[] {
   const { at, invocations, quarantine } = instance.record
-  if (quarantine !== undefined || !invocations.some(({ tasks }) => tasks.some(waitsInRealTime))) return []
+  if (quarantine !== undefined || !hasTask(invocations, waitsInRealTime)) return []
   return dueRetries(instance, Number.MAX_VALUE).flatMap(command => {
     const id = command.commandId
     if (command.kind === 'operator' && command.order.type === 'attempt') {
@@ -360,6 +361,6 @@ function waitsElsewhere(silent: ResultCommand, invocation: Invocation, task: Tas
 }
 
 function taskOf(instance: ActorInstance, token: InvocationToken): { invocation: Invocation; task: Task } {
-  const invocation = instance.record.invocations.find(one => one.epoch === token.epoch)!
-  return { invocation, task: invocation.tasks[token.task]! }
+  const invocation = itemsOf(instance.record.invocations).find(one => one.epoch === token.epoch)!
+  return { invocation, task: taskAt(invocation, token.task)! }
 }

@@ -18,8 +18,9 @@ import {
 import type { ActorEvent, Command } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { ActorStatus } from '../../actors/model/logic.js'
-import type { Invocation } from '../../actors/model/record.js'
+import { type Invocation, taskAt } from '../../actors/model/record.js'
 import { requestOf } from '../../actors/model/revision.js'
+import { itemsOf } from '../../actors/util/shared-list.js'
 import { configView } from '../../machines/statechart/diagram/config-view.js'
 import { machineOf } from '../../machines/statechart/machine-of.js'
 import { type ActorInstance, snapshotOf } from '../engine/step/actor-instance.js'
@@ -119,7 +120,7 @@ function resultEvent(
   // The child's own message has this snapshot.
   if (outcome.status === 'snapshot') return { type: `xstate.snapshot.${id}` }
   // Not over: there will be another attempt, or other tasks of an `each` are not done.
-  if (instance.record.invocations.some(one => one.epoch === epoch)) return undefined
+  if (itemsOf(instance.record.invocations).some(one => one.epoch === epoch)) return undefined
   return outcome.status === 'done'
     ? { type: `xstate.done.actor.${id}`, output: outcome.output, actorId: id }
     : { type: `xstate.error.actor.${id}`, error: outcome.error, actorId: id }
@@ -153,7 +154,7 @@ function sourceOf({ address, command }: JournalEntry, before: ActorInstance | un
   if (command.kind === 'timer') return address
   if (command.kind !== 'result') return command.sender ?? (isSpawn(command) ? parentOf(address) : undefined)
   const { id, epoch } = command.token
-  const isInvocation = before?.record.invocations.some(one => one.epoch === epoch) === true
+  const isInvocation = itemsOf(before?.record.invocations ?? []).some(one => one.epoch === epoch)
   return isInvocation ? invocationSession(address, { id, epoch }) : childAddress(address, id)
 }
 
@@ -164,8 +165,8 @@ function isSpawn(command: Command): boolean {
 /** Invocations that ended, or that failed and will be repeated. */
 function endedInvocations(step: InspectedStep, redactor: Redactor): Message[] {
   const { before, entry, instance } = step
-  const now = new Map(instance.record.invocations.map(one => [one.epoch, one]))
-  return (before?.record.invocations ?? []).flatMap(was => {
+  const now = new Map(itemsOf(instance.record.invocations).map(one => [one.epoch, one]))
+  return itemsOf(before?.record.invocations ?? []).flatMap(was => {
     const still = now.get(was.epoch)
     if (still !== undefined && !hasProgressed(was, still)) return []
     const end = still === undefined ? endOf(was, entry) : undefined
@@ -181,8 +182,8 @@ function endedInvocations(step: InspectedStep, redactor: Redactor): Message[] {
 }
 
 function hasProgressed(was: Invocation, is: Invocation): boolean {
-  return was.tasks.some((task, index) => {
-    const next = is.tasks[index]
+  return itemsOf(was.tasks).some((task, index) => {
+    const next = taskAt(is, index)
     return task.attempt !== next?.attempt || task.state !== next.state
   })
 }
@@ -200,8 +201,8 @@ function endOf(was: Invocation, { command }: JournalEntry): InvocationEnd {
 
 function startedInvocations(step: InspectedStep, redactor: Redactor): Message[] {
   const { before, entry, instance } = step
-  const known = new Set((before?.record.invocations ?? []).map(one => one.epoch))
-  return instance.record.invocations
+  const known = new Set(itemsOf(before?.record.invocations ?? []).map(one => one.epoch))
+  return itemsOf(instance.record.invocations)
     .filter(one => !known.has(one.epoch))
     .map(one =>
       invocationMessage(instance, one, redactor, head(step, 3, invocationSession(entry.address, one))),
@@ -231,7 +232,7 @@ export function currentStateMessages(instance: ActorInstance, redactor: Redactor
   const { address, seq, position, at, version, invocations } = instance.record
   return [
     actorMessage(instance, redactor, past),
-    ...invocations.map(one => {
+    ...itemsOf(invocations).map(one => {
       const origin = { address, kind: 'activity' as const, seq, position, version }
       const common = headOf(invocationSession(address, one), rootOf(address), at, 3, origin)
       return invocationMessage(instance, one, redactor, common)
@@ -253,7 +254,7 @@ export function leavingMessages(instance: ActorInstance, at: number, redactor: R
 
 /** The addresses of an actor's current children. */
 export function childrenOf({ record }: ActorInstance): Address[] {
-  return record.children.map(child => childAddress(record.address, child.id))
+  return itemsOf(record.children).map(child => childAddress(record.address, child.id))
 }
 
 const definitions = new WeakMap<object, string>()
@@ -277,7 +278,9 @@ function inspectorSnapshot(instance: ActorInstance, redactor: Redactor): Inspect
     value,
     context: redactor.context(context, address),
     tags: [...tags],
-    children: Object.fromEntries(children.map(({ id }) => [id, { sessionId: childAddress(address, id) }])),
+    children: Object.fromEntries(
+      itemsOf(children).map(({ id }) => [id, { sessionId: childAddress(address, id) }]),
+    ),
     ...redactedEnd(address, ended, redactor),
   }
 }
@@ -347,7 +350,10 @@ function invocationSnapshot(
   const context =
     tasks.length === 1
       ? { input, attempt, state, lastError: redactedError }
-      : { tasks: tasks.length, ended: tasks.filter(one => ['done', 'failed'].includes(one.state)).length }
+      : {
+          tasks: tasks.length,
+          ended: itemsOf(tasks).filter(one => ['done', 'failed'].includes(one.state)).length,
+        }
   return {
     status: end?.status ?? 'active',
     context,

@@ -31,7 +31,7 @@ import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { idOf } from '../../actors/model/address.js'
 import type { Command, Outcome } from '../../actors/model/command.js'
-import { invocationIn, partsOf } from '../../actors/model/large-record.js'
+import { invocationIn } from '../../actors/model/record.js'
 import {
   joinTrace,
   splitTrace,
@@ -40,6 +40,7 @@ import {
   withTrace,
 } from '../../actors/model/trace-context.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
+import { itemsOf } from '../../actors/util/shared-list.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
@@ -249,10 +250,12 @@ function parseBaggage(header: string): Baggage {
  */
 function inherited(command: Command, before: ActorInstance | undefined): string | undefined {
   if (command.kind === 'result')
-    return before && invocationIn(partsOf(before.record).invocations, command.token)?.trace
+    return before && invocationIn(before.record.invocations, command.token)?.trace
   if (command.kind !== 'operator' || command.order.type !== 'recover') return undefined
   const { until } = command.order
-  return before?.record.invocations.find(one => one.position <= until && one.trace !== undefined)?.trace
+  return itemsOf(before?.record.invocations ?? []).find(
+    one => one.position <= until && one.trace !== undefined,
+  )?.trace
 }
 
 function nameOf(command: Command): string {

@@ -4,6 +4,7 @@
  */
 
 import { encode } from '../../actors/codec/codec.js'
+import { joined } from '../../actors/codec/split-bytes.js'
 import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Input } from '../../actors/contract/contract.js'
 import type { UpgradePreview } from '../../actors/contract/upgrade.js'
@@ -18,7 +19,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import { type Address, addressOf, childAddress, parentOf, typeOf } from '../../actors/model/address.js'
 import type { Command, InvocationToken, RevisionOperation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
-import type { ActorRecord, Child } from '../../actors/model/record.js'
+import { type ActorRecord, type Child, plainRecord } from '../../actors/model/record.js'
 import { isWorkInProgress, type RestorePoint, WorkInProgressError } from '../../actors/model/revision.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { Journal, ListFilter } from '../../actors/ports/journal.js'
@@ -184,7 +185,7 @@ export class OwnerRevisions implements Revisions {
     if (then?.seq !== seq) throw this.#notKept(now, seq)
     const present = this.#deps.instance(address)
     if (rebuilt && present) await assertSameCalls(rebuilt, present, this.#deps.service.history)
-    const { incarnation, version, at, status, state, invocations, terminated, cancelled } = then
+    const { incarnation, version, at, status, state, invocations, terminated, cancelled } = plainRecord(then)
     const pending = new Set(now.incarnation === incarnation ? now.timers.map(({ number }) => number) : [])
     const timers = then.timers.map(timer =>
       pending.has(timer.number) ? timer : { ...timer, leftMs: Math.max(0, timer.dueAt - at) },
@@ -267,7 +268,7 @@ interface HistoryDeps {
 async function startedSince(then: ActorInstance, now: ActorRecord, deps: HistoryDeps): Promise<Address[]> {
   const { address, position, children: childrenThen, epoch, incarnation } = then.record
   const isSameActor = incarnation === now.incarnation
-  const running = isSameActor ? continuing(now, then.record.state) : new Set<number>()
+  const running = isSameActor ? continuing(now, joined(then.record.state)) : new Set<number>()
   /** By the token of the step that waits. */
   const started = new Map<string, Address>()
   /** The actors to read, each with the position after which its entries are undone. */

@@ -10,6 +10,7 @@ import type { Address } from '../../actors/model/address.js'
 import type { Caller } from '../../actors/model/caller.js'
 import type { ActorEvent, Command, DeadLetterOperation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
+import { hasTask } from '../../actors/model/record.js'
 import type { BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
@@ -499,7 +500,7 @@ function detailedStateOf(instance: ActorInstance): CommittedState {
 function workflowErrorOf(instance: ActorInstance, journal: Journal): CommittedState['failure'] {
   const { address, seq, invocations, timers } = instance.record
   const isParked =
-    invocations.some(({ tasks }) => tasks.some(task => task.state === 'parked')) ||
+    hasTask(invocations, task => task.state === 'parked') ||
     timers.some(({ dueAt }) => !Number.isFinite(dueAt))
   const [last] = isParked ? journal.entries(address, seq - 1, 1) : []
   return last?.error !== undefined && isWorkflowMistake(last.error)

@@ -1,5 +1,6 @@
 /** The verb `system` on one journal, with or without its runtime. It reads the records of schedules and consumer groups, and no others. */
 
+import { joined } from '../../actors/codec/split-bytes.js'
 import type { GroupView, ScheduleView, SystemView } from '../../actors/contract/system.js'
 import { type Address, idOf } from '../../actors/model/address.js'
 import type { Journal, TimeSliced } from '../../actors/ports/journal.js'
@@ -57,7 +58,7 @@ function* viewsOf<View>(type: string, journal: () => Journal, viewOf: ViewOf<Vie
   const views: View[] = []
   for (const { address, value } of listed.slice(0, LISTED_MAX)) {
     const state = journal().read(address)?.record.state
-    const view = state && viewOf(address, readableState(state, value).context, value)
+    const view = state && viewOf(address, readableState(joined(state), value).context, value)
     if (view !== undefined) views.push(view)
     yield
   }

@@ -2,7 +2,9 @@
  * The workflow bench: the cost of a step after ten steps and after a thousand, and the time to replay a body over a
  * thousand steps, which happens when the workflow is not in memory. Targets: at most 1.5 times the cost, and 5 ms.
  */
+
 import { join } from 'node:path'
+import { joined } from '../../actors/codec/split-bytes.js'
 import { behavior } from '../../actors/model/definition.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { Journal } from '../../actors/ports/journal.js'
@@ -127,7 +129,7 @@ function rerun({ address: self, state, seq, at }: ActorRecord): number {
   let fastestMs = Number.POSITIVE_INFINITY
   for (let time = 0; time < RERUNS; time++) {
     const began = performance.now()
-    logic.step(logic.decode(state), { type: 'event', event: { type: 'GO' } }, context)
+    logic.step(logic.decode(joined(state)), { type: 'event', event: { type: 'GO' } }, context)
     fastestMs = Math.min(fastestMs, performance.now() - began)
   }
   return fastestMs

@@ -1,8 +1,10 @@
 /** Each kind of disk damage to a journal is either recovered from or refused; commits are never lost silently. */
+
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import { joined } from '../../actors/codec/split-bytes.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import { connect } from '../../journal/files/database.js'
 import { journalFiles } from '../../journal/files/directory.js'
@@ -69,7 +71,7 @@ describe('a damaged journal', () => {
       const journal = openForTest(path, { onDamage: damage => damages.push(damage) })
       const stored = journal.read('order/1')
       assert.equal(stored?.record.seq, 8)
-      assert.deepEqual(Buffer.from(stored.record.state), stateOf(8))
+      assert.deepEqual(Buffer.from(joined(stored.record.state)), stateOf(8))
       assert.equal(stored.stale?.seq, 10)
       assert.deepEqual(
         damages.map(({ what, address, seq }) => ({ what, address, seq })),
@@ -150,14 +152,14 @@ describe('a damaged journal', () => {
     it('rebuilds the state for the writer, for a concurrent reader, and in the tables', async () => {
       await makePatched()
       const journal = openForTest(copy)
-      const read = (one: typeof journal) => Buffer.from(one.read('order/1')!.record.state)
+      const read = (one: typeof journal) => Buffer.from(joined(one.read('order/1')!.record.state))
       assert.deepEqual(read(journal), Buffer.from(large(6)))
       const reader = openJournal({ path: copy, readOnly: true })
       assert.deepEqual(read(reader), Buffer.from(large(6)))
       reader.close()
       journal.materialize()
       assert.deepEqual(read(journal), Buffer.from(large(6)))
-      assert.deepEqual(Buffer.from(journal.recordAt('order/1', 4)!.state), Buffer.from(large(3)))
+      assert.deepEqual(Buffer.from(joined(journal.recordAt('order/1', 4)!.state)), Buffer.from(large(3)))
       journal.close()
     })
 
@@ -176,7 +178,7 @@ describe('a damaged journal', () => {
       journal.close()
       const opened = openForTest(copy)
       for (const address of addresses)
-        assert.deepEqual(Buffer.from(opened.read(address)!.record.state), Buffer.from(large(8)))
+        assert.deepEqual(Buffer.from(joined(opened.read(address)!.record.state)), Buffer.from(large(8)))
       opened.close()
     })
 
@@ -186,7 +188,9 @@ describe('a damaged journal', () => {
       for (let seq = 1; seq <= 3; seq++)
         await journal.append(maker.make([{ address: 'order/1', record: { state: large(seq) } }]))
       assert.deepEqual(
-        [...journal.commits(0)].flatMap(commit => commit.records.map(({ state }) => Buffer.from(state))),
+        [...journal.commits(0)].flatMap(commit =>
+          commit.records.map(({ state }) => Buffer.from(joined(state))),
+        ),
         [1, 2, 3].map(seq => Buffer.from(large(seq))),
       )
       journal.close()

@@ -7,11 +7,13 @@
 
 import { normalize } from '../../actors/codec/codec.js'
 import { digest } from '../../actors/codec/digest.js'
+import { joined } from '../../actors/codec/split-bytes.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Command, InvocationToken } from '../../actors/model/command.js'
 import type { Commit, JournalEntry, Loss, PublishedEvent } from '../../actors/model/commit.js'
-import type { ActorRecord } from '../../actors/model/record.js'
+import { type ActorRecord, plainRecord } from '../../actors/model/record.js'
 import type { Journal, StoredCommit } from '../../actors/ports/journal.js'
+import { itemsOf } from '../../actors/util/shared-list.js'
 import { idempotencyKeyOf } from '../../runtime/engine/step/attempt-commands.js'
 
 interface DurableCommit {
@@ -88,7 +90,7 @@ export class DurableModel {
     for (const invocation of invocations) {
       const { id, epoch, position, tasks } = invocation
       const lost = this.#losses.filter(({ until, to }) => position <= until && actor <= to).length
-      for (const [task, { attempt: last, state, lease }] of tasks.entries()) {
+      for (const [task, { attempt: last, state, lease }] of itemsOf(tasks).entries()) {
         if (state !== 'ready' && state !== 'started' && lease === undefined) continue
         const attempt = state === 'ready' ? last + lost : last
         this.owed.set(attemptName({ actor, incarnation, id, epoch, task, attempt }), state)
@@ -181,7 +183,9 @@ function commitDigest({ first, at, entries, published, settledLetters }: StoredC
 
 /** Ignores whether the state's bytes are a Buffer or a Uint8Array. */
 function recordDigest(record: ActorRecord | undefined): string {
-  return digest(record && { ...record, state: Buffer.from(record.state).toString('hex') })
+  return digest(
+    record && { ...plainRecord(record), state: Buffer.from(joined(record.state)).toString('hex') },
+  )
 }
 
 export function attemptName(token: InvocationToken): string {

@@ -11,7 +11,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import { attemptToken, readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { ActivitySource } from '../../actors/model/logic.js'
-import type { ActorRecord } from '../../actors/model/record.js'
+import { type ActorRecord, plainInvocations } from '../../actors/model/record.js'
 import { shardOf } from '../../cluster/connection/names.js'
 import { sourceTag } from '../../machines/invoke/source-tag.js'
 import type { ActorService } from '../../runtime/client/handle/service.js'
@@ -96,7 +96,7 @@ export class QueueLoad {
     const records = this.#mailings.map(address => this.#recordOf(address))
     const runningOf = (srcs: readonly string[]) =>
       records
-        .flatMap(record => record?.invocations ?? [])
+        .flatMap(record => plainInvocations(record?.invocations ?? []))
         .flatMap(({ src, tasks }) => (srcs.includes(src) ? tasks : []))
         .filter(({ state }) => state === 'ready' || state === 'started' || state === 'elsewhere')
     const keys = runningOf(['fold']).map(({ input }) => foldKey(input as number))

@@ -2,10 +2,12 @@
  * Deliberate bugs that break the runtime's guarantees from outside, mostly through a faulty journal. The simulation
  * must detect each of them.
  */
+
 import type { Commit, InboxPosition } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { Delivery } from '../../actors/ports/inbox.js'
 import type { Journal } from '../../actors/ports/journal.js'
+import { itemsOf } from '../../actors/util/shared-list.js'
 import type { Kind } from './kinds.js'
 import { withOverrides } from './with-overrides.js'
 
@@ -68,9 +70,11 @@ export const sabotages: readonly Sabotage[] = [
     likelySeed: 13,
     journal: journal =>
       reading(journal, record => ({
-        invocations: record.invocations.map(one => ({
+        invocations: itemsOf(record.invocations).map(one => ({
           ...one,
-          tasks: one.tasks.map(task => (task.state === 'started' ? { ...task, state: 'ready' } : task)),
+          tasks: itemsOf(one.tasks).map(task =>
+            task.state === 'started' ? { ...task, state: 'ready' } : task,
+          ),
         })),
       })),
   },

@@ -5,10 +5,17 @@ import { joined } from '../../actors/codec/split-bytes.js'
 import type { Address } from '../../actors/model/address.js'
 import { positionOf } from '../../actors/model/list.js'
 import { familyOf, readMemberPosition } from '../../actors/model/problem.js'
+import { plainRecord } from '../../actors/model/record.js'
 import type { Journal, ListFilter } from '../../actors/ports/journal.js'
 import { runToCompletion } from '../../journal/index.js'
 import { T0 } from './journal-commits.js'
 import { pendingWorkPages } from './pending-work-pages.js'
+
+/** For deep comparisons, which do not see into shared lists and states. */
+export function plainRead(journal: Journal, address: Address): ReturnType<Journal['read']> {
+  const stored = journal.read(address)
+  return stored && { ...stored, record: plainRecord(stored.record) }
+}
 
 /** Runs each kind of query on both and compares the results. */
 export function assertSameAsModel(journal: Journal, model: Journal, addresses: readonly Address[]): void {
@@ -45,7 +52,7 @@ export function assertSameAsModel(journal: Journal, model: Journal, addresses: r
     same(one => one.list({ ...query, after: 'order/1', limit: 2 }))
   }
   for (const address of addresses) {
-    same(one => one.read(address))
+    same(one => plainRead(one, address))
     same(one => one.stateOf(address)?.seq)
     same(one => new Uint8Array(joined(one.stateOf(address)?.state ?? new Uint8Array())))
     same(one => one.entries(address, 0, 100))

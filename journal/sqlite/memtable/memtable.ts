@@ -14,8 +14,7 @@ import { type StoredAuditRecord, withAuditIds } from '../../../actors/model/audi
 import type { IndexedId } from '../../../actors/model/command-id.js'
 import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commit.js'
 import { IdMap } from '../../../actors/model/id-map.js'
-import { itemCount, partsOf } from '../../../actors/model/large-record.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
+import { itemCount } from '../../../actors/model/record.js'
 import type { DueActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { letterId } from '../../common/query.js'
 import { keptSnapshots } from '../../common/snapshots.js'
@@ -205,8 +204,10 @@ export class MemTable {
     before: MemTableActor | undefined,
   ): StateAt | undefined {
     const { seq } = record
-    const { state, invocations, children } = partsOf(record as ActorRecord)
-    if (state !== undefined) return baseWith(seq, state, { invocations, children })
+    if (record.state !== undefined) {
+      const { state, invocations, children } = record
+      return baseWith(seq, state, { invocations, children })
+    }
     const base = (before ?? this.#before.older(record.address))?.stateAt
     const made = base && applyPatch(bytes, seq, base)
     if (made !== undefined) return made
@@ -337,8 +338,7 @@ const NUMBERS_PER_ENTRY = 3
 /** An estimate of the memory of a task or child. */
 const ITEM_BYTES = 256
 
-function isSplit(record: RecordContents['record']): boolean {
-  const { state } = partsOf(record as Pick<ActorRecord, 'state'>)
+function isSplit({ state }: RecordContents['record']): boolean {
   return state instanceof SplitBytes && state.head.length > 0
 }
 

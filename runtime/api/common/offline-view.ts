@@ -1,5 +1,6 @@
 /** Reads an actor from a journal without a runtime, with or without its definition. */
 
+import { joined } from '../../../actors/codec/split-bytes.js'
 import type { ActorView } from '../../../actors/contract/views.js'
 import { LaterEntryError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
@@ -65,7 +66,8 @@ function keptView(
 }
 
 function plainView(record: ActorRecord, index: ListedActor | undefined): ActorView {
-  const { address, status, seq, version, at, state } = record
+  const { address, status, seq, version, at } = record
+  const state = joined(record.state)
   return {
     id: address,
     ...readableState(state, index?.value),
@@ -83,7 +85,8 @@ function plainView(record: ActorRecord, index: ListedActor | undefined): ActorVi
 
 function viewOf(instance: ActorInstance): ActorView {
   const { record } = instance
-  const { address, seq, version, at, state } = record
+  const { address, seq, version, at } = record
+  const state = joined(record.state)
   const waiting = () => waitingView(record, instance.binding.logic)
   const more = { ...quarantineIn(record), ...heartbeatsIn(record), waiting }
   const committed = { snapshot: snapshotOf(instance), seq, version, at, state, ...more }

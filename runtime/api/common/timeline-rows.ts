@@ -4,6 +4,7 @@
  */
 
 import { encodedLength, toErrorValue } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
 import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
 import { isQueued } from '../../../actors/contract/queues.js'
 import type { TimelineAttempt, TimelineRow } from '../../../actors/contract/timeline.js'
@@ -13,6 +14,7 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { ActorLogic } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import { defined } from '../../../actors/util/defined.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
 import type { Writable } from '../../engine/step/draft.js'
 import { linkedAddress } from '../../engine/step/linked-actors.js'
@@ -88,14 +90,14 @@ export class TimelineRows {
   reconcile(known: KnownActor): void {
     const { record, value } = known
     const { incarnation, status } = record
-    const awaited = readerOf(record.state)?.awaitedEvents(record.state)
+    const awaited = readerOf(joined(record.state))?.awaitedEvents(joined(record.state))
     if (status === 'active' || this.#entry?.value !== undefined) {
       this.#states('state', awaited === undefined ? stateLeaves(value) : [])
       this.#states('wait', awaited ?? [])
     }
     const present = new Set<Row>()
     for (const invocation of record.invocations)
-      for (const [index, task] of invocation.tasks.entries())
+      for (const [index, task] of itemsOf(invocation.tasks).entries())
         if (task.state !== 'done' && task.state !== 'failed')
           present.add(this.#task(known, invocation, index))
     for (const { id, src, epoch } of record.children) {
@@ -197,7 +199,7 @@ export class TimelineRows {
   }
 
   #task({ record, logic }: KnownActor, { id, src, epoch, tasks, startedAt }: Invocation, index: number): Row {
-    const task = tasks[index]!
+    const task = itemsOf(tasks)[index]!
     const seen = this.#rowsByTask.get(task)
     if (seen !== undefined && this.#open.get(seen.key) === seen) return seen
     const { state, attempt, dueAt, error } = task

@@ -4,6 +4,7 @@
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
 import type { Input } from '../../../actors/contract/contract.js'
 import { TIMELINE_ENTRIES, type Timeline } from '../../../actors/contract/timeline.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
@@ -45,7 +46,7 @@ export async function timelineOf(request: Input<'timeline'>, deps: TimelineDeps)
     for await (const entry of entriesIn(address, replayer.seq, after, deps)) replayer.take(entry)
   const rows = new TimelineRows(
     address,
-    readerOf(newest.state)?.awaitedEvents(newest.state) === undefined,
+    readerOf(joined(newest.state))?.awaitedEvents(joined(newest.state)) === undefined,
     deps.limits.pageBytesMax / 2,
   )
   if (replayer.instance !== undefined) rows.reconcile(knownFrom(replayer.instance))
@@ -100,7 +101,7 @@ function knownFrom(instance: ActorInstance): KnownActor {
 }
 
 function storedFrom(record: ActorRecord): KnownActor {
-  return { record, ...readableState(record.state) }
+  return { record, ...readableState(joined(record.state)) }
 }
 
 /** Folds entries for as long as that gives what they have recorded. */

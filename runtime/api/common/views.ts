@@ -18,6 +18,7 @@ import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task, TaskState } from '../../../actors/model/record.js'
 import type { Journal, ListedActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import { stateHashOf, stateNames } from '../../../machines/index.js'
 import type { CommittedState } from '../../client/handle/service.js'
 import { queuesOf } from '../../engine/step/activity-names.js'
@@ -43,8 +44,8 @@ export function quarantineIn({ quarantine }: ActorRecord): { readonly quarantine
 
 /** The latest heartbeats of a record's activities, for a view; an empty object without any. */
 export function heartbeatsIn({ invocations }: ActorRecord): { readonly heartbeats?: HeartbeatView[] } {
-  const heartbeats = invocations.flatMap(({ id, tasks }) =>
-    tasks.flatMap(({ heartbeat: details, attempt }, task) => {
+  const heartbeats = itemsOf(invocations).flatMap(({ id, tasks }) =>
+    itemsOf(tasks).flatMap(({ heartbeat: details, attempt }, task) => {
       if (details === undefined) return []
       return tasks.length === 1 ? { id, attempt, details } : { id, attempt, details, task }
     }),
@@ -144,9 +145,9 @@ const pendingStates: Readonly<Record<TaskState, PendingView['state'] | undefined
 /** @param logic the actor's logic, if available, for the maximum number of attempts. */
 export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingView {
   const { terminated, cancelled, link } = record
-  const pending = record.invocations.flatMap(one => pendingIn(one, logic))
+  const pending = itemsOf(record.invocations).flatMap(one => pendingIn(one, logic))
   const timers = record.timers.map(timerView)
-  const children = record.children.map(({ id }) => childAddress(record.address, id))
+  const children = itemsOf(record.children).map(({ id }) => childAddress(record.address, id))
   return {
     ...(pending.length > 0 && { pending }),
     ...(timers.length > 0 && { timers }),
@@ -159,7 +160,7 @@ export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingVie
 function pendingIn({ id, src, startedAt, tasks }: Invocation, logic: ActorLogic | undefined): PendingView[] {
   const source = taskSource(logic?.source(src))
   const attempts = source?.kind === 'activity' ? source.policy.attempts : undefined
-  return tasks.flatMap((task, index) => {
+  return itemsOf(tasks).flatMap((task, index) => {
     const state = pendingStates[task.state]
     if (state === undefined) return []
     return {

@@ -20,8 +20,7 @@ import type {
 } from '../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { IdMap } from '../../../actors/model/id-map.js'
-import { areLong, partsOf } from '../../../actors/model/large-record.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
+import { type ActorRecord, areLong } from '../../../actors/model/record.js'
 import { isResumption } from '../../../actors/model/resumption.js'
 import { isRevision } from '../../../actors/model/revision.js'
 import { droppingBaggage } from '../../../actors/model/trace-context.js'
@@ -548,7 +547,7 @@ export class Batch {
     )
       this.#snapshots.add(entry.address)
     const before = this.instances.get(entry.address)
-    if (before === undefined && areLong(partsOf(instance.record))) this.#keepPredecessor(instance.record)
+    if (before === undefined && areLong(instance.record)) this.#keepPredecessor(instance.record)
     this.instances.set(entry.address, instance)
     this.#bytes +=
       (before === undefined ? instance.weight : addedBytes(before, instance, entry)) + outgoingBytes

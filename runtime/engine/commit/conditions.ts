@@ -4,7 +4,6 @@ import { NotStartedError, PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
 import type { Command } from '../../../actors/model/command.js'
-import { partsOf } from '../../../actors/model/large-record.js'
 import { listedActor, matches } from '../../../journal/index.js'
 import { runDeterministically } from '../../../machines/index.js'
 import { type ActorInstance, copiedSnapshot } from '../step/actor-instance.js'
@@ -43,7 +42,7 @@ function attributesOf({ record, binding }: ActorInstance, limits: Limits): Attri
   const { attributes } = behavior
   if (attributes === undefined) return record.attributes
   try {
-    const snapshot = copiedSnapshot(logic, partsOf(record).state)
+    const snapshot = copiedSnapshot(logic, record.state)
     const computed = runDeterministically({ at: record.at, seed: 0 }, () => attributes.of(snapshot))
     return storedAttributes(computed, limits)
   } catch {

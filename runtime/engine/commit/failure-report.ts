@@ -5,6 +5,7 @@ import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorErrorReport } from '../ports/hooks.js'
 import type { Application, Applied } from '../step/application.js'
 import type { CustomAction, FailedAttempt } from '../step/draft.js'
@@ -97,7 +98,7 @@ function activityFailure(command: ResultCommand, applied: Applied): FailureRepor
 
 /** If the actor's code threw on the activity's error, the invocation is still in the record. */
 function parkedAttempt({ token }: ResultCommand, { instance, thrown }: Applied): FailedAttempt | undefined {
-  const invocation = thrown && instance.record.invocations.find(one => one.epoch === token.epoch)
+  const invocation = thrown && itemsOf(instance.record.invocations).find(one => one.epoch === token.epoch)
   return invocation && policyOf(instance, invocation) && { activity: invocation.src, retry: false }
 }
 

@@ -1,15 +1,15 @@
 /** Derives the index fields of a record. */
+
 import type { RecordIndex } from '../../../actors/model/commit.js'
-import { type ById, earliestTasks, partsOf } from '../../../actors/model/large-record.js'
-import { type ActorRecord, dueAtOf, type Invocation } from '../../../actors/model/record.js'
-import { VersionedMap } from '../../../actors/util/versioned-map.js'
+import { type ActorRecord, dueAtOf, earliestTasks, type Invocation } from '../../../actors/model/record.js'
+import { type ById, SharedList } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Writable } from '../step/draft.js'
 
 export function indexOf(instance: ActorInstance): RecordIndex {
   const { record, state, binding } = instance
   const snapshot = binding.logic.snapshot(state)
-  const { owes, isRetrying, retryDueAt } = workIn(partsOf(record).invocations)
+  const { owes, isRetrying, retryDueAt } = workIn(record.invocations)
   const index: Writable<RecordIndex> = {
     value: snapshot.value,
     tags: listOf(snapshot.tags),
@@ -34,8 +34,8 @@ interface Work {
 }
 
 function workIn(invocations: ById<Invocation>): Work {
-  if (!(invocations instanceof VersionedMap)) return workOf(invocations)
-  const groups = invocations.mapGroups(workOf)
+  if (!(invocations instanceof SharedList)) return workOf(invocations)
+  const groups = invocations.byKey.mapGroups(workOf)
   return {
     owes: groups.some(({ owes }) => owes),
     isRetrying: groups.some(({ isRetrying }) => isRetrying),

@@ -8,6 +8,7 @@
  * not started again while its outcome is being committed, though the record still contains it.
  */
 
+import { joined } from '../../../actors/codec/split-bytes.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type {
@@ -17,11 +18,19 @@ import type {
   MemberSession,
   Outcome,
 } from '../../../actors/model/command.js'
-import { invocationIn, itemIn, partsOf, taskAt, taskCount } from '../../../actors/model/large-record.js'
-import { type InvocationChange, indexesIn, invocationChanges } from '../../../actors/model/list-changes.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
-import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+import {
+  type ActorRecord,
+  type Invocation,
+  type InvocationChange,
+  indexesIn,
+  invocationChanges,
+  invocationIn,
+  type Task,
+  taskAt,
+} from '../../../actors/model/record.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { itemIn } from '../../../actors/util/shared-list.js'
 import { ByTask } from '../../util/by-task.js'
 import type { Observer } from '../ports/observer.js'
 import type { Queues } from '../ports/queues.js'
@@ -140,7 +149,10 @@ export class ActivityRunner {
       hooks: deps.hooks,
       blobs: deps.blobs,
       emit: (attempt, event) => deps.live(attempt.request.token.actor, event),
-      storedState: address => deps.read(address)?.record.state,
+      storedState: address => {
+        const state = deps.read(address)?.record.state
+        return state && joined(state)
+      },
       ended: (attempt, outcome) => this.#ended(attempt, outcome),
       beat: ({ request: { token, trace } }, details) =>
         this.#submitOperation({ type: 'beat', token, details }, trace),
@@ -197,7 +209,7 @@ export class ActivityRunner {
   /** Undefined if the unchanged tasks may need attention too. */
   #changesSince(before: ActorWork, after: ActorWork): readonly InvocationChange[] | undefined {
     if (!this.#reconciled.has(before.record) || before.binding !== after.binding) return undefined
-    return invocationChanges(partsOf(before.record).invocations, partsOf(after.record).invocations)
+    return invocationChanges(before.record.invocations, after.record.invocations)
   }
 
   /** As `reconcile`, for an actor whose lost attempts are already counted. */
@@ -224,7 +236,7 @@ export class ActivityRunner {
   #runChanged(instance: ActorWork, changes: readonly InvocationChange[], now: number): void {
     const { record } = instance
     const attempts = this.#attempts.get(record.address)
-    const { invocations } = partsOf(record)
+    const { invocations } = record
     for (const change of changes) {
       const { before } = change
       if (attempts === undefined || before === undefined) continue
@@ -283,7 +295,7 @@ export class ActivityRunner {
     if (source === undefined) return
     const { record } = instance
     const isStopping = invocation.isStopping === true
-    const count = indexes?.length ?? taskCount(invocation)
+    const count = indexes?.length ?? invocation.tasks.length
     for (let at = 0; at < count; at++) {
       const index = indexes?.[at] ?? at
       const task = taskAt(invocation, index)!
@@ -376,7 +388,7 @@ export class ActivityRunner {
     const instance = committed && this.#deps.counted(committed)
     if (instance === undefined || instance.record.incarnation !== token.incarnation) return undefined
     if (instance.record.quarantine !== undefined) return undefined
-    const invocation = invocationIn(partsOf(instance.record).invocations, token)
+    const invocation = invocationIn(instance.record.invocations, token)
     const task = invocation && taskAt(invocation, token.task)
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
     if (invocation.isStopping === true) return undefined

@@ -8,10 +8,11 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { RecordIndex } from '../../../actors/model/commit.js'
-import { dueAtOf, type Invocation, type Timer } from '../../../actors/model/record.js'
+import { dueAtOf, type Invocation, type Timer, taskAt } from '../../../actors/model/record.js'
 import { compareSortKeys, type TimerSortKey } from '../../../actors/model/sort-key.js'
 import { carried } from '../../../actors/model/trace-context.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import { TOO_LATE, taskNameOf } from '../step/attempt-commands.js'
 import { overdue } from '../step/external-attempts.js'
@@ -128,7 +129,9 @@ function sortKeyOf({ place, position }: Timer): TimerSortKey {
 
 /** Retries and timeouts of an actor that are due by `until`. */
 export function dueRetries(instance: ActorInstance, until: number): readonly Command[] {
-  return instance.record.invocations.flatMap(invocation => invocationDue(instance, invocation, until))
+  return itemsOf(instance.record.invocations).flatMap(invocation =>
+    invocationDue(instance, invocation, until),
+  )
 }
 
 /** Begins every attempt that waits after a failure, before its time. */
@@ -138,7 +141,7 @@ export function earlyRetries(instance: ActorInstance): readonly Command[] {
 
 function invocationDue(instance: ActorInstance, invocation: Invocation, until: number): readonly Command[] {
   const commands: Command[] = []
-  const { tasks } = invocation
+  const tasks = itemsOf(invocation.tasks)
   for (let index = 0; index < tasks.length; index++) {
     const dueAt = dueAtOf(tasks[index]!, invocation)
     if (dueAt !== undefined && dueAt <= until) commands.push(dueCommand(instance, invocation, index))
@@ -148,8 +151,8 @@ function invocationDue(instance: ActorInstance, invocation: Invocation, until: n
 
 function dueCommand(instance: ActorInstance, invocation: Invocation, index: number): Command {
   const { address, incarnation } = instance.record
-  const { id, epoch, tasks, trace, startedAt, deadlineAt } = invocation
-  const task = tasks[index]!
+  const { id, epoch, trace, startedAt, deadlineAt } = invocation
+  const task = taskAt(invocation, index)!
   const token = { actor: address, incarnation, id, epoch, task: index, attempt: task.attempt }
   const envelope = {
     commandId: `${taskNameOf(token)}.due.${task.attempt}`,

@@ -13,12 +13,13 @@
  * 4. A process that stopped in an orderly way lost nothing. It records this by a mark without actors at its last position,
  * which must be removed before the next process begins an attempt.
  */
+
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, OperatorCommand } from '../../../actors/model/command.js'
 import type { Commit, Loss } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
-import { firstPosition, partsOf } from '../../../actors/model/large-record.js'
-import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+import { type ActorRecord, firstPosition, type Invocation, type Task } from '../../../actors/model/record.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { currentTask } from '../step/apply-result.js'
 import { type ActorWork, policyOf, withLosses } from '../step/lost-attempts.js'
@@ -103,20 +104,22 @@ export class LostAttempts {
 
   /** Whether any invocation is older than a loss. */
   #concerns(record: ActorRecord): boolean {
-    return this.times(record, { position: firstPosition(partsOf(record).invocations) }) > 0
+    return this.times(record, { position: firstPosition(record.invocations) }) > 0
   }
 
   /** Whether the actor has losses to count. */
   holds(actor: ActorWork): boolean {
     const { record } = actor
     if (record.status !== 'active' || !this.#concerns(record)) return false
-    return record.invocations.some(one => this.times(record, one) > 0 && policyOf(actor, one) !== undefined)
+    return itemsOf(record.invocations).some(
+      one => this.times(record, one) > 0 && policyOf(actor, one) !== undefined,
+    )
   }
 
   /** Names of the actor's activities that were running when the previous process ended. */
   lostWith({ record, binding }: ActorWork): readonly string[] {
-    return record.invocations
-      .filter(({ position, tasks }) => position <= this.until && tasks.some(isRunning))
+    return itemsOf(record.invocations)
+      .filter(({ position, tasks }) => position <= this.until && itemsOf(tasks).some(isRunning))
       .filter(one => policyOf({ record, binding }, one) !== undefined)
       .map(({ src }) => `${record.address} ${src}`)
   }
@@ -136,7 +139,7 @@ export class LostAttempts {
 
   operation(record: ActorRecord): OperatorCommand {
     const { address } = record
-    const position = firstPosition(partsOf(record).invocations)
+    const position = firstPosition(record.invocations)
     const lost = this.needed(record, { position }).map(loss => loss.until)
     if (position <= this.until) lost.push(this.until)
     const until = lost.pop() ?? 0
@@ -168,7 +171,7 @@ export class LostAttempts {
     if (this.isOver || !this.#concerns(record)) return actor
     if (record.address <= this.#begun)
       return withLosses(this.#withoutEnded(actor), this.#formats, one => this.times(record, one))
-    const invocations = record.invocations.filter(one => this.times(record, one) === 0)
+    const invocations = itemsOf(record.invocations).filter(one => this.times(record, one) === 0)
     return { record: { ...record, invocations }, binding }
   }
 
@@ -176,10 +179,10 @@ export class LostAttempts {
   #withoutEnded({ record, binding }: ActorWork): ActorWork {
     if (this.#ended.size === 0) return { record, binding }
     const { address, incarnation } = record
-    const invocations = record.invocations.map(invocation => {
+    const invocations = itemsOf(record.invocations).map(invocation => {
       const { epoch } = invocation
       if (this.times(record, invocation) === 0) return invocation
-      const tasks = invocation.tasks.map((one, task): Task => {
+      const tasks = itemsOf(invocation.tasks).map((one, task): Task => {
         const { attempt } = one
         const isEnded = this.#ended.has(attemptOf(address, { incarnation, epoch, task, attempt }))
         return isEnded && (one.state === 'ready' || one.state === 'started')

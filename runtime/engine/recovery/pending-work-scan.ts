@@ -10,8 +10,9 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, BUILT_IN_PREFIX, isBuiltIn } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Loss } from '../../../actors/model/commit.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
+import { type ActorRecord, taskAt } from '../../../actors/model/record.js'
 import type { Journal, StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { PoolKind } from '../step/attempt-commands.js'
 import type { Bindings } from '../step/bindings.js'
 import type { ActorWork } from '../step/lost-attempts.js'
@@ -181,14 +182,15 @@ export class PendingWorkScan {
    * returns it to its queue, or the oldest mark must be removed.
    */
   #isToBeCounted(record: ActorRecord, counted: ActorRecord): boolean {
-    return record.invocations.some(
+    const after = itemsOf(counted.invocations)
+    return itemsOf(record.invocations).some(
       (invocation, at) =>
         this.#lostAttempts.needsOldest(record, invocation) ||
-        invocation.tasks.some(
+        itemsOf(invocation.tasks).some(
           ({ state }, index) =>
             ((state === 'waiting' || state === 'elsewhere') && this.#deps.countsWaiting) ||
-            (state !== 'offered' && counted.invocations[at]!.tasks[index]!.state === 'offered') ||
-            (state !== 'parked' && counted.invocations[at]!.tasks[index]!.state === 'parked'),
+            (state !== 'offered' && taskAt(after[at]!, index)!.state === 'offered') ||
+            (state !== 'parked' && taskAt(after[at]!, index)!.state === 'parked'),
         ),
     )
   }

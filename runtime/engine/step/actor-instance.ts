@@ -11,9 +11,9 @@ import { joined, SplitBytes, type StateBytes } from '../../../actors/codec/split
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Behavior } from '../../../actors/model/definition.js'
-import { isLarge, itemCount, partsOf, type RecordParts } from '../../../actors/model/large-record.js'
 import type { ActorLogic, ActorSnapshot, Parser } from '../../../actors/model/logic.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
+import { type ActorRecord, itemCount } from '../../../actors/model/record.js'
+import { SharedList } from '../../../actors/util/shared-list.js'
 import type { ChangedPolicies } from './policies.js'
 
 export interface ActorInstance {
@@ -43,13 +43,14 @@ export interface Binding {
 
 /** Makes an instance from its record. Runs no user code. */
 export function revive(record: ActorRecord, binding: Binding): ActorInstance {
-  return { record, state: binding.logic.decode(record.state), binding, weight: recordBytesOf(record) }
+  return { record, state: binding.logic.decode(joined(record.state)), binding, weight: recordBytesOf(record) }
 }
 
 /** The state of an instance that user code has seen and the step keeps; decoded again if it was changed in place. */
 export function keptState(instance: ActorInstance): unknown {
   const { record, state, binding } = instance
-  if (!isStored(binding.logic, state, record.state)) instance.state = binding.logic.decode(record.state)
+  const bytes = joined(record.state)
+  if (!isStored(binding.logic, state, bytes)) instance.state = binding.logic.decode(bytes)
   return instance.state
 }
 
@@ -85,7 +86,7 @@ export function withState<Reply extends { state: Uint8Array }>(
   reply: Reply,
   { record, binding: { logic } }: ActorInstance,
 ): Reply {
-  const { state } = partsOf(record)
+  const { state } = record
   if (!(state instanceof SplitBytes)) {
     reply.state = visibleBytes(logic, state)
     return reply
@@ -122,22 +123,22 @@ export function isSnapshotDue({ record, binding }: ActorInstance): boolean {
 
 /** An estimate of the parts of a record that a commit does not write again: its recorded steps and its lists. */
 export function patchedBytesOf(record: ActorRecord): number {
-  const parts = partsOf(record)
-  return (parts.state instanceof SplitBytes ? parts.state.head.length : 0) + itemCount(parts) * ITEM_BYTES
+  const { state } = record
+  return (state instanceof SplitBytes ? state.head.length : 0) + itemCount(record) * ITEM_BYTES
 }
 
 /** What a step adds to the memory and the commit of a batch that holds `before` already. */
 export function addedBytes(before: ActorInstance, after: ActorInstance, entry: JournalEntry): number {
-  if (!isLarge(after.record)) return after.weight
-  const { state } = partsOf(after.record)
+  const { state, invocations, children } = after.record
+  if (!(state instanceof SplitBytes || invocations instanceof SharedList || children instanceof SharedList))
+    return after.weight
   const own = state instanceof SplitBytes ? state.ownLength : state.length
   return own + Math.max(0, after.weight - before.weight) + encodedLength(entry)
 }
 
 /** Bytes of the record's fields that may be large: state, timers, invocations and held commands. */
 export function recordBytesOf(
-  record: Pick<ActorRecord, 'timers' | 'invocations' | 'quarantine' | 'successor' | 'undelivered'> &
-    Pick<RecordParts, 'state'>,
+  record: Pick<ActorRecord, 'state' | 'timers' | 'invocations' | 'quarantine' | 'successor' | 'undelivered'>,
 ): number {
   const { state, timers, invocations, quarantine, successor, undelivered } = record
   if (undelivered !== undefined) return state.length + encode(undelivered).length

@@ -15,12 +15,12 @@ import type {
   Outcome,
 } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { itemIn, itemsOf, sizeOf, taskAt, withItem, withoutItem } from '../../../actors/model/large-record.js'
 import type { Effect, TaskSource } from '../../../actors/model/logic.js'
-import type { Child, Invocation, Task, Timer } from '../../../actors/model/record.js'
+import { type Child, type Invocation, type Task, type Timer, taskAt } from '../../../actors/model/record.js'
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { carried } from '../../../actors/model/trace-context.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
+import { itemIn, itemsOf, withItem, withoutItem } from '../../../actors/util/shared-list.js'
 import type { Question } from '../../../machines/index.js'
 import type { Draft, Writable } from './draft.js'
 import { withKeyHashes } from './key-hashes.js'
@@ -146,7 +146,7 @@ function nextEpoch(draft: Draft, given: number | undefined): number {
 function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void {
   const { id, src, input } = effect
   stop(draft, id)
-  if (sizeOf(draft.invocationsById) >= draft.limits.actorInvocationsMax)
+  if (draft.invocations.length >= draft.limits.actorInvocationsMax)
     throw new Error(`more than ${draft.limits.actorInvocationsMax} invocations at once`)
   const source = draft.binding.logic.source(src)
   if (source === undefined || source.kind === 'child')
@@ -168,7 +168,7 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
   const untraced: Invocation = { id, src, epoch, position, startedAt, deadlineAt, tasks }
   const started = trace === undefined ? untraced : { ...untraced, ...traced(draft) }
   const invocation = of.kind === 'activity' ? withKeyHashes(draft, started) : started
-  draft.invocationsById = withItem(draft.invocationsById, invocation)
+  draft.invocations = withItem(draft.invocations, invocation)
   if (invocation.tasks.length === 0)
     return sendResult(draft, draft.token(id, epoch, 0, 1), { status: 'done', output: [] })
   for (let index = 0; index < Math.min(startable, invocation.tasks.length); index++)
@@ -251,7 +251,7 @@ function spawn(
 ): void {
   const { id, src, input, syncSnapshot } = effect
   stop(draft, id)
-  if (sizeOf(draft.children) >= draft.limits.actorChildrenMax)
+  if (draft.children.length >= draft.limits.actorChildrenMax)
     throw new Error(`more than ${draft.limits.actorChildrenMax} children at once`)
   const srcs = [...(draft.child?.srcs ?? []), src]
   if (srcs.length > draft.limits.childDepthMax)
@@ -289,10 +289,10 @@ function sendOperation(draft: Draft, child: string, order: Operation): void {
 
 /** @param cleansUp whether a child may run its clean-up */
 export function stop(draft: Draft, id: string, cleansUp = true): void {
-  const invocation = itemIn(draft.invocationsById, id)
+  const invocation = itemIn(draft.invocations, id)
   if (invocation !== undefined) {
     cancelLinked(draft, invocation)
-    draft.invocationsById = withoutItem(draft.invocationsById, invocation)
+    draft.invocations = withoutItem(draft.invocations, invocation)
   }
   const child = itemIn(draft.children, id)
   if (child === undefined) return
@@ -313,7 +313,7 @@ function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
 function requestStop(draft: Draft, id: string): void {
   const child = itemIn(draft.children, id)
   if (child !== undefined) return sendStop(draft, child, true)
-  const invocation = itemIn(draft.invocationsById, id)
+  const invocation = itemIn(draft.invocations, id)
   if (invocation === undefined) return
   cancelLinked(draft, invocation)
   const source = draft.binding.logic.source(invocation.src)
@@ -323,13 +323,14 @@ function requestStop(draft: Draft, id: string): void {
   if (invocation.tasks.length === 0) return
   const tasks = awaitedTasks(invocation, isActivity ? mayBeRunning : isCancelled)
   const stopped = { ...invocation, tasks, ...(isActivity && { isStopping: true as const }) }
-  draft.invocationsById = withItem(draft.invocationsById, stopped)
+  draft.invocations = withItem(draft.invocations, stopped)
   if (tasks.length === 0)
     sendResult(draft, draft.token(id, invocation.epoch, 0, 1), { status: 'done', output: [] })
 }
 
 /** The tasks of a stopped invocation: all are done, except those that it waits for. Empty if there are none of these. */
-function awaitedTasks({ tasks }: Invocation, isAwaited: (task: Task) => boolean): readonly Task[] {
+function awaitedTasks(invocation: Invocation, isAwaited: (task: Task) => boolean): readonly Task[] {
+  const tasks = itemsOf(invocation.tasks)
   if (!tasks.some(isAwaited)) return []
   return tasks.map(task =>
     isAwaited(task) ? task : { input: undefined, attempt: task.attempt, state: 'done' },

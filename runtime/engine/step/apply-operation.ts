@@ -11,9 +11,9 @@ import type {
   RecoverOperation,
 } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { invocationIn, itemsOf, partsOf, taskAt, withItem } from '../../../actors/model/large-record.js'
 import { type ActivityPolicy, isCancellable } from '../../../actors/model/logic.js'
-import type { Invocation, Task } from '../../../actors/model/record.js'
+import { hasTask, type Invocation, invocationIn, type Task, taskAt } from '../../../actors/model/record.js'
+import { itemsOf, withItem } from '../../../actors/util/shared-list.js'
 import type { ActorInstance, Binding } from './actor-instance.js'
 import type { Application } from './application.js'
 import { applyEffects, release, reportTerminated, sendResult, startState } from './apply-effects.js'
@@ -37,23 +37,24 @@ export function affects(instance: ActorInstance, order: Operation): boolean {
   if (order.type === 'attempt')
     return (
       order.token.incarnation === instance.record.incarnation &&
-      canBegin(currentTask(partsOf(instance.record).invocations, order.token), order)
+      canBegin(currentTask(instance.record.invocations, order.token), order)
     )
   if (order.type === 'handOff' || order.type === 'beat')
     return (
       order.token.incarnation === instance.record.incarnation &&
-      IN_PROGRESS.has(currentTask(partsOf(instance.record).invocations, order.token)?.state)
+      IN_PROGRESS.has(currentTask(instance.record.invocations, order.token)?.state)
     )
   if (order.type === 'claim' || order.type === 'unclaim')
     return (
       order.token.incarnation === instance.record.incarnation &&
       !(order.type === 'claim' && isStopping(instance.record, order.token)) &&
-      isClaimable(currentTask(partsOf(instance.record).invocations, order.token), order)
+      isClaimable(currentTask(instance.record.invocations, order.token), order)
     )
-  if (order.type === 'recover') return instance.record.invocations.some(one => one.position <= order.until)
-  if (order.type === 'retry') return hasTask(instance, task => task.state === 'waiting')
-  if (order.type === 'away') return hasTask(instance, task => isHere(task))
-  if (order.type === 'gone') return hasTask(instance, task => isSame(task.away, order.at))
+  if (order.type === 'recover')
+    return itemsOf(instance.record.invocations).some(one => one.position <= order.until)
+  if (order.type === 'retry') return hasTask(instance.record.invocations, task => task.state === 'waiting')
+  if (order.type === 'away') return hasTask(instance.record.invocations, task => isHere(task))
+  if (order.type === 'gone') return hasTask(instance.record.invocations, task => isSame(task.away, order.at))
   if (order.type === 'quarantine') return instance.record.quarantine === undefined
   if (order.type === 'release') return instance.record.quarantine !== undefined
   // Operations on dead letters are executed by the batch: dead letters are not part of the actor.
@@ -68,10 +69,6 @@ function isLinkedBy(link: InvocationToken | undefined, token: InvocationToken): 
   const { actor, incarnation, epoch, task } = token
   if (link?.actor !== actor || link.incarnation !== incarnation) return false
   return link.epoch === epoch && link.task === task
-}
-
-function hasTask({ record }: ActorInstance, is: (task: Task) => boolean): boolean {
-  return record.invocations.some(({ tasks }) => tasks.some(is))
 }
 
 /** Whether the attempt runs, or will run, on the owner of the shard. */
@@ -159,7 +156,7 @@ export function applyOperation(draft: Draft, order: Operation): void {
 }
 
 function beginAttempt(draft: Draft, { token, begunWith }: AttemptRequest): void {
-  const invocation = invocationIn(draft.invocationsById, token)!
+  const invocation = invocationIn(draft.invocations, token)!
   const of = taskSource(draft.binding.logic.source(invocation.src))
   if (of?.kind === 'start') return startLinked(draft, invocation, token.task, of)
   const { dueAt: _, ...task } = taskAt(invocation, token.task)!
@@ -172,7 +169,7 @@ function beginAttempt(draft: Draft, { token, begunWith }: AttemptRequest): void 
 
 function beginWaitingAttempts(draft: Draft): void {
   for (const { id, epoch, tasks } of draft.invocations)
-    for (const [index, { state, attempt }] of tasks.entries())
+    for (const [index, { state, attempt }] of itemsOf(tasks).entries())
       if (state === 'waiting')
         beginAttempt(draft, { type: 'attempt', token: draft.token(id, epoch, index, attempt) })
 }
@@ -247,7 +244,7 @@ function cleanUp(draft: Draft): boolean {
  */
 function detachAttempts(draft: Draft, { at, running }: Extract<Operation, { type: 'away' }>): void {
   for (const { id, epoch, tasks } of draft.invocations)
-    for (const [index, task] of tasks.entries()) {
+    for (const [index, task] of itemsOf(tasks).entries()) {
       if (!isHere(task)) continue
       const runs = running.some(
         one =>
@@ -256,7 +253,7 @@ function detachAttempts(draft: Draft, { at, running }: Extract<Operation, { type
           one.task === index &&
           one.attempt === task.attempt,
       )
-      const now = invocationIn(draft.invocationsById, { id, epoch })!
+      const now = invocationIn(draft.invocations, { id, epoch })!
       if (runs) replaceTask(draft, now, index, { ...task, away: at })
       else if (task.state === 'started') replaceTask(draft, now, index, { ...task, state: 'ready' })
     }
@@ -269,7 +266,7 @@ function lossesOf({ until, earlier = [] }: RecoverOperation, { position }: Invoc
 /** Counts attempts whose processes ended. Every attempt that may have begun counts as lost. */
 function recoverInvocation(draft: Draft, invocation: Invocation, lost: number): void {
   const now: Invocation = { ...invocation, position: draft.position }
-  draft.invocationsById = withItem(draft.invocationsById, now)
+  draft.invocations = withItem(draft.invocations, now)
   loseAttempts(draft, now, (task, policy) => afterLosses(task, lost, policy, draft))
 }
 
@@ -281,7 +278,7 @@ function loseAttempts(
   const of = draft.taskSource(invocation.src, ['attempts'])
   if (of?.kind !== 'activity') return
   let now = invocation
-  for (const [index, task] of invocation.tasks.entries()) {
+  for (const [index, task] of itemsOf(invocation.tasks).entries()) {
     const counted = after(task, of.policy)
     if (counted === task) continue
     now = replaceTask(draft, now, index, counted)

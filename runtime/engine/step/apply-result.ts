@@ -7,20 +7,18 @@ import { createHash } from 'node:crypto'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
+import type { ActivityPolicy, Source, Stimulus } from '../../../actors/model/logic.js'
 import {
-  type ById,
+  type ActorRecord,
   firstQueued,
   hasUnfinishedTask,
+  type Invocation,
   invocationIn,
-  itemIn,
-  partsOf,
+  type Task,
   taskAt,
-  taskCount,
-  withoutItem,
-} from '../../../actors/model/large-record.js'
-import type { ActivityPolicy, Source, Stimulus } from '../../../actors/model/logic.js'
-import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+} from '../../../actors/model/record.js'
 import { defined } from '../../../actors/util/defined.js'
+import { type ById, itemIn, itemsOf, withoutItem } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from './actor-instance.js'
 import { beginTask, startState } from './apply-effects.js'
 import { hasKeyOf } from './attempt-commands.js'
@@ -49,7 +47,7 @@ export function awaits(
 ): boolean {
   const { record } = instance
   if (record.status !== 'active' || token.incarnation !== record.incarnation) return false
-  const { children, invocations } = partsOf(record)
+  const { children, invocations } = record
   const isOfChild = token.key === undefined && itemIn(children, token.id)?.epoch === token.epoch
   return isOfChild || currentTask(invocations, token) !== undefined
 }
@@ -58,7 +56,7 @@ export function awaits(
 export function currentTask(invocations: ById<Invocation>, token: InvocationToken): Task | undefined {
   const invocation = invocationIn(invocations, token)
   if (invocation === undefined) return undefined
-  if (taskCount(invocation) === 0) return EMPTY
+  if (invocation.tasks.length === 0) return EMPTY
   const task = taskAt(invocation, token.task)
   const isAwaited = task !== undefined && task.attempt === token.attempt && AWAITED.has(task.state)
   return isAwaited && hasKeyOf(token, invocation) ? task : undefined
@@ -66,7 +64,7 @@ export function currentTask(invocations: ById<Invocation>, token: InvocationToke
 
 /** Whether the invocation of a token was stopped, and only waits for the end of its attempts. */
 export function isStopping(record: Pick<ActorRecord, 'invocations'>, token: InvocationToken): boolean {
-  return invocationIn(partsOf(record).invocations, token)?.isStopping === true
+  return invocationIn(record.invocations, token)?.isStopping === true
 }
 
 const EMPTY: Task = { input: undefined, attempt: 1, state: 'done' }
@@ -82,7 +80,7 @@ export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning
     draft.children = withoutItem(draft.children, child)
     return { stimulus: ended(child.id, outcome) }
   }
-  const invocation = invocationIn(draft.invocationsById, token)!
+  const invocation = invocationIn(draft.invocations, token)!
   const source = draft.binding.logic.source(invocation.src)
   if (outcome.status === 'error' && taskSource(source)?.kind === 'activity' && !invocation.isStopping) {
     const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome)
@@ -90,7 +88,7 @@ export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning
     if (isRetried) return 'bookkeeping'
   }
   if (source?.kind !== 'each') {
-    draft.invocationsById = withoutItem(draft.invocationsById, invocation)
+    draft.invocations = withoutItem(draft.invocations, invocation)
     return { stimulus: ended(invocation.id, outcome) }
   }
   return applyItem(draft, invocation, token.task, outcome, source)
@@ -100,7 +98,7 @@ export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning
 function endAll(draft: Draft, { id, epoch }: InvocationToken, { error, ends }: Failure): ResultMeaning {
   const child = itemIn(draft.children, id)
   if (child?.epoch === epoch) draft.children = withoutItem(draft.children, child)
-  draft.invocations = draft.invocations.filter(one => one.epoch !== epoch)
+  draft.invocations = itemsOf(draft.invocations).filter(one => one.epoch !== epoch)
   return { stimulus: ends === 'actor' ? { type: 'fatal', error } : { type: 'error', id, error } }
 }
 
@@ -169,10 +167,10 @@ function applyItem(
     }
   }
   if (hasUnfinishedTask(now)) return 'bookkeeping'
-  draft.invocationsById = withoutItem(draft.invocationsById, now)
-  const error = isEnding() ? now.tasks.findLast(one => one.state === 'failed')?.error : undefined
+  draft.invocations = withoutItem(draft.invocations, now)
+  const error = isEnding() ? itemsOf(now.tasks).findLast(one => one.state === 'failed')?.error : undefined
   if (error !== undefined) return { stimulus: { type: 'error', id: now.id, error, isOfCleanUp: true } }
-  return { stimulus: { type: 'done', id: now.id, output: now.tasks.map(settled) } }
+  return { stimulus: { type: 'done', id: now.id, output: itemsOf(now.tasks).map(settled) } }
 }
 
 function settled(task: Task): PromiseSettledResult<unknown> {
@@ -183,8 +181,8 @@ function settled(task: Task): PromiseSettledResult<unknown> {
 
 /** Marks an attempt whose result is stored elsewhere, so that it is not run again. */
 export function parkResult(draft: Draft, token: InvocationToken): void {
-  const invocation = invocationIn(draft.invocationsById, token)
-  const task = invocation?.tasks[token.task]
+  const invocation = invocationIn(draft.invocations, token)
+  const task = invocation && taskAt(invocation, token.task)
   if (invocation !== undefined && task !== undefined)
     replaceTask(draft, invocation, token.task, { ...task, state: 'parked' })
 }

@@ -9,7 +9,7 @@ import { decode } from '../../../actors/codec/codec.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+import type { ActorRecord, PlainInvocation, Task } from '../../../actors/model/record.js'
 import { endOf, type ResumePoint, type ResumptionCommand } from '../../../actors/model/resumption.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
@@ -87,7 +87,7 @@ function continueWork(draft: Draft, point: ResumePoint, { perform }: ResumeStep)
 }
 
 /** As many of the queued tasks begin as the invocation runs at once. */
-function withFirstBegun({ binding }: Draft, { src, tasks }: Invocation): readonly Task[] {
+function withFirstBegun({ binding }: Draft, { src, tasks }: PlainInvocation): readonly Task[] {
   const source = binding.logic.source(src)
   let slots = source?.kind === 'each' ? source.concurrency : 1
   return tasks.map(task => (task.state === 'queued' && slots-- > 0 ? { ...task, state: 'ready' } : task))

@@ -1,6 +1,7 @@
 /** Applies the operations `reset`, `fork` and `upgrade` (actors/model/revision.ts). */
 
 import { decode, toErrorValue } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
 import {
   AlreadyStartedError,
   NotStartedError,
@@ -11,12 +12,18 @@ import {
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { OperatorCommand } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { type ActorRecord, childInstance, type Invocation, type Task } from '../../../actors/model/record.js'
+import {
+  type ActorRecord,
+  childInstance,
+  type PlainInvocation,
+  type Task,
+} from '../../../actors/model/record.js'
 import {
   type RestorePoint,
   type RevisionCommand,
   WorkInProgressError,
 } from '../../../actors/model/revision.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import { type Relocated, readerOf, relocateMachine } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
@@ -157,7 +164,7 @@ function restore(
   draft.cancelled = point.cancelled
   for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
   // An upgrade since the point may have renamed them.
-  draft.invocations = draft.invocations.map(one => {
+  draft.invocations = itemsOf(draft.invocations).map(one => {
     const { id, src } = then.get(one.epoch)!
     return { ...one, id, src }
   })
@@ -183,7 +190,7 @@ function asNewCall(task: Task): Task {
 
 /** The epochs of an actor's work that can continue in an earlier state: all, except what it has cancelled since. */
 export function continuing(now: ActorRecord, stateThen: Uint8Array): Set<number> {
-  const cancelled = new Set(endingOf(now.state))
+  const cancelled = new Set(endingOf(joined(now.state)))
   for (const id of endingOf(stateThen)) cancelled.delete(id)
   return new Set(
     [...now.invocations, ...now.children].filter(({ id }) => !cancelled.has(id)).map(({ epoch }) => epoch),
@@ -197,7 +204,7 @@ function endingOf(state: Uint8Array): readonly string[] {
 
 function assertMayRerun(
   { point, rerun }: Restoring,
-  again: readonly (Invocation | RestorePoint['children'][number])[],
+  again: readonly (PlainInvocation | RestorePoint['children'][number])[],
 ): void {
   const refuse = (work: typeof again, why: string): void => {
     if (work.length === 0) return

@@ -8,6 +8,7 @@ import { PerdureError, UnavailableError, ValueTooLargeError } from '../../../act
 import type { UpgradeOperation } from '../../../actors/model/command.js'
 import { type OldActor, upgradesByReplay } from '../../../actors/model/definition.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
+import { plainRecord } from '../../../actors/model/record.js'
 import type { RevisionCommand } from '../../../actors/model/revision.js'
 import { defined } from '../../../actors/util/defined.js'
 import { runDeterministically } from '../../../machines/index.js'
@@ -33,7 +34,7 @@ export function upgrade(
   step: UpgradeStep,
 ): { readonly draft: Draft; readonly recorded: RevisionCommand } {
   const { order, target: address } = command
-  const { attributes: _, ...record } = before.record
+  const { attributes: _, ...record } = plainRecord(before.record)
   const { status } = record
   if (status !== 'active')
     throw new PerdureError('NotHandled', `${address} is ${status}: only an active actor can be upgraded`, {

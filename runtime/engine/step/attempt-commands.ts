@@ -1,6 +1,7 @@
 /**
  * Makes the commands by which attempts report to their actors: results, heartbeats, hand-offs and losses.
  */
+
 import type { Address } from '../../../actors/model/address.js'
 import { numbersOfKey } from '../../../actors/model/attempt-token.js'
 import type {
@@ -11,9 +12,8 @@ import type {
   Outcome,
   ResultCommand,
 } from '../../../actors/model/command.js'
-import { taskAt } from '../../../actors/model/large-record.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
-import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+import { type ActorRecord, type Invocation, type Task, taskAt } from '../../../actors/model/record.js'
 import { carried } from '../../../actors/model/trace-context.js'
 import { keyNumberOf } from './key-hashes.js'
 

@@ -2,6 +2,7 @@
  * Finds the code for an actor: by type and version for a root actor, and by its path of sources for a child.
  */
 
+import { joined } from '../../../actors/codec/split-bytes.js'
 import { SetupError, UnavailableError, UnknownTypeError } from '../../../actors/errors/errors.js'
 import { idOf, typeOf } from '../../../actors/model/address.js'
 import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
@@ -245,7 +246,8 @@ export function calledOf(
 ): string | undefined {
   if (names === undefined || state === undefined) return undefined
   const running = [...invocations, ...children].map(({ src }) => src)
-  return [...running, ...(readerOf(state)?.stepNames(state) ?? [])].find(name => names.has(name))
+  const bytes = joined(state)
+  return [...running, ...(readerOf(bytes)?.stepNames(bytes) ?? [])].find(name => names.has(name))
 }
 
 function childSource(root: Behavior, srcs: readonly string[], address: string): ChildSource {

@@ -5,7 +5,7 @@
 
 import { copyKnown, encodedLength, takePayload } from '../../../actors/codec/codec.js'
 import { ERROR_BYTES_MAX } from '../../../actors/codec/error-value.js'
-import { joined, lengthMaxOf, SplitBytes, type StateBytes } from '../../../actors/codec/split-bytes.js'
+import { lengthMaxOf, SplitBytes, type StateBytes } from '../../../actors/codec/split-bytes.js'
 import { ValueTooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
@@ -13,16 +13,6 @@ import { type Attributes, storedAttributes } from '../../../actors/model/attribu
 import type { ActorEvent, Command, InvocationToken } from '../../../actors/model/command.js'
 import type { JournalEntry, PublishedEvent, RestartUpgrade } from '../../../actors/model/commit.js'
 import { type Capacity, FIRST_FORMAT, FORMAT_OF, type FormatGate } from '../../../actors/model/formats.js'
-import {
-  areShared,
-  type ById,
-  itemsOf,
-  largeRecord,
-  partsOf,
-  type RecordParts,
-  withItem,
-  withTask,
-} from '../../../actors/model/large-record.js'
 import type {
   ActorStatus,
   Effect,
@@ -34,19 +24,21 @@ import type {
   Stimulus,
   TaskSource,
 } from '../../../actors/model/logic.js'
-import type {
-  ActorRecord,
-  Child,
-  Invocation,
-  ParentLink,
-  Quarantine,
-  RecentCommand,
-  Task,
-  Timer,
+import {
+  type ActorRecord,
+  type Child,
+  type Invocation,
+  type ParentLink,
+  type Quarantine,
+  type RecentCommand,
+  type Task,
+  type Timer,
+  withTask,
 } from '../../../actors/model/record.js'
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { appended } from '../../../actors/util/appended.js'
 import { defined } from '../../../actors/util/defined.js'
+import { type ById, withItem } from '../../../actors/util/shared-list.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
 import {
   type ActorInstance,
@@ -105,8 +97,7 @@ export class Draft implements FormatGate {
   state: unknown
   bytes: StateBytes = NO_BYTES
   timers: readonly Timer[] = NONE
-  /** Read and changed one at a time with the functions of large-record.ts. */
-  invocationsById: ById<Invocation> = NONE
+  invocations: ById<Invocation> = NONE
   children: ById<Child> = NONE
   epoch = 0
   timer = 0
@@ -198,11 +189,10 @@ export class Draft implements FormatGate {
       this.seq = record.seq + 1
       this.status = record.status
       this.state = of.state
-      const parts = partsOf(record)
-      this.bytes = parts.state
+      this.bytes = record.state
       this.timers = record.timers
-      this.invocationsById = parts.invocations
-      this.children = parts.children
+      this.invocations = record.invocations
+      this.children = record.children
       this.epoch = record.epoch
       this.timer = record.timer
       this.recent = record.recent
@@ -220,15 +210,6 @@ export class Draft implements FormatGate {
       this.incarnation = step.position
       this.seq = of.seqBefore + 1
     }
-  }
-
-  /** Takes time in proportion to their number. */
-  get invocations(): readonly Invocation[] {
-    return itemsOf(this.invocationsById)
-  }
-
-  set invocations(invocations: readonly Invocation[]) {
-    this.invocationsById = invocations
   }
 
   get context(): StepContext {
@@ -480,7 +461,7 @@ export class Draft implements FormatGate {
     const { attributes } = behavior
     if (attributes === undefined) this.#attributes = undefined
     if (attributes === undefined || this.child !== undefined) return
-    const isSame = this.#before !== undefined && partsOf(this.#before.record).state === this.bytes
+    const isSame = this.#before !== undefined && this.#before.record.state === this.bytes
     if ((isSame && this.#attributes !== undefined) || !this.mayUse(FORMAT_OF.attributes)) return
     try {
       const snapshot = copiedSnapshot(logic, this.bytes)
@@ -513,25 +494,22 @@ export class Draft implements FormatGate {
   }
 
   finish(): ActorInstance {
-    const parts = { state: this.bytes, invocations: this.invocationsById, children: this.children }
-    const record: Writable<ActorRecord> = areShared(parts)
-      ? this.#largeRecord(parts)
-      : {
-          address: this.address,
-          incarnation: this.incarnation,
-          version: this.version,
-          seq: this.seq,
-          position: this.position,
-          at: this.at,
-          status: this.status,
-          state: joined(parts.state),
-          timers: this.timers,
-          invocations: itemsOf(parts.invocations),
-          children: itemsOf(parts.children),
-          epoch: this.epoch,
-          timer: this.timer,
-          recent: this.recent,
-        }
+    const record: Writable<ActorRecord> = {
+      address: this.address,
+      incarnation: this.incarnation,
+      version: this.version,
+      seq: this.seq,
+      position: this.position,
+      at: this.at,
+      status: this.status,
+      state: this.bytes,
+      timers: this.timers,
+      invocations: this.invocations,
+      children: this.children,
+      epoch: this.epoch,
+      timer: this.timer,
+      recent: this.recent,
+    }
     if (this.binding.generation !== undefined) record.generation = this.binding.generation
     if (this.child !== undefined) record.child = this.child
     if (this.terminated !== undefined) record.terminated = this.terminated
@@ -545,12 +523,6 @@ export class Draft implements FormatGate {
     if (this.undelivered !== undefined) record.undelivered = this.undelivered
     if (this.resumePoint !== undefined) record.resumePoint = this.resumePoint
     return { record, state: this.state, binding: this.binding, weight: this.#weight }
-  }
-
-  #largeRecord(parts: RecordParts): ActorRecord {
-    const { address, incarnation, version, seq, position, at, status, timers, epoch, timer, recent } = this
-    const fields = { address, incarnation, version, seq, position, at, status, timers, epoch, timer, recent }
-    return largeRecord(fields, parts)
   }
 }
 
@@ -615,12 +587,12 @@ function seedOf(incarnation: number, seq: number): number {
  * Replaces one task of an invocation in the draft.
  */
 export function replaceTask(
-  draft: Pick<Draft, 'invocationsById'>,
+  draft: Pick<Draft, 'invocations'>,
   invocation: Invocation,
   index: number,
   task: Task,
 ): Invocation {
   const changed = withTask(invocation, index, task)
-  draft.invocationsById = withItem(draft.invocationsById, changed)
+  draft.invocations = withItem(draft.invocations, changed)
   return changed
 }

@@ -5,9 +5,8 @@
 
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Command, Operation } from '../../../actors/model/command.js'
-import { invocationIn, taskAt } from '../../../actors/model/large-record.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
-import type { Invocation, Task } from '../../../actors/model/record.js'
+import { type Invocation, invocationIn, type Task, taskAt } from '../../../actors/model/record.js'
 import { type Draft, replaceTask } from './draft.js'
 import { OUTCOME_UNKNOWN, withoutCrashCount } from './lost-attempts.js'
 
@@ -20,7 +19,7 @@ export function isHeartbeat(command: Command): boolean {
 }
 
 export function applyExternalAttempt(draft: Draft, order: ExternalAttemptOperation): void {
-  const invocation = invocationIn(draft.invocationsById, order.token)!
+  const invocation = invocationIn(draft.invocations, order.token)!
   const of = draft.taskSource(invocation.src, ['attemptMs', 'heartbeatMs'])
   if (of?.kind !== 'activity') return
   const held = taskAt(invocation, order.token.task)!
@@ -46,7 +45,7 @@ export function isClaimable(task: Task | undefined, order: ClaimOperation): bool
 }
 
 export function applyClaim(draft: Draft, order: ClaimOperation): void {
-  const invocation = invocationIn(draft.invocationsById, order.token)!
+  const invocation = invocationIn(draft.invocations, order.token)!
   const of = draft.taskSource(invocation.src, ['attemptMs', 'heartbeatMs'])
   if (of?.kind !== 'activity') return
   const { dueAt: _, endsAt: __, ...task } = withoutLease(taskAt(invocation, order.token.task)!)

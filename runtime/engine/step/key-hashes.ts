@@ -8,6 +8,7 @@
 import { digest } from '../../../actors/codec/digest.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { Invocation } from '../../../actors/model/record.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { Draft } from './draft.js'
 
 const HASH_BYTES = 6
@@ -32,7 +33,7 @@ export function withKeyHashes(draft: Draft, invocation: Invocation): Invocation 
 
 function hashesOf(storeId: string, { src, tasks }: Invocation): string {
   const hashes = new Set<string>()
-  for (const [index, { input }] of tasks.entries())
+  for (const [index, { input }] of itemsOf(tasks).entries())
     for (let collisions = 0; hashes.size <= index; collisions++)
       hashes.add(digest([storeId, src, index, collisions, input]).slice(0, HASH_BYTES * 2))
   return Buffer.from([...hashes].join(''), 'hex').toString('base64url')

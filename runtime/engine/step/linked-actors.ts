@@ -10,10 +10,10 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
 import type { InvocationToken } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { invocationIn, taskAt } from '../../../actors/model/large-record.js'
 import type { StartSource } from '../../../actors/model/logic.js'
-import type { Invocation, Task } from '../../../actors/model/record.js'
+import { type Invocation, invocationIn, type Task, taskAt } from '../../../actors/model/record.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { Start } from '../../../machines/index.js'
 import { type Draft, replaceTask } from './draft.js'
 
@@ -33,7 +33,7 @@ export function startLinked(
   index: number,
   { actorType, isWatch, isDetached }: StartSource,
 ): void {
-  const invocation = invocationIn(draft.invocationsById, { id, epoch })!
+  const invocation = invocationIn(draft.invocations, { id, epoch })!
   const task = taskAt(invocation, index)!
   const link = draft.token(id, epoch, index, task.attempt)
   if (task.resumes) {
@@ -129,7 +129,7 @@ function requestIn(given: unknown): { key: string; input: unknown; cancel: unkno
 
 /** Cancels the actors that an invocation started, except abandoned ones. */
 export function cancelLinked(draft: Draft, { id, epoch, tasks }: Invocation): void {
-  for (const [index, { state, input, attempt }] of tasks.entries()) {
+  for (const [index, { state, input, attempt }] of itemsOf(tasks).entries()) {
     if (state !== 'linked') continue
     const { address: target, isAbandoned } = input as LinkedActor
     if (isAbandoned) continue

@@ -8,6 +8,7 @@ import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { FORMAT_OF, type FormatGate } from '../../../actors/model/formats.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from './actor-instance.js'
 import { taskSource } from './policies.js'
 
@@ -90,11 +91,14 @@ export function withLosses(
   lost: (invocation: Invocation) => number,
 ): ActorWork {
   const { record, binding } = actor
-  const invocations = record.invocations.map(invocation => {
+  const invocations = itemsOf(record.invocations).map(invocation => {
     const times = lost(invocation)
     const policy = times === 0 ? undefined : policyOf(actor, invocation)
     if (policy === undefined) return invocation
-    return { ...invocation, tasks: invocation.tasks.map(task => afterLosses(task, times, policy, formats)) }
+    return {
+      ...invocation,
+      tasks: itemsOf(invocation.tasks).map(task => afterLosses(task, times, policy, formats)),
+    }
   })
   return { record: { ...record, invocations }, binding }
 }

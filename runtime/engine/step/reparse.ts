@@ -10,7 +10,7 @@ import { InvalidEventError } from '../../../actors/errors/errors.js'
 import type { ActorEvent, ReparsedValues } from '../../../actors/model/command.js'
 import { type Behavior, type Conversion, upgradesByReplay } from '../../../actors/model/definition.js'
 import type { Parsed, Parser } from '../../../actors/model/logic.js'
-import type { Timer } from '../../../actors/model/record.js'
+import { plainRecord, type Timer } from '../../../actors/model/record.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import { DELAYED, type Draft } from './draft.js'
@@ -143,7 +143,7 @@ function isEqual(one: unknown, other: unknown): boolean {
 /** Runs the asynchronous ones among the schemas that an upgrade will ask, since its step cannot wait. */
 export async function awaitReparsing({ record, binding }: ActorInstance, to: Behavior): Promise<void> {
   if (to.parser === undefined || record.status !== 'active' || record.version === to.version) return
-  const old = { record, behavior: binding.behavior }
+  const old = { record: plainRecord(record), behavior: binding.behavior }
   const parsers = [to.parser, old.behavior.parser]
   const checks: unknown[] = []
   const checking: Conversion = {

@@ -1,6 +1,6 @@
 /** Sets the timers and begins the invocations of an earlier state again, for a reset, a fork or a retry. */
 
-import type { Invocation, Task, Timer } from '../../../actors/model/record.js'
+import type { Invocation, PlainInvocation, Task, Timer } from '../../../actors/model/record.js'
 import { Reference } from '../../../actors/model/reference.js'
 import type { RestorePoint } from '../../../actors/model/revision.js'
 import type { Relocated } from '../../../machines/index.js'
@@ -30,7 +30,10 @@ export function restoredTimer(
 }
 
 /** Begins the tasks that are neither finished nor queued, with the whole time that the invocation had. */
-export function beginAgain(draft: Draft, { id, src, epoch, tasks, startedAt, deadlineAt }: Invocation): void {
+export function beginAgain(
+  draft: Draft,
+  { id, src, epoch, tasks, startedAt, deadlineAt }: PlainInvocation,
+): void {
   if (tasks.length === 0) return applyEffects(draft, [{ type: 'invoke', id, src, epoch, input: [] }])
   const source = taskSource(draft.binding.logic.source(src))!
   const isBegun = ({ state }: Task): boolean => state !== 'done' && state !== 'failed' && state !== 'queued'

@@ -1,5 +1,6 @@
 /** Loads actors whose code is not registered, from their records and the journal's index. */
 
+import { joined } from '../../../actors/codec/split-bytes.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
@@ -16,7 +17,8 @@ import type { Bindings } from './bindings.js'
  * @param bindings for the options of the type's newest definition
  */
 export function withoutCode(record: ActorRecord, journal: Journal, bindings?: Bindings): ActorInstance {
-  const { address, version, generation, status, state } = record
+  const { address, version, generation, status } = record
+  const state = joined(record.state)
   const { value, tags = [] } = listedActor(journal, address) ?? {}
   const refuse = (): never => {
     throw new Error(`the code of ${typeOf(address)}@${version} is not registered`)

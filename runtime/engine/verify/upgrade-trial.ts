@@ -1,12 +1,13 @@
 /** Tries the upgrade of actors to their newest version, as `upgrade` would. Writes nothing and runs no activity. */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
 import type { UpgradePreview } from '../../../actors/contract/upgrade.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import { type Behavior, type RepeatedSteps, upgradesByReplay } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
+import { type ActorRecord, plainRecord } from '../../../actors/model/record.js'
 import { isWorkInProgress } from '../../../actors/model/revision.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
@@ -114,7 +115,7 @@ async function outcomeOf(read: () => ActorRecord, deps: TrialDeps): Promise<Outc
     } catch (error) {
       if (!isWorkInProgress(error)) throw error
       // `migrate` will see a later state, so any call up to there may be made again.
-      const names = restarts ? before.binding.logic.reader?.stepNames(record.state) : undefined
+      const names = restarts ? before.binding.logic.reader?.stepNames(joined(record.state)) : undefined
       const calls = names?.filter(name => newest.logic.source(name))
       return { status: 'busy', problem: error.message, repeats: [], mayRepeat: [...new Set(calls)] }
     }
@@ -159,5 +160,5 @@ function repeatsAfter(before: ActorInstance, { record, state, binding }: ActorIn
     at: record.at,
     seed: record.seq,
   }
-  return workflow.repeatedSteps({ behavior, record: before.record }, state, context)
+  return workflow.repeatedSteps({ behavior, record: plainRecord(before.record) }, state, context)
 }

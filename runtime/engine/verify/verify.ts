@@ -8,6 +8,7 @@ import { digest } from '../../../actors/codec/digest.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
+import { plainRecord } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { inputHash } from '../../../machines/index.js'
 import type { Difference } from '../ports/observer.js'
@@ -246,7 +247,7 @@ function difference(was: JournalEntry, is: JournalEntry): string | undefined {
 /** Ignores stack frames, which differ between a live step and its replay. */
 function recordDigest({ record, state, binding }: ActorInstance, idsMax: number): number {
   // Attributes and `hasOlderIds` depend on the definition and limits at the time of the step, so they are not compared.
-  const { state: _, recent, attributes: __, hasOlderIds: ___, ...rest } = record
+  const { state: _, recent, attributes: __, hasOlderIds: ___, ...rest } = plainRecord(record)
   const newest = recent.slice(recent.length - idsMax)
   return inputHash({ ...rest, recent: newest, state: binding.logic.canonical(state) })
 }

@@ -3,13 +3,14 @@
  * `waitingRun` serves it. For owners of earlier releases it is put together from the verbs that they have.
  */
 
+import { joined } from '../../../actors/codec/split-bytes.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
-import type { WaitingRun } from '../../../actors/contract/views.js'
-import { hasFailedTimer } from '../../../actors/contract/views.js'
+import { hasFailedTimer, type WaitingRun } from '../../../actors/contract/views.js'
 import { type Address, childAddress, parentOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorLogic, ReplayProblem } from '../../../actors/model/logic.js'
 import type { Child } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
 import type { Bindings } from '../step/bindings.js'
 
@@ -62,8 +63,8 @@ export function waitingRunOf(
   const record = journal.read(address)?.record
   if (record?.status !== 'active') return undefined
   const run = { version: record.version, srcs: record.child?.srcs ?? [] }
-  const state = replayable(record.state)
-  if (withReplay !== true) return { ...run, state, children: someChildren(address, record.children) }
+  const state = replayable(joined(record.state))
+  if (withReplay !== true) return { ...run, state, children: someChildren(address, itemsOf(record.children)) }
   const logic = logicAt(bindings, address, run)
   const problem = logic && replayProblemOf(logic, address, state)
   const isBroken = logic === undefined || (problem !== undefined && problem.isWarning !== true)

@@ -5,6 +5,7 @@
  * So an erasure drops those letters and prunes the group's whole history, with a base record that is free of the copies. A replay begins at
  * that base, so members of any version follow it. Pending events are marked, because a consumer may be about to give one up.
  */
+import { joined } from '../../../actors/codec/split-bytes.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import { auditKeyOf, ERASED } from '../../../actors/model/audit.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
@@ -45,7 +46,7 @@ function withoutEvents(
   roots: ReadonlySet<Address>,
 ): ActorRecord | undefined {
   const { logic } = binding
-  const stored = logic.decode(record.state)
+  const stored = logic.decode(joined(record.state))
   const state = logic.snapshot(stored).context as GroupState
   // Letters outlive the removal of their group, and an earlier group of this name may have read any type.
   const type = state.generation === 1 ? state.source?.type : undefined

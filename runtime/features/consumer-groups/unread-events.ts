@@ -2,6 +2,7 @@
  * Tells retention which published events the consumer groups of an embedded runtime still need. Groups of a cluster do
  * not read journals.
  */
+import { joined } from '../../../actors/codec/split-bytes.js'
 import type { Address } from '../../../actors/model/address.js'
 import { isRootOfType, parseOffset, SKIPPED_MAX } from '../../../actors/ports/event-log.js'
 import type { Journal } from '../../../actors/ports/journal.js'
@@ -21,7 +22,7 @@ export function firstUnread(deps: {
   for (const address of groupsIn(journal, 'active')) {
     const { record } = journal.read(address)!
     const { logic } = bindings.of(record)
-    const state = logic.snapshot(logic.decode(record.state)).context as GroupState
+    const state = logic.snapshot(logic.decode(joined(record.state))).context as GroupState
     if (state.source === undefined) continue
     const oldest = oldestPending(state)
     const unread = oldest ? parseOffset(oldest.offset)[0] : nextWanted(journal, state.source, state.offset)

@@ -12,11 +12,17 @@ import { encodedLength } from '../../../actors/codec/codec.js'
 import { isQueued, queueOptions } from '../../../actors/contract/queues.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Failure, InvocationToken } from '../../../actors/model/command.js'
-import { earliestTasks, taskAt, taskCount } from '../../../actors/model/large-record.js'
-import { type InvocationChange, indexesIn } from '../../../actors/model/list-changes.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
-import type { Invocation, Task } from '../../../actors/model/record.js'
+import {
+  earliestTasks,
+  type Invocation,
+  type InvocationChange,
+  indexesIn,
+  type Task,
+  taskAt,
+} from '../../../actors/model/record.js'
 import type { StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { Backlog, Grant, QueuedActivity, QueueHost } from '../../engine/ports/queues.js'
 import type { ShardOptions } from '../../engine/ports/shard-options.js'
 import { resultOf } from '../../engine/step/attempt-commands.js'
@@ -187,7 +193,7 @@ export class QueueIndex {
     const policy = policyOf(actor, invocation)
     if (policy === undefined || !(isQueued(policy) || earliestTasks(invocation).some(isOffered))) return
     const { address, position } = actor.record
-    const count = indexes?.length ?? taskCount(invocation)
+    const count = indexes?.length ?? invocation.tasks.length
     for (let at = 0; at < count; at++) {
       const index = indexes?.[at] ?? at
       const task = taskAt(invocation, index)!
@@ -224,8 +230,8 @@ export class QueueIndex {
     if (quarantine !== undefined) return false
     let isFirst = false
     for (const invocation of invocations)
-      for (let index = 0; index < invocation.tasks.length; index++) {
-        const task = invocation.tasks[index]!
+      for (let index = 0, tasks = itemsOf(invocation.tasks); index < tasks.length; index++) {
+        const task = tasks[index]!
         if (!isOffered(task) || (task.dueAt ?? invocation.startedAt) < at) continue
         const isKnown = this.#actors.get(address)?.get(invocation.epoch, index) !== undefined
         const policy = isKnown ? undefined : policyOf(actor, invocation)

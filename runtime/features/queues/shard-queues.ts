@@ -12,17 +12,19 @@ import { JournalFullError, UnavailableError } from '../../../actors/errors/error
 import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
-import { invocationIn, partsOf } from '../../../actors/model/large-record.js'
-import type { InvocationChange } from '../../../actors/model/list-changes.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
+import { type InvocationChange, invocationIn } from '../../../actors/model/record.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
-import type { PollRequest, QueueHost, Queues, Steps } from '../../engine/ports/queues.js'
 import {
   type Backlog,
   COORDINATOR_SHARD,
   type Grant,
+  type PollRequest,
+  type QueueHost,
   type QueueMessage,
+  type Queues,
+  type Steps,
   type SyncReply,
   type SyncRequest,
 } from '../../engine/ports/queues.js'
@@ -345,7 +347,7 @@ function isClaim(command: Command): boolean {
 
 /** Undefined if the lease has ended in the commit that began it. */
 function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): LeasedTask | undefined {
-  const { invocations } = partsOf(actor.record)
+  const { invocations } = actor.record
   const task = currentTask(invocations, token)
   if (task?.state !== 'elsewhere' || task.lease?.id !== lease) return undefined
   const invocation = invocationIn(invocations, token)!

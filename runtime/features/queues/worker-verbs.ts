@@ -8,7 +8,6 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { idOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { ActorEvent, InvocationToken, Operation } from '../../../actors/model/command.js'
-import { partsOf } from '../../../actors/model/large-record.js'
 import { admitPayload } from '../../client/handle/admission.js'
 import { completionCommand, heartbeatCommand } from '../../client/handle/completing.js'
 import type { PollRequest } from '../../engine/ports/queues.js'
@@ -154,7 +153,7 @@ function assertLeased(host: Shard['host'], token: InvocationToken): void {
   const record = host.read(token.actor)?.record
   if (
     record?.incarnation !== token.incarnation ||
-    currentTask(partsOf(record).invocations, token)?.lease === undefined
+    currentTask(record.invocations, token)?.lease === undefined
   )
     throw new AttemptOverError(token.actor, token.attempt)
 }

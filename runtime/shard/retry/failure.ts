@@ -4,11 +4,12 @@
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Command, ResultCommand } from '../../../actors/model/command.js'
-import { invocationIn, itemIn, partsOf } from '../../../actors/model/large-record.js'
-import type { ActorRecord, Invocation } from '../../../actors/model/record.js'
+import { type ActorRecord, type Invocation, invocationIn } from '../../../actors/model/record.js'
 import type { Waiter } from '../../../actors/model/resumption.js'
+import { itemIn, itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { taskSource } from '../../engine/step/policies.js'
@@ -49,16 +50,19 @@ function errorsGiven(steps: readonly ReplayedStep[], index: number): readonly Er
   const invocation = invocationOf(step)
   if (invocation === undefined) return [...own, ...failedItemsOf(step)]
   // The last step is not judged by its replay, since the code may have been corrected.
-  const continues = index < steps.length - 1 && invocationIn(partsOf(step.after!.record).invocations, token)
+  const continues = index < steps.length - 1 && invocationIn(step.after!.record.invocations, token)
   if (continues) return []
-  return [...own, ...invocation.tasks.flatMap(({ state, error }) => (state === 'failed' ? [error!] : []))]
+  return [
+    ...own,
+    ...itemsOf(invocation.tasks).flatMap(({ state, error }) => (state === 'failed' ? [error!] : [])),
+  ]
 }
 
 /** The errors in the result of an `each` of children. */
 export function failedItemsOf(step: ReplayedStep): readonly ErrorValue[] {
   const result = resultIn(step)
   if (result?.outcome.status !== 'done' || step.before === undefined) return []
-  const child = itemIn(partsOf(step.before.record).children, result.token.id)
+  const child = itemIn(step.before.record.children, result.token.id)
   const source = child && step.before.binding.logic.source(child.src)
   if (source?.kind !== 'child' || source.logic.items === undefined) return []
   const items = result.outcome.output as readonly PromiseSettledResult<unknown>[]
@@ -81,7 +85,7 @@ export function resultIn({ entry: { command, outcome } }: ReplayedStep): ResultC
 
 export function invocationOf({ entry: { command }, before }: ReplayedStep): Invocation | undefined {
   if (command.kind !== 'result' || before === undefined) return undefined
-  return invocationIn(partsOf(before.record).invocations, command.token)
+  return invocationIn(before.record.invocations, command.token)
 }
 
 /** Whether the command asks an actor to end, and its waiter has sent it in a step that the retry undoes. */
@@ -109,7 +113,8 @@ export function whyNotUndone(undone: readonly ReplayedStep[], ended: ActorRecord
     const effect = outsideEffectOf(step)
     if (effect !== undefined) return `${effect} after the failure, in entry ${step.entry.seq}`
   }
-  const replied = repliedCall(undone[0]!.before?.record.state, ended.state)
+  const earlier = undone[0]!.before?.record.state
+  const replied = repliedCall(earlier && joined(earlier), joined(ended.state))
   return replied && `it replied to the call '${replied}' after the failure`
 }
 

@@ -4,8 +4,14 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, childAddress } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import type { ActorRecord, Invocation } from '../../../actors/model/record.js'
+import {
+  type ActorRecord,
+  type Invocation,
+  plainInvocations,
+  plainRecord,
+} from '../../../actors/model/record.js'
 import type { ResumePoint, Waiter } from '../../../actors/model/resumption.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { applyCommand } from '../../engine/step/apply-command.js'
@@ -125,7 +131,8 @@ function whyNoPoint({ entry, before }: ReplayedStep, waiter: Waiter | undefined)
 }
 
 function pointOf(record: ActorRecord): ResumePoint {
-  const { version, seq, status, state, timers, invocations, children, terminated, cancelled } = record
+  const { version, seq, status, state, timers, invocations, children, terminated, cancelled } =
+    plainRecord(record)
   return { version, seq, status, state, timers, invocations, children, terminated, cancelled, commands: [] }
 }
 
@@ -150,7 +157,9 @@ async function planBefore(
     invocations.push(resumed?.invocation ?? one)
     for (const address of resumed?.started ?? []) started.push(address)
   }
-  const running = record.children.filter(({ epoch }) => !hasResult.has(epoch)).map(({ id }) => id)
+  const running = itemsOf(record.children)
+    .filter(({ epoch }) => !hasResult.has(epoch))
+    .map(({ id }) => id)
   const children = [...running, ...(binding.logic.items?.failed(state) ?? [])]
   // The time after the failure does not count toward a time-out that has passed since.
   const failedAt = entry.command.kind === 'timer' ? record.at : entry.at
@@ -158,7 +167,7 @@ async function planBefore(
     timer.id.startsWith(DELAYED) ? timer : { ...timer, leftMs: Math.max(0, timer.dueAt - failedAt) },
   )
   return {
-    point: { ...pointOf(record), timers, invocations, commands },
+    point: { ...pointOf(record), timers, invocations: plainInvocations(invocations), commands },
     children: children.map(id => childAddress(record.address, id)),
     started,
   }
@@ -205,7 +214,7 @@ function thrownOn(steps: readonly ReplayedStep[], index: number): ReplayedStep['
 }
 
 function hasFailedItems(step: ReplayedStep): boolean {
-  const hasFailedTask = invocationOf(step)?.tasks.some(({ state }) => state === 'failed') === true
+  const hasFailedTask = itemsOf(invocationOf(step)?.tasks ?? []).some(({ state }) => state === 'failed')
   return hasFailedTask || failedItemsOf(step).length > 0
 }
 

@@ -2,10 +2,10 @@
 
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
-import { taskAt } from '../../../actors/model/large-record.js'
 import type { TaskSource } from '../../../actors/model/logic.js'
-import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+import { type ActorRecord, type Invocation, type Task, taskAt } from '../../../actors/model/record.js'
 import { defined } from '../../../actors/util/defined.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
 import { startedAddress } from '../../engine/step/linked-actors.js'
@@ -52,7 +52,7 @@ export async function resumedInvocation(
   const results = undone.map(resultIn).filter(result => result?.token.epoch === epoch)
   const last = resultIn(undone[0]!)
   const started: Address[] = []
-  const tasks = invocation.tasks.map((task, index): Task => {
+  const tasks = itemsOf(invocation.tasks).map((task, index): Task => {
     if (task.state === 'done') return task
     if (last?.token.epoch === epoch && last.token.task === index && last.outcome.status === 'done')
       return { input: undefined, attempt: task.attempt, state: 'done', output: last.outcome.output }
@@ -90,10 +90,11 @@ function callOf({ record }: ActorInstance, invocation: Invocation, index: number
 
 /** The failed items of an `each` by their index. The record keeps only their errors, so they are read from the history. */
 async function failedCalls(
-  { epoch, startedAt, tasks }: Invocation,
+  { epoch, startedAt, tasks: list }: Invocation,
   record: ActorRecord,
   history: History,
 ): Promise<Map<number, Call>> {
+  const tasks = itemsOf(list)
   const calls = new Map<number, Call>()
   const missing = new Set([...tasks.keys()].filter(index => tasks[index]!.state === 'failed'))
   if (missing.size === 0) return calls

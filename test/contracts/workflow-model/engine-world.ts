@@ -1,11 +1,14 @@
 /** Runs a generated program as real workflows, through the engine's step function. */
+
 import assert from 'node:assert/strict'
 import { decode, encode } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
 import type { TracedErrorValue } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
+import { type ActorRecord, taskAt } from '../../../actors/model/record.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import { callsIn, readWorkflowState } from '../../../machines/workflow/stored-workflow.js'
 import { type ActorInstance, revive } from '../../../runtime/engine/step/actor-instance.js'
 import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
@@ -71,9 +74,9 @@ export class EngineWorld implements World {
       const record = this.#record(index)
       return {
         name: nameOf(record),
-        activities: activitiesOf(record).map(({ tasks }) => Object(tasks[0]!.input).label),
+        activities: activitiesOf(record).map(one => Object(taskAt(one, 0)!.input).label),
         timers: record.timers.length,
-        events: readWorkflowState(record.state).data.events.map(({ number }) => number as number),
+        events: readWorkflowState(joined(record.state)).data.events.map(({ number }) => number as number),
         calls: callsOf(record),
       }
     })
@@ -81,7 +84,9 @@ export class EngineWorld implements World {
 
   /** The stored states of all actors. */
   states(): string[] {
-    return [...this.#instances.values()].map(({ record }) => Buffer.from(record.state).toString('hex'))
+    return [...this.#instances.values()].map(({ record }) =>
+      Buffer.from(joined(record.state)).toString('hex'),
+    )
   }
 
   takeLog(): string[] {
@@ -156,7 +161,7 @@ export class EngineWorld implements World {
     for (const { event } of published) this.#log.push(`${nameOf(record)} ${event.label} ${event.value}`)
     if (record.status === 'active') this.#active.add(target)
     else {
-      const { output, error } = readWorkflowState(record.state).data
+      const { output, error } = readWorkflowState(joined(record.state)).data
       this.#log.push(
         `${nameOf(record)} ${record.status} ${JSON.stringify(error?.code ?? error?.message ?? output)}`,
       )
@@ -185,11 +190,11 @@ function nameOf({ address, child }: ActorRecord): string {
 }
 
 function activitiesOf({ invocations }: ActorRecord) {
-  return invocations.filter(({ src }) => src === 'work' || src === 'awaitedWork')
+  return itemsOf(invocations).filter(({ src }) => src === 'work' || src === 'awaitedWork')
 }
 
 function callsOf({ state }: ActorRecord): string[] {
-  return [...callsIn(state).values()]
+  return [...callsIn(joined(state)).values()]
     .sort((one, other) => Number(one.id) - Number(other.id))
     .map(({ id, status, value }) => `${id} ${status}${value === undefined ? '' : ` ${value}`}`)
 }

@@ -1,4 +1,5 @@
 /** Records with long lists are stored as changes, and every reader gets the whole record. */
+
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -6,18 +7,18 @@ import fc from 'fast-check'
 import { LogMismatchError } from '../../../actors/errors/errors.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import {
-  itemsOf,
-  largeRecord,
+  type ActorRecord,
+  type Invocation,
+  plainRecord,
   type RecordLists,
-  taskCount,
-  withItem,
-  withoutItem,
+  type Task,
   withTask,
-} from '../../../actors/model/large-record.js'
-import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+} from '../../../actors/model/record.js'
+import { itemsOf, withItem, withoutItem } from '../../../actors/util/shared-list.js'
 import { commitForm, openJournal } from '../../../journal/index.js'
 import { runs } from '../../support/effort.js'
 import { CommitMaker } from '../../support/journal-commits.js'
+import { plainRead } from '../../support/journal-comparison.js'
 import { copyJournal, flipEvery, openForTest, temporaryDirectory } from '../../support/journal-files.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
 
@@ -57,13 +58,13 @@ class Job {
     const commit = this.#maker.make([{ address: ADDRESS, persistSnapshot }])
     const made = commit.records[0]!
     const before = this.record
-    this.record = largeRecord({ ...made.record }, { state: made.record.state, ...this.lists })
+    this.record = { ...made.record, ...this.lists }
     return { ...commit, records: [{ ...made, record: this.record, ...(before && { before }) }] }
   }
 }
 
 const finish = (index: number, output: unknown) => (lists: RecordLists) => {
-  const each = itemsOf(lists.invocations).find(one => taskCount(one) > index)
+  const each = itemsOf(lists.invocations).find(one => one.tasks.length > index)
   return each
     ? { ...lists, invocations: withItem(lists.invocations, withTask(each, index, done(output))) }
     : lists
@@ -105,14 +106,14 @@ test('a replica, its tables and its files after a crash have the same record aft
       bytes += packed.length
       await owner.append(commit)
       await replica.append(commitForm.unpack(packed).whole(address => replica.stateOf(address), LOG))
-      assert.deepEqual(replica.read(ADDRESS), { record: { ...job.record } })
+      assert.deepEqual(plainRead(replica, ADDRESS), { record: plainRecord(job.record!) })
     }
     assert.ok(bytes < 2_000 * steps.length, `${bytes} bytes for ${steps.length} commits`)
     copyJournal(join(path, 'replica'), join(path, 'crashed'))
     replica.close()
     for (const name of ['replica', 'crashed']) {
       const journal = openJournal({ path: join(path, name), readOnly: true })
-      assert.deepEqual(journal.read(ADDRESS), { record: { ...job.record } })
+      assert.deepEqual(plainRead(journal, ADDRESS), { record: plainRecord(job.record!) })
       journal.close()
     }
   })
@@ -132,7 +133,10 @@ test('changes of a damaged row fall back to the snapshot', async t => {
   for (const isMaterialized of [false, true]) {
     if (isMaterialized) copy.materialize()
     const { record, stale } = copy.read(ADDRESS)!
-    assert.deepEqual([record.seq, record.invocations[0]!.tasks[0], stale?.seq], [3, done('output 3.'), 6])
+    assert.deepEqual(
+      [record.seq, plainRecord(record).invocations[0]!.tasks[0], stale?.seq],
+      [3, done('output 3.'), 6],
+    )
   }
   copy.close()
 })

@@ -1,6 +1,8 @@
 /** Workflows with more steps at once than the limits of an actor allow, and with more recorded steps than a state may hold. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { itemsOf } from '../../../actors/util/shared-list.js'
 import { activity, each, workflow } from '../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
 
@@ -41,7 +43,8 @@ test('calls beyond the limits start in order when others end, also after a crash
   const expected = [range(100), range(100).map(index => index * 2)]
   await using rt = await engineFixture([wide], LIMITS)
   const handle = rt.actor(wide, 'one')
-  const children = () => rt.engine.shard.journal.read('wide/one')!.record.children.map(({ id }) => id)
+  const children = () =>
+    itemsOf(rt.engine.shard.journal.read('wide/one')!.record.children).map(({ id }) => id)
   await handle.start()
   await rt.advance(1_500)
   assert.deepEqual(

@@ -8,6 +8,7 @@ import { suite, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command, MemberSession } from '../../../actors/model/command.js'
+import { plainRecord } from '../../../actors/model/record.js'
 import { Followers } from '../../../runtime/engine/dispatch/followers.js'
 import { MemoryInbox } from '../../../runtime/engine/inbox/memory-inbox.js'
 import { ShardHost } from '../../../runtime/engine/shard-host.js'
@@ -47,7 +48,7 @@ suite('a host that hands over its shard', () => {
       const leaving = rt.engine.shard.host.leave(1_000, HERE)
       await rt.advance(0)
       assert.equal(await leaving, true)
-      const { invocations } = rt.engine.shard.journal.read('worker/w')!.record
+      const { invocations } = plainRecord(rt.engine.shard.journal.read('worker/w')!.record)
       assert.deepEqual(invocations[0]?.tasks[0]?.away, HERE)
       ends = true
       // The shard is not in a cluster, so the restart treats detached attempts as lost.

@@ -2,10 +2,12 @@
  * An activity's error decides whether and when it is retried, and reaches the log, the history and the
  * caller.
  */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { inspect } from 'node:util'
 import { setup } from 'xstate'
+import { joined } from '../../../../actors/codec/split-bytes.js'
 import { activity, defineActor } from '../../../../runtime/index.js'
 import { assertRefolds, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 import { workerOf } from '../../../support/engine-worker.js'
@@ -82,7 +84,7 @@ suite('an error', () => {
       [2, 4],
     )
     const { record } = rt.engine.shard.host.read('worker/w')!
-    assert.equal(Buffer.from(record.state).includes('at refuse'), false)
+    assert.equal(Buffer.from(joined(record.state)).includes('at refuse'), false)
     const { error } = (await w.getSnapshot())!.context
     assert.equal((error as { cause?: Error } | undefined)?.cause?.message, 'the connection was closed')
   })

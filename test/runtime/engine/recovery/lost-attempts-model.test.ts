@@ -3,16 +3,19 @@
  * a model that sends each actor a `recover` order at once. After any sequence of starts, scans, crashes and
  * orderly stops, both must give the same attempts and outcomes.
  */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { setup } from 'xstate'
+import { joined } from '../../../../actors/codec/split-bytes.js'
 import { limitsWith } from '../../../../actors/limits/limits.js'
 import type { Address } from '../../../../actors/model/address.js'
 import type { Command, ResultCommand } from '../../../../actors/model/command.js'
 import type { Loss } from '../../../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { activity, defineActor, each } from '../../../../machines/index.js'
 import { LostAttempts } from '../../../../runtime/engine/recovery/lost-attempts.js'
 import { PendingWorkScan } from '../../../../runtime/engine/recovery/pending-work-scan.js'
@@ -90,10 +93,10 @@ class Shard {
   shown(): unknown {
     return ADDRESSES.map(address => {
       const { record } = this.instances.get(address)!
-      const tasks = record.invocations.map(one =>
-        one.tasks.map(({ attempt, state }) => `${state} ${attempt}`),
+      const tasks = itemsOf(record.invocations).map(one =>
+        itemsOf(one.tasks).map(({ attempt, state }) => `${state} ${attempt}`),
       )
-      return { address, status: record.status, state: Buffer.from(record.state).toString(), tasks }
+      return { address, status: record.status, state: Buffer.from(joined(record.state)).toString(), tasks }
     })
   }
 }
@@ -211,7 +214,7 @@ function commandOf({ actor, what }: Touch, pendingWork: ActorWork): Command | un
     return { kind: 'message', commandId: `c-${pendingWork.record.seq}`, target, event: { type: what } }
   const states = what === 'attempt' ? ['waiting', 'ready'] : ['ready', 'started']
   for (const { id, epoch, tasks } of pendingWork.record.invocations)
-    for (const [task, { attempt, state }] of tasks.entries()) {
+    for (const [task, { attempt, state }] of itemsOf(tasks).entries()) {
       if (
         !states.includes(state) ||
         (what === 'attempt' && state === 'ready' && !target.startsWith('single'))

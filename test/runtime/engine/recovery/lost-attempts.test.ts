@@ -2,7 +2,9 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
 import type { Command, ResultCommand } from '../../../../actors/model/command.js'
+import { plainRecord } from '../../../../actors/model/record.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { LostAttempts } from '../../../../runtime/engine/recovery/lost-attempts.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
 import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
@@ -73,9 +75,10 @@ suite('lost attempts', () => {
       lostAttempts.offer(1)
       lostAttempts.committed()
       lostAttempts.begin('worker/x')
-      return lostAttempts
-        .counted(instance)
-        .record.invocations.map(({ tasks: [task] }) => [task?.attempt, task?.state])
+      return itemsOf(lostAttempts.counted(instance).record.invocations).map(({ tasks: [task] }) => [
+        task?.attempt,
+        task?.state,
+      ])
     }
     const [result] = [resultOf(instance, 1)]
     assert.deepEqual(begins([result]), [[1, 'parked']], 'it has ended, and its outcome is to be heard first')
@@ -96,7 +99,8 @@ suite('lost attempts', () => {
   test('restart with the next attempt number, only up to the address that is durable', () => {
     const instance = born()
     const lostAttempts = lossesOf(instance, [])
-    const attempts = () => lostAttempts.counted(instance).record.invocations.map(one => one.tasks[0]?.attempt)
+    const attempts = () =>
+      plainRecord(lostAttempts.counted(instance).record).invocations.map(one => one.tasks[0]?.attempt)
     assert.deepEqual(attempts(), [])
     lostAttempts.reach('worker/x')
     assert.deepEqual(lostAttempts.offer(1), { losses: [{ until: 1, to: 'worker/x' }] })

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
 import type { Command, MemberSession, Operation } from '../../../../actors/model/command.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
+import { plainRecord } from '../../../../actors/model/record.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
 import { applyCommand, replay } from '../../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
@@ -27,7 +28,7 @@ for (const [what, once, format, expected] of [
       const again = replay(instance, application.entry as JournalEntry, bindings, limits)
       assert.deepEqual(again.kind === 'applied' && again.instance.record, application.instance.record)
       instance = application.instance
-      return instance.record
+      return plainRecord(instance.record)
     }
     const order = (order: Operation) =>
       apply({ kind: 'operator', commandId: order.type, sender: target, target, order })

@@ -1,8 +1,10 @@
 /** Idempotency keys across restores, data directories and changes of code. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
 import type { Application } from '../../../../runtime/engine/step/application.js'
 import { applyCommand, replay } from '../../../../runtime/engine/step/apply-command.js'
 import { idempotencyKeyOf } from '../../../../runtime/engine/step/attempt-commands.js'
@@ -142,7 +144,7 @@ function started(format: number) {
 function keyAfter(application: Application): string {
   assert.equal(application.kind, 'applied')
   const { record } = application.instance
-  return idempotencyKeyOf(record, record.invocations[0]!, 0)
+  return idempotencyKeyOf(record, itemsOf(record.invocations)[0]!, 0)
 }
 
 test('a replay gives a call its key, also if the code now computes another input', () => {

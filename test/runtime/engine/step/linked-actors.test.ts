@@ -3,6 +3,7 @@ import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { limits } from '../../../../actors/limits/limits.js'
 import { behavior } from '../../../../actors/model/definition.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { activity, defineActor, each, type Start, starts, workflow } from '../../../../runtime/index.js'
@@ -228,7 +229,7 @@ suite('an actor that another starts', () => {
     const born = applyCommand(undefined, start, { ...deps, position: 1, format: 2 })
     assert.ok(born.kind === 'applied')
     assert.deepEqual(born.sends, [])
-    const [task] = born.instance.record.invocations[0]!.tasks
+    const [task] = itemsOf(born.instance.record.invocations)[0]!.tasks
     assert.equal(task!.state, 'waiting')
     const token = { actor: 'order/o', incarnation: 1, id: 'ship', epoch: 1, task: 0, attempt: 1 }
     const due = {

@@ -8,6 +8,7 @@ import fc from 'fast-check'
 import { assign, enqueueActions, setup } from 'xstate'
 import { QuarantinedError } from '../../../../actors/errors/errors.js'
 import { limits } from '../../../../actors/limits/limits.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { openJournal } from '../../../../journal/index.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { instanceAt } from '../../../../runtime/engine/step/history.js'
@@ -267,7 +268,7 @@ async function assertSettled(rt: VirtualTimeRuntime, key: string): Promise<void>
     Array.from({ length: record.seq }, (_, n) => n + 1),
   )
   assert.deepEqual(
-    record.invocations.filter(one => one.tasks.some(task => task.state !== 'parked')),
+    itemsOf(record.invocations).filter(one => itemsOf(one.tasks).some(task => task.state !== 'parked')),
     [],
   )
   assert.deepEqual(
