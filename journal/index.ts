@@ -12,7 +12,7 @@ export { type Holder, heldError, lockJournals, tryLockElection } from './files/l
 export { JournalBuilder } from './rebuild/journal-builder.js'
 export { JournalSource, type JournalTotals, type SourceEntry } from './rebuild/journal-source.js'
 export { commitForm } from './segment/commit-bytes.js'
-export { entryHead } from './segment/rows.js'
+export { entryHead } from './segment/heads.js'
 export { openJournal, type ReaderOptions, type WriterOptions } from './sqlite/open.js'
 export type { SqliteJournal } from './sqlite/sqlite-journal.js'
 export type { Damage } from './sqlite/tables/actor-table.js'

@@ -1,5 +1,5 @@
 /**
- * Encodes, decodes and copies values of users and of the engine, and formats them as JSON. Plain data is MessagePack; Date, Map, Set,
+ * Encodes, decodes, copies and freezes values of users and of the engine, and formats them as JSON. Plain data is MessagePack; Date, Map, Set,
  * Error, bigint, -0, bytes and references are tagged (special.ts). How records and entries are laid out is in journal/segment/.
  *
  * Invariants: bytes are self-contained; `decode(encode(x))` equals `x`, or `encode` throws. Values are trees: an object that is referenced
@@ -9,81 +9,14 @@
 import { Packr } from 'msgpackr'
 import { type ErrorValue, type TracedErrorValue, UnserialisableError } from '../errors/errors.js'
 import { limits } from '../limits/limits.js'
-import { prototypeHere } from '../util/realm.js'
+import { NativeDate, prototypeHere, setOwn } from '../util/objects.js'
 import { SharedList } from '../util/shared-list.js'
 import { blobJson, UNSTORED_BLOB, withBlobs } from './blob.js'
 import { hasOpaqueKeys } from './classes.js'
 import { describe, errorValueOf, stackOf } from './error-value.js'
 import { PlainWriter } from './plain-writer.js'
-import {
-  assemble,
-  dismantle,
-  dismantleBigint,
-  dismantleString,
-  LONG_BIGINT,
-  type Parts,
-  setOwn,
-} from './special.js'
-
-const MARK = Buffer.from('\uFEFF')
-
-/** For the type bytes 0xc0 to 0xdf: the size of the header, and of the length in it if data of that length follows. */
-const HEADER_BYTES = [
-  1, 1, 1, 1, 2, 3, 5, 3, 4, 6, 5, 9, 2, 3, 5, 9, 2, 3, 5, 9, 3, 4, 6, 10, 18, 2, 3, 5, 3, 5, 3, 5,
-]
-const LENGTH_BYTES: Readonly<Record<number, number>> = {
-  196: 1,
-  197: 2,
-  198: 4,
-  199: 1,
-  200: 2,
-  201: 4,
-  217: 1,
-  218: 2,
-  219: 4,
-}
-const STRING_8 = 0xd9
-const STRING_32 = 0xdb
-
-/**
- * `packr.unpack`, but it keeps a leading U+FEFF of every string. Without its native addon, msgpackr reads long strings with a `TextDecoder`,
- * which drops one. Such strings get a second one before they are read, so stored bytes are the same with and without the addon.
- */
-export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
-  const drops = (string: Uint8Array): boolean => {
-    const text = packr.unpack(string) as string
-    const first = HEADER_BYTES[string[0]! - 0xc0]!
-    return text !== Buffer.from(string.subarray(first)).toString()
-  }
-  if (!drops(packr.pack('\uFEFF'.padEnd(1_000)))) return bytes => packr.unpack(bytes)
-  return given => {
-    const bytes = Buffer.isBuffer(given) ? given : Buffer.from(given.buffer, given.byteOffset, given.length)
-    return packr.unpack(bytes.includes(MARK) ? withDoubledMarks(bytes, drops) : given)
-  }
-}
-
-/** MessagePack is a flat sequence of headers and data, so nesting need not be followed. Damaged bytes are left to msgpackr. */
-function withDoubledMarks(bytes: Buffer, drops: (string: Uint8Array) => boolean): Buffer {
-  const parts: Uint8Array[] = []
-  let copied = 0
-  for (let at = 0; at < bytes.length; ) {
-    const type = bytes[at]!
-    const data = at + (HEADER_BYTES[type - 0xc0] ?? 1)
-    if (data > bytes.length) break
-    const lengthBytes = LENGTH_BYTES[type]
-    const shortLength = type >= 0xa0 && type < 0xc0 ? type - 0xa0 : 0
-    const end = data + (lengthBytes === undefined ? shortLength : bytes.readUIntBE(at + 1, lengthBytes))
-    const isString = type >= STRING_8 && type <= STRING_32 && end <= bytes.length
-    if (isString && MARK.equals(bytes.subarray(data, data + MARK.length)) && drops(bytes.subarray(at, end))) {
-      const header = Buffer.of(STRING_32, 0, 0, 0, 0)
-      header.writeUInt32BE(end - data + MARK.length, 1)
-      parts.push(bytes.subarray(copied, at), header, MARK)
-      copied = data
-    }
-    at = end
-  }
-  return Buffer.concat([...parts, bytes.subarray(copied)])
-}
+import { assemble, dismantle, dismantleBigint, dismantleString, LONG_BIGINT, type Parts } from './special.js'
+import { unpackerOf } from './unpacker.js'
 
 /** Other MessagePack encoders, such as Go's, write 64-bit integers: those that fit a number are decoded as numbers. */
 const packr = new Packr({
@@ -222,6 +155,47 @@ function plainCopy(value: unknown, depth: number): unknown {
 /** `normalize` for a value that was decoded or checked before. */
 export function copyKnown<Value>(value: Value): Value {
   return copy(value) as Value
+}
+
+const frozen = new WeakSet<object>()
+
+/** Methods that change an object even if it is frozen. */
+const changing = new Map<object, readonly string[]>([
+  [Map.prototype, ['set', 'delete', 'clear']],
+  [Set.prototype, ['add', 'delete', 'clear']],
+  [
+    NativeDate.prototype,
+    Object.getOwnPropertyNames(NativeDate.prototype).filter(name => name.startsWith('set')),
+  ],
+])
+
+/**
+ * Freezes an actor's value with everything in it, and returns it. Bytes cannot be frozen and stay as they are; so do references and errors.
+ */
+export function freezeDeep<Value>(value: Value): Value {
+  if (typeof value !== 'object' || value === null || frozen.has(value)) return value
+  const prototype = Object.getPrototypeOf(value)
+  const methods = changing.get(prototype)
+  if (methods === undefined && ![Object.prototype, Array.prototype, null].includes(prototype)) return value
+  frozen.add(value)
+  for (const name of methods ?? []) Object.defineProperty(value, name, { value: () => refuseChange(name) })
+  for (const item of Object.values(value)) freezeDeep(item)
+  if (value instanceof Map || value instanceof Set) for (const item of value) freezeDeep(item)
+  return Object.freeze(value)
+}
+
+function refuseChange(method: string): never {
+  throw new TypeError(`Cannot ${method} in place`)
+}
+
+/** A copy for code that may keep or change it. Frozen values need none. A value that cannot be copied could not be stored either, so it is not part of an actor's state. */
+export function ownCopy<Value>(value: Value): Value {
+  if (typeof value !== 'object' || value === null || frozen.has(value)) return value
+  try {
+    return normalize(value)
+  } catch {
+    return value
+  }
 }
 
 /** A copy of a user's value as it will be decoded, and its encoded size. */

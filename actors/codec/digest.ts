@@ -6,7 +6,7 @@
  */
 import { hash } from 'node:crypto'
 import { UnserialisableError } from '../errors/errors.js'
-import { prototypeHere } from '../util/realm.js'
+import { prototypeHere } from '../util/objects.js'
 import { codeAt } from './plain-writer.js'
 import { dismantle } from './special.js'
 

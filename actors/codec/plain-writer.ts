@@ -1,12 +1,14 @@
 /**
  * Writes plain values (numbers, strings, lists, objects) as MessagePack, in one pass into one growing buffer. Nearly all payloads, states, entries and records
- * are plain. At the first value that is not, `write` returns false and removes what it has written. The bytes are the same as msgpackr's.
+ * are plain. At the first value that is not, `write` returns false and removes what it has written.
+ *
+ * msgpackr reads these bytes, but does not write them: it needs a pass before it that checks the value, which together takes 3.8 µs instead of 2.1 µs
+ * for a state of 230 bytes. It also cannot write a row field by field, and writes negative integers in another form.
  */
 
-import { prototypeHere } from '../util/realm.js'
+import { prototypeHere } from '../util/objects.js'
 import { itemsOf, SharedList } from '../util/shared-list.js'
 import { type EncodedGroup, GROUP_ITEMS, groupsOf, KEPT_ITEMS_MIN } from './kept-list.js'
-import { wordsOfKey } from './known-keys.js'
 
 const INITIAL_BYTES = 16 * 1024
 /** If a large value has made the buffer larger than that, the buffer is released. */
@@ -305,4 +307,50 @@ const { charCodeAt } = String.prototype
 /** `text.charCodeAt(index)` for hot loops. V8 has many kinds of string, and would look the method up for each character. */
 export function codeAt(text: string, index: number): number {
   return charCodeAt.call(text, index)
+}
+
+/** The longest string whose length fits into its first byte. */
+const KEY_CHARS_MAX = 31
+const SHORT_STRING = 0xa0
+/** Later keys are not kept: replacing earlier ones would slow down objects whose keys are ids. */
+const KEYS_MAX = 2_048
+/** Keys that are reserved in the stored form begin with another character than a letter. */
+const USUAL_KEY = /^[a-z][ -~]*$/i
+
+/**
+ * A key as MessagePack, ready to be written four bytes at a time: most of the characters in a state belong to a few dozen keys. That saves
+ * 0.2 to 0.3 µs for each value.
+ */
+interface KnownKey {
+  readonly key: string
+  readonly words: readonly number[]
+  /** The key that followed it last time. Comparing with that usually saves the lookup. */
+  next: KnownKey | undefined
+}
+
+const known = new Map<string, KnownKey>()
+let last = keep('type')!
+
+/** The encoded key as little-endian 32-bit words, of which the last is padded. Undefined if the key is not kept. */
+function wordsOfKey(key: string): readonly number[] | undefined {
+  let found = last.next
+  if (found === undefined || found.key !== key) {
+    found = key.length > KEY_CHARS_MAX ? undefined : (known.get(key) ?? keep(key))
+    if (found === undefined) return undefined
+    last.next = found
+  }
+  last = found
+  return found.words
+}
+
+function keep(key: string): KnownKey | undefined {
+  if (known.size >= KEYS_MAX || !USUAL_KEY.test(key)) return undefined
+  const bytes = Buffer.alloc(1 + KEY_CHARS_MAX)
+  bytes[0] = SHORT_STRING | key.length
+  bytes.write(key, 1, 'latin1')
+  const words: number[] = []
+  for (let at = 0; at <= key.length; at += 4) words.push(bytes.readInt32LE(at))
+  const kept = { key, words, next: undefined }
+  known.set(key, kept)
+  return kept
 }

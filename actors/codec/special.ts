@@ -5,8 +5,8 @@
  */
 
 import { UnserialisableError } from '../errors/errors.js'
-import { Reference } from '../model/reference.js'
-import { isError, NativeDate, prototypeHere } from '../util/realm.js'
+import { Reference } from '../model/address.js'
+import { isError, NativeDate, prototypeHere, setOwn } from '../util/objects.js'
 import { assembleBlob, dismantleBlob } from './blob.js'
 import { decodeInstance, encodeInstance } from './classes.js'
 import { SplitBytes } from './split-bytes.js'
@@ -127,13 +127,6 @@ function assembleBigint(digits: string): bigint {
 /** A string with a lone surrogate, which has no UTF-8 encoding. */
 export function dismantleString(text: string): Parts {
   return { kind: 'utf16', parts: Buffer.from(text, 'utf16le') }
-}
-
-/** Sets an own property of any name, also `__proto__`. */
-export function setOwn(object: object, key: string, value: unknown): void {
-  if (key === '__proto__')
-    Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true })
-  else (object as Record<string, unknown>)[key] = value
 }
 
 interface ErrorParts {

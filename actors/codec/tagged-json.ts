@@ -1,7 +1,9 @@
 /** Reads the JSON of `toJson` and `toReplyJson` back into values. Only for text that Perdure has written: users' JSON has no tags. */
+
+import { setOwn } from '../util/objects.js'
 import { reviveJsonBlobs } from './blob.js'
 import { opaqueEntries } from './classes.js'
-import { assemble, setOwn } from './special.js'
+import { assemble } from './special.js'
 
 export function fromTaggedJson(json: string): unknown {
   const parsed: unknown = JSON.parse(json)

@@ -1,13 +1,16 @@
 /** Converts errors to the form that is sent to other processes, and restores errors from their sent or stored form. */
+
 import { toErrorValue } from '../codec/codec.js'
 import { defined } from '../util/defined.js'
 import {
   type ErrorValue,
   PerdureError,
   type RequestErrorCode,
+  requestErrorCodes,
   SetupError,
   type SetupErrorCode,
   StepFailedError,
+  setupErrorCodes,
   type TracedErrorValue,
   UnavailableError,
 } from './errors.js'
@@ -37,38 +40,6 @@ export interface WireError {
   readonly details?: Readonly<Record<string, unknown>>
   /** What the actor's code has thrown, for `StepFailed`, without the stack, which is only in the actor's history. */
   readonly cause?: ErrorValue
-}
-
-const REQUEST_CODES: Readonly<Record<RequestErrorCode, true>> = {
-  NotFound: true,
-  AlreadyExists: true,
-  InvalidEvent: true,
-  NotHandled: true,
-  IdConflict: true,
-  Overloaded: true,
-  Timeout: true,
-  StepFailed: true,
-  Unavailable: true,
-  JournalFull: true,
-}
-
-const SETUP_CODES: Readonly<Record<SetupErrorCode, true>> = {
-  InvalidDefinition: true,
-  DirectoryHeld: true,
-  DirectoryUnwritable: true,
-  DirectoryNotEmpty: true,
-  JournalMissing: true,
-  JournalTooNew: true,
-  JournalTooOld: true,
-  JournalCorrupt: true,
-  JournalTruncated: true,
-  JournalFull: true,
-  JournalFailed: true,
-  NativeModuleMissing: true,
-  PortTaken: true,
-  ClusterRefused: true,
-  ServerUnfit: true,
-  StreamMismatch: true,
 }
 
 export function toWireError(error: PublicError): WireError {
@@ -109,8 +80,8 @@ export function fromWireError(value: unknown): PublicError | undefined {
   if (code === 'Unauthorized' || code === 'Forbidden') return new AccessError(code, String(message), details)
   // `JournalFull` exists as a request error, which is retryable, and as a setup error.
   const isRequest = code === 'JournalFull' && retryable === true
-  if (!isRequest && isOneOf(SETUP_CODES, code)) return new SetupError(code, String(message), details)
-  if (!isOneOf(REQUEST_CODES, code)) return undefined
+  if (!isRequest && isOneOf(setupErrorCodes, code)) return new SetupError(code, String(message), details)
+  if (!isOneOf(requestErrorCodes, code)) return undefined
   return new PerdureError(code, String(message), {
     retryable: retryable === true,
     actorId: typeof actorId === 'string' ? actorId : undefined,
@@ -119,8 +90,8 @@ export function fromWireError(value: unknown): PublicError | undefined {
   })
 }
 
-function isOneOf<Code extends string>(codes: Readonly<Record<Code, true>>, code: unknown): code is Code {
-  return typeof code === 'string' && Object.hasOwn(codes, code)
+function isOneOf<Code extends string>(codes: readonly Code[], code: unknown): code is Code {
+  return codes.includes(code as Code)
 }
 
 const HIDDEN = { writable: true, enumerable: false, configurable: true }

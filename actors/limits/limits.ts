@@ -199,19 +199,6 @@ const NEW_NAMES: Readonly<Record<keyof RenamedLimits, keyof Limits>> = {
 
 export const limits: Limits = { ...documentedLimits, ...internalLimits }
 
-/** Command ids in a record unless `recentCommandsMax` is set. */
-const RECORD_IDS = 64
-
-/** Whether the program has set `recentCommandsMax`. */
-export function limitsIdsByCount({ recentCommandsMax }: Limits): boolean {
-  return recentCommandsMax !== ANY_NUMBER
-}
-
-/** How many command ids a record holds. Before format 6 an actor remembers no others. */
-export function recordIdsMax(of: Limits): number {
-  return limitsIdsByCount(of) ? of.recentCommandsMax : RECORD_IDS
-}
-
 /** The longest timeout that a caller may give. */
 export const TIMEOUT_MS_MAX = 10 * 365 * 24 * 3600_000
 /** First and longest backoff of a client, worker or consumer that cannot reach its runtime. */

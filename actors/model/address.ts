@@ -1,5 +1,5 @@
 /**
- * Addresses of actors. A root actor is `{ type, key }`, written `order/o-123`; a child is written below its root,
+ * Addresses of actors, and references to them. A root actor is `{ type, key }`, written `order/o-123`; a child is written below its root,
  * `order/o-123/payment`. The shard is computed from the root and never part of an address.
  *
  * Invariant: an address has exactly one written form, so addresses can be compared as strings and used as keys of maps and files, and their
@@ -122,4 +122,50 @@ function checkToken(what: string, text: string): string {
   if (token.length > ADDRESS_TOKEN_BYTES_MAX)
     throw new InvalidKeyError(what, `at most ${ADDRESS_TOKEN_BYTES_MAX} encoded bytes`, `${token.length}`)
   return token
+}
+
+/** Sends for the code of one step, or of one custom action. */
+export interface Sender {
+  send(to: Reference, event: unknown): void
+}
+
+/** Who sends for the code that runs now. */
+export const senders: {
+  /** Set while a machine computes a step. */
+  ofStep: Sender | undefined
+  /** The custom action that runs, or that has begun the running callback. */
+  ofAction: () => Sender | undefined
+} = { ofStep: undefined, ofAction: () => undefined }
+
+/** It can be part of events, contexts and replies, can be stored, and means the same actor in any process. The code of a machine can send to it. */
+export class Reference {
+  readonly address: Address
+  readonly #instance: InstanceId | undefined
+
+  constructor(address: Address, instance?: InstanceId) {
+    this.address = address
+    this.#instance = instance
+  }
+
+  /** Which of successive actors at the address is meant (record.ts). Undefined: whichever is there. */
+  get instance(): InstanceId | undefined {
+    return this.#instance
+  }
+
+  /** XState displays this. */
+  get id(): string {
+    return this.address
+  }
+
+  /** @throws Error outside the steps and custom actions of a machine */
+  send(event: unknown): void {
+    const sender = senders.ofStep ?? senders.ofAction()
+    if (sender === undefined) throw cannotSend(this)
+    sender.send(this, event)
+  }
+}
+
+/** A workflow or machine may have caught this error and stored its text, so the text must not change. */
+export function cannotSend({ address }: Reference): Error {
+  return new Error(`${address} is a reference: use sendTo(ref, event) in the machine, or a client's handle`)
 }

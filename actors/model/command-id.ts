@@ -1,11 +1,12 @@
 /**
- * Who chose the id of a command, which decides how long its actor remembers it.
+ * The ids of commands: who chose one, which decides how long its actor remembers it, and where it is remembered.
  *
  * A client marks an id that it has generated in the id itself: it is a UUID whose last group is one of two constants. So the mark
  * passes through every transport, stream and older member, and costs no byte in an entry. Every other id is a caller's.
  */
 
 import { OutcomeUnknownError } from '../errors/errors.js'
+import { type Limits, limits } from '../limits/limits.js'
 import type { Address } from './address.js'
 import type { RecentCommand } from './record.js'
 
@@ -50,6 +51,19 @@ export function implicitStartIdOf(commandId: string): string {
   return commandId + START_SUFFIX
 }
 
+/** Command ids in a record unless `recentCommandsMax` is set. */
+const RECORD_IDS = 64
+
+/** Whether the program has set `recentCommandsMax`. */
+export function limitsIdsByCount({ recentCommandsMax }: Limits): boolean {
+  return recentCommandsMax !== limits.recentCommandsMax
+}
+
+/** How many command ids a record holds. Before format 6 an actor remembers no others. */
+export function recordIdsMax(of: Limits): number {
+  return limitsIdsByCount(of) ? of.recentCommandsMax : RECORD_IDS
+}
+
 /** A command that has moved from its actor's record to the journal's index of ids. */
 export interface IndexedId {
   readonly address: Address
@@ -60,3 +74,26 @@ export interface IndexedId {
 
 /** Finds an id in the index, also one that has expired and is not deleted yet. */
 export type IdIndex = (address: Address, commandId: string) => IndexedId | undefined
+
+/** Ids of the index that are in memory: those of an open commit, or of commits that are not materialized yet. */
+export class IdMap {
+  readonly #byActor = new Map<Address, Map<string, IndexedId>>()
+
+  get isEmpty(): boolean {
+    return this.#byActor.size === 0
+  }
+
+  /** Replaces an earlier outcome of the same id. */
+  add(id: IndexedId): void {
+    const ofActor = this.#byActor.get(id.address) ?? new Map<string, IndexedId>()
+    this.#byActor.set(id.address, ofActor.set(id.command.commandId, id))
+  }
+
+  get(address: Address, commandId: string): IndexedId | undefined {
+    return this.#byActor.get(address)?.get(commandId)
+  }
+
+  all(): IndexedId[] {
+    return [...this.#byActor.values()].flatMap(ofActor => [...ofActor.values()])
+  }
+}

@@ -154,7 +154,7 @@ export type Operation =
   | { readonly type: 'handOff'; readonly token: InvocationToken }
   /** A heartbeat of an attempt that is worked on outside, with details for the next attempt. */
   | { readonly type: 'beat'; readonly token: InvocationToken; readonly details?: unknown }
-  /** Stores the encoded `ResumePoint` of an actor that still has that end (resumption.ts). */
+  /** Stores the encoded `ResumePoint` of an actor that still has that end (revision.ts). */
   | {
       readonly type: 'prepareResume'
       readonly toSeq: number
@@ -215,7 +215,7 @@ interface ResetOperation extends Restoring {
   readonly reason: string
   /** The actor whose history was read: one that was started under its key since then is not reset. */
   readonly incarnation: number
-  /** For a retry: the end that the actor must still have. `point` is then a `ResumePoint` (resumption.ts). */
+  /** For a retry: the end that the actor must still have. `point` is then a `ResumePoint` (revision.ts). */
   readonly end?: string
 }
 

@@ -139,7 +139,7 @@ export const FORMAT_OF = {
   sendsOfActions: 6,
   /** Erasure of the dead letters of consumer groups. */
   erasedLetters: 6,
-  /** `end` of a reset, the operations `prepareResume` and `resume`, `ActorRecord.resumePoint` and `Task.resumes` (resumption.ts). */
+  /** `end` of a reset, the operations `prepareResume` and `resume`, `ActorRecord.resumePoint` and `Task.resumes` (revision.ts). */
   resume: 6,
   /** `ActorRecord.undelivered`. The id of an event that a failed actor does not handle is not remembered. */
   undeliveredCommands: 6,

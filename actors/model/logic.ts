@@ -364,7 +364,7 @@ export type Effect =
       readonly input: unknown
       readonly syncSnapshot: boolean
       readonly epoch?: number
-      /** The child has ended, and a retry has prepared it to continue (resumption.ts). */
+      /** The child has ended, and a retry has prepared it to continue (revision.ts). */
       readonly resumes?: true
     }
   /**

@@ -6,6 +6,7 @@
  * `joined`, `itemsOf` and `plainRecord` build those, in time proportional to their size.
  */
 
+import { createHash } from 'node:crypto'
 import { joined, type StateBytes } from '../codec/split-bytes.js'
 import type { ErrorValue } from '../errors/errors.js'
 import { type ById, itemChanges, itemIn, itemsOf, SHARED_ITEMS_MIN, SharedList } from '../util/shared-list.js'
@@ -61,7 +62,7 @@ export interface ActorRecord {
   readonly successor?: readonly Command[]
   /** Of a failed actor: commands whose senders were only told that they are stored, oldest first. They are stepped when it continues. */
   readonly undelivered?: readonly Command[]
-  /** Of an ended actor that a retry has prepared: its encoded `ResumePoint` (resumption.ts). */
+  /** Of an ended actor that a retry has prepared: its encoded `ResumePoint` (revision.ts). */
   readonly resumePoint?: Uint8Array
 }
 
@@ -104,6 +105,11 @@ export function hasTask(invocations: ById<Invocation>, matches: (task: Task) => 
 export function dueAtOf({ state, dueAt }: Task, invocation: Invocation): number | undefined {
   if (state === 'waiting' || state === 'elsewhere') return dueAt
   return state === 'asked' || state === 'offered' ? invocation.deadlineAt : undefined
+}
+
+/** Identifies one end of an actor. It changes when the actor is reset or started again, but not with commands that it ignores. */
+export function endOf({ incarnation, status, epoch, timer, state }: ActorRecord): string {
+  return `${incarnation}.${status}.${epoch}.${timer}.${createHash('sha256').update(joined(state)).digest('base64url')}`
 }
 
 export interface Quarantine {

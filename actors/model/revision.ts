@@ -1,12 +1,17 @@
 /**
  * Revisions: the operations `reset`, `fork` and `upgrade`, which give an actor a state that no event led to. The operation carries that state, so
  * a record stays a fold of its own entries. A revision that cannot be applied is refused and leaves no entry.
+ *
+ * A resumption is how a retry continues a failed actor without repeating what has succeeded. Each actor that the failure has ended gets back the
+ * state that it had when the failure reached it. Its children and the actors that it has started are prepared first, by the operation
+ * `prepareResume`, which only stores their state. Then one `reset` resumes the root, and each resumed actor sends the operation `resume` to those
+ * that it waits for. So nothing happens unless the root is resumed.
  */
 
 import { PerdureError } from '../errors/errors.js'
 import type { Address } from './address.js'
 import type { Command, Operation, OperatorCommand, RevisionOperation } from './command.js'
-import type { Child, PlainRecord, Timer } from './record.js'
+import type { ActorRecord, Child, PlainRecord, Timer } from './record.js'
 
 /** The input that an actor was started with. A wrapper, since the input itself may be undefined. */
 export interface StartInput {
@@ -77,4 +82,51 @@ export class WorkInProgressError extends PerdureError {
 /** Also for an error that came from another process. */
 export function isWorkInProgress(error: unknown): error is PerdureError {
   return error instanceof PerdureError && error.details?.running !== undefined
+}
+
+/** The state in which an ended actor continues. Its tasks that are `queued` begin again, under their `key`. */
+export interface ResumePoint
+  extends Pick<
+    RestorePoint,
+    | 'version'
+    | 'seq'
+    | 'status'
+    | 'state'
+    | 'timers'
+    | 'invocations'
+    | 'children'
+    | 'terminated'
+    | 'cancelled'
+  > {
+  /** What the actor has accepted since that state and must not lose: events, a cancellation, a result. Applied again. */
+  readonly commands: readonly Command[]
+  /** The ids of the calls that it had not received. Their callers were told so, and may use these ids again. */
+  readonly freedIds?: readonly string[]
+  /** For a child or a started actor that failed in its first step, which is repeated. */
+  readonly start?: StartInput
+}
+
+/** The actor that waits for the end of another one, and will be resumed after its entry `seq`. */
+export interface Waiter {
+  readonly address: Address
+  readonly incarnation: number
+  readonly seq: number
+}
+
+export type ResumptionCommand = OperatorCommand & {
+  readonly order: Extract<Operation, { type: 'reset' | 'prepareResume' | 'resume' }>
+}
+
+export function isResumption(command: Command): command is ResumptionCommand {
+  if (command.kind !== 'operator') return false
+  const { order } = command
+  return order.type === 'reset'
+    ? order.end !== undefined
+    : order.type === 'prepareResume' || order.type === 'resume'
+}
+
+/** Whether the actor was stopped by the one that waits for it. If that one has failed, its retry resumes both. */
+export function wasStoppedByWaiter({ status, child, link, cancelled }: ActorRecord): boolean {
+  if (status === 'active') return false
+  return child === undefined ? link !== undefined && cancelled !== undefined : status === 'stopped'
 }

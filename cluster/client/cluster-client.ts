@@ -27,7 +27,7 @@ import { assertMayResend } from '../../actors/model/command-id.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
-import { onAbort } from '../../actors/util/on-abort.js'
+import { onAbort } from '../../actors/util/listeners.js'
 import { BLOBS_VERB, BlobBucket } from '../blobs/blob-bucket.js'
 import {
   asUnavailable,

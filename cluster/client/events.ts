@@ -6,7 +6,7 @@ import { decode, encode } from '../../actors/codec/codec.js'
 import { fromTaggedJson } from '../../actors/codec/tagged-json.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { onAbort } from '../../actors/util/on-abort.js'
+import { onAbort } from '../../actors/util/listeners.js'
 import type { Names } from '../connection/names.js'
 import { HEADER } from '../log/log-message.js'
 

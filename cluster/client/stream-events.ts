@@ -3,6 +3,7 @@
  * identify an event that the servers copied twice. The sequence in `EVENTS` says where to continue reading; it is valid for the stream that was created in the
  * second named last. Another stream is read from its beginning.
  */
+
 import { DeliverPolicy, type JsMsg, type StreamInfo } from '@nats-io/jetstream'
 import type { Input } from '../../actors/contract/contract.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
@@ -17,8 +18,7 @@ import {
   START_OFFSET,
 } from '../../actors/ports/event-log.js'
 import { defined } from '../../actors/util/defined.js'
-import { onAbort } from '../../actors/util/on-abort.js'
-import { Wakeup } from '../../actors/util/wakeup.js'
+import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import { asUnavailable, messagesAtOnce } from '../connection/connection.js'
 import { HEADER } from '../log/log-message.js'
 import type { LogDeps } from '../log/stream-reads.js'

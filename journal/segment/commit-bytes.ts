@@ -14,15 +14,9 @@ import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Commit, InboxPosition, LoggedCommit, StateAt, StatesBefore } from '../../actors/model/commit.js'
 import { type ActorRecord, areLong } from '../../actors/model/record.js'
-import {
-  applyPatch,
-  isPatched,
-  patchedSeq,
-  recordHead,
-  stateBytes,
-  unpackPatched,
-  unpackRecord,
-} from './rows.js'
+import { recordHead } from './heads.js'
+import { applyPatch, isPatched, patchedSeq, stateBytes, unpackPatched } from './patched-record.js'
+import { unpackRecord } from './rows.js'
 import {
   entryAt,
   entryCount,

@@ -216,11 +216,3 @@ export const recordFields = fields<ActorRecord>()(
 )
 
 export const TARGET_AT = head.indexOf('target')
-
-/** Number of fields to write. Trailing absent fields are omitted. */
-export function lengthOf(names: readonly string[], value: object): number {
-  const source = value as Record<string, unknown>
-  let length = names.length
-  while (length > 0 && source[names[length - 1]!] === undefined) length--
-  return length
-}

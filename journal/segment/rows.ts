@@ -1,28 +1,30 @@
 /**
- * Encodes entries, commands and records as rows of values, without field names. Each row decodes independently.
+ * Encodes entries, commands and records as rows of values, without field names (fields.ts). Each row decodes independently.
  *
- * Reads every form that was ever stored, and writes the long form for values that are not plain (plain-rows.ts writes
- * the short one). Invariant: an absent optional field is still absent after decoding.
+ * Those with only plain values, as most are, have a short form: nested objects are rows too, since their field names were a sixth of the bytes, and
+ * results omit some fields. The `writePlain` functions write it, and return false at the first value that is not plain; the long form is then
+ * written in its place. They name the usual fields one by one: for one command that takes 4.4 µs, and 7.0 µs with a loop over the names.
+ *
+ * Invariants: every form that was ever stored is read. An absent optional field is still absent after decoding.
  */
 
-import { decode, plainWriter, writeKnown } from '../../actors/codec/codec.js'
+import { decode, writeKnown } from '../../actors/codec/codec.js'
 import type { PlainWriter } from '../../actors/codec/plain-writer.js'
-import { SplitBytes, type StateBytes } from '../../actors/codec/split-bytes.js'
+import { SplitBytes } from '../../actors/codec/split-bytes.js'
 import { limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
 import type { Attributes } from '../../actors/model/attributes.js'
-import type { Command } from '../../actors/model/command.js'
+import type { Command, InvocationToken, Outcome, ResultCommand } from '../../actors/model/command.js'
 import type { IndexedId } from '../../actors/model/command-id.js'
 import type {
   DeadLetter,
   JournalEntry,
   PublishedEvent,
-  RecordChange,
   RecordIndex,
   ResolvedLetter,
-  StateAt,
 } from '../../actors/model/commit.js'
-import type { ActorRecord, PlainRecord, RecentCommand, RecordLists } from '../../actors/model/record.js'
-import { type ChangedLists, changedLists, withChanges } from './changed-lists.js'
+import type { ActorRecord, Invocation, PlainRecord, RecentCommand, Task } from '../../actors/model/record.js'
+import { itemsOf } from '../../actors/util/shared-list.js'
 import {
   childFields,
   commandFields,
@@ -30,7 +32,6 @@ import {
   entryFields,
   indexFields,
   invocationFields,
-  lengthOf,
   publishedFields,
   recentFields,
   recordFields,
@@ -40,8 +41,6 @@ import {
   timerFields,
   tokenFields,
 } from './fields.js'
-import { literalPatch, patchedState, patchOf } from './patch.js'
-import { ITSELF, isTargetImplied, writePlainEntry, writePlainRecord } from './plain-rows.js'
 
 type Row = readonly unknown[]
 
@@ -53,10 +52,16 @@ export const commandRow = {
   },
 }
 
-export const publishedRow = {
-  pack: (event: PublishedEvent): Row => pack(publishedFields, event),
-  unpack: (row: Row) => unpack(publishedFields, row) as unknown as PublishedEvent,
+function rowOf<Value extends object>(names: readonly string[]) {
+  return {
+    pack: (value: Value): Row => pack(names, value),
+    unpack: (row: Row) => unpack(names, row) as Value,
+  }
 }
+
+export const publishedRow = rowOf<PublishedEvent>(publishedFields)
+export const settledLetterRow = rowOf<ResolvedLetter>(settledLetterFields)
+export const recentRow = rowOf<RecentCommand>(recentFields)
 
 export const deadLetterRow = {
   pack: (letter: DeadLetter): Row =>
@@ -66,16 +71,6 @@ export const deadLetterRow = {
     letter.command = commandRow.unpack(letter.command as Row)
     return letter as unknown as DeadLetter
   },
-}
-
-export const settledLetterRow = {
-  pack: (letter: ResolvedLetter): Row => pack(settledLetterFields, letter),
-  unpack: (row: Row) => unpack(settledLetterFields, row) as unknown as ResolvedLetter,
-}
-
-export const recentRow = {
-  pack: (command: RecentCommand): Row => pack(recentFields, command),
-  unpack: (row: Row) => unpack(recentFields, row) as unknown as RecentCommand,
 }
 
 export const indexedIdRow = {
@@ -148,46 +143,21 @@ export function unpackEntry(bytes: Uint8Array): JournalEntry {
   return entry as unknown as JournalEntry
 }
 
-const RECORD_HEAD_BYTES = 4
-
-/** Flag in a record's length prefix: its state is a patch. */
-const PATCHED = 0x8000_0000
-/** A further flag of a patched record: its lists are empty, and their changes precede the patch. */
-const WITH_CHANGES = 0x4000_0000
-const SEQ_BYTES = 8
-const CHANGES_HEAD_BYTES = 4
+/** The length of the fields of a record, which precedes them. */
+export const RECORD_HEAD_BYTES = 4
+/** Its two highest bits are flags (patched-record.ts). */
+export const FIELDS_BYTES_END = 0x4000_0000
 
 /** Writes a length prefix, all fields except the state, then the encoded state. */
 export function writeRecord(to: PlainWriter, record: ActorRecord): void {
-  writeFields(to, record, 0)
+  writeAroundState(to, record, 0)
   const { state } = record
   if (state instanceof SplitBytes) to.writeBytes(state.head.bytes)
   to.writeBytes(state instanceof SplitBytes ? state.tail : state)
 }
 
-/**
- * As `writeRecord`, but if the record is similar enough to its base, its fields are followed by `base.seq`, any changes of its
- * lists, and a patch of its state.
- */
-export function writePatchedRecord(to: PlainWriter, { record, before }: RecordChange, base: StateAt): void {
-  const { state } = record
-  const changes = before?.seq === base.seq ? changedLists(before, record) : undefined
-  const patch = state.length < limits.patchedStateBytesMin ? undefined : patchOf(base.state, state)
-  if (changes === undefined && patch === undefined) return writeRecord(to, record)
-  if (changes === undefined) writeFields(to, record, PATCHED)
-  else writeFields(to, { ...record, invocations: [], children: [] }, PATCHED + WITH_CHANGES)
-  const seq = Buffer.allocUnsafe(SEQ_BYTES)
-  seq.writeDoubleLE(base.seq)
-  to.writeBytes(seq)
-  if (changes !== undefined) {
-    const lengthAt = to.reserve(CHANGES_HEAD_BYTES)
-    writeKnown(to, changes)
-    to.setUint32(lengthAt, to.length - lengthAt - CHANGES_HEAD_BYTES)
-  }
-  to.writeBytes(patch ?? literalPatch(state))
-}
-
-function writeFields(to: PlainWriter, record: ActorRecord, flags: number): void {
+/** Writes the length prefix and all fields except the state. */
+export function writeAroundState(to: PlainWriter, record: ActorRecord, flags: number): void {
   const lengthAt = to.reserve(RECORD_HEAD_BYTES)
   const start = to.length
   if (!writePlainRecord(to, record)) {
@@ -199,70 +169,8 @@ function writeFields(to: PlainWriter, record: ActorRecord, flags: number): void 
   to.setUint32(lengthAt, to.length - start + flags)
 }
 
-export function isPatched(bytes: Buffer, from = 0): boolean {
-  return bytes.readUInt32LE(from) >= PATCHED
-}
-
-/** Whether a record holds only the changes of its invocations and children. */
-export function hasChangedLists(bytes: Buffer): boolean {
-  return bytes.readUInt32LE(0) >= PATCHED + WITH_CHANGES
-}
-
-/** Stored size of the state, whether full or a patch, and of the changes of the lists. */
-export function stateBytes(bytes: Buffer): number {
-  return bytes.length - stateAt(bytes)
-}
-
-/** An unpatched record as the base of a patch. Its state is a view, not a copy. */
-export function baseIn(bytes: Buffer, seq: number): StateAt {
-  return { seq, state: bytes.subarray(stateAt(bytes)), lists: () => listsIn(bytes) }
-}
-
-function listsIn(bytes: Buffer): RecordLists {
-  return unpackAround(bytes) as unknown as RecordLists
-}
-
-/** The state and lists of the patched record with that `seq`; undefined if `base` is not its base. */
-export function applyPatch(bytes: Buffer, seq: number, base: StateAt): StateAt | undefined {
-  if (patchedSeq(bytes) !== base.seq) return undefined
-  const start = stateAt(bytes) + SEQ_BYTES
-  if (!hasChangedLists(bytes))
-    return { seq, state: patchedState(base.state, bytes.subarray(start)), lists: () => listsIn(bytes) }
-  const end = start + CHANGES_HEAD_BYTES + bytes.readUInt32LE(start)
-  const changes = decode(bytes.subarray(start + CHANGES_HEAD_BYTES, end)) as ChangedLists
-  const lists = base.lists && withChanges(base.lists(), changes)
-  return lists && baseWith(seq, patchedState(base.state, bytes.subarray(end)), lists)
-}
-
-export function baseWith(seq: number, state: StateBytes, lists: RecordLists): StateAt {
-  return { seq, state, lists: () => lists }
-}
-
-/** The seq of a patched record's base state. */
-export function patchedSeq(bytes: Buffer): number {
-  return bytes.readDoubleLE(stateAt(bytes))
-}
-
-const wholeRecords = plainWriter()
-
-/** A patched record as `writeRecord` would have written it. @param applied the result of its patch */
-export function withoutPatch(bytes: Buffer, applied: StateAt): Buffer {
-  if (hasChangedLists(bytes))
-    try {
-      writeRecord(wholeRecords, unpackPatched(bytes, applied))
-      return wholeRecords.since(0)
-    } finally {
-      wholeRecords.truncate(0)
-    }
-  const { state } = applied
-  const pieces = state instanceof SplitBytes ? [state.head.bytes, state.tail] : [state]
-  const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), ...pieces])
-  whole.writeUInt32LE(stateAt(bytes) - RECORD_HEAD_BYTES, 0)
-  return whole
-}
-
-function stateAt(bytes: Buffer): number {
-  return RECORD_HEAD_BYTES + (bytes.readUInt32LE(0) & (WITH_CHANGES - 1))
+export function stateAt(bytes: Buffer): number {
+  return RECORD_HEAD_BYTES + (bytes.readUInt32LE(0) & (FIELDS_BYTES_END - 1))
 }
 
 /** Decodes an unpatched record. */
@@ -273,18 +181,8 @@ export function unpackRecord(bytes: Buffer): PlainRecord {
   return fields as unknown as PlainRecord
 }
 
-/** Decodes a patched record. @param applied the result of its patch */
-export function unpackPatched(bytes: Buffer, applied: StateAt): ActorRecord {
-  const fields = unpackAround(bytes) as unknown as ActorRecord
-  const { invocations, children } = hasChangedLists(bytes) ? applied.lists!() : fields
-  const { state } = applied
-  const plainState =
-    state instanceof SplitBytes ? state : new Uint8Array(state.buffer, state.byteOffset, state.length)
-  return Object.assign(fields, { state: plainState, invocations, children })
-}
-
 /** Decodes all fields except the state. */
-function unpackAround(bytes: Buffer): Record<string, unknown> {
+export function unpackAround(bytes: Buffer): Record<string, unknown> {
   const record = unpack(recordFields, decode(bytes.subarray(RECORD_HEAD_BYTES, stateAt(bytes))) as Row)
   record.recent = unpackAll(recentFields, record.recent)
   record.timers = unpackAll(timerFields, record.timers)
@@ -295,59 +193,15 @@ function unpackAround(bytes: Buffer): Record<string, unknown> {
   return record
 }
 
-/** The fields that identify an entry. */
-export type EntryHead = Pick<JournalEntry, 'address' | 'seq'>
-
-/** The record fields that are also columns of the `actor` table. */
-export type RecordHead = Pick<ActorRecord, 'address' | 'version' | 'seq' | 'position' | 'at' | 'status'>
-
-const ENTRY_HEAD_FIELDS = entryFields.indexOf('seq') + 1
-const RECORD_HEAD_FIELDS = recordFields.indexOf('status') + 1
-
-/** Called for every command, so it takes the entry's range in `bytes` instead of a view. */
-export function entryHead(bytes: Buffer, from = 0, to = bytes.length): EntryHead {
-  const leading = leadingItems(bytes, ENTRY_HEAD_FIELDS, from)
-  const row = (leading ?? pack(entryFields, unpackEntry(bytes.subarray(from, to)))) as [string, number]
-  return { address: row[0], seq: row[1] }
+/** Number of fields to write. Trailing absent fields are omitted. */
+function lengthOf(names: readonly string[], value: object): number {
+  const source = value as Record<string, unknown>
+  let length = names.length
+  while (length > 0 && source[names[length - 1]!] === undefined) length--
+  return length
 }
 
-export function recordHead(bytes: Buffer, from = 0): RecordHead {
-  const leading = leadingItems(bytes, RECORD_HEAD_FIELDS, from + RECORD_HEAD_BYTES)
-  const row = (leading ?? pack(recordFields, unpackAround(bytes.subarray(from)))) as RecordHeadRow
-  return { address: row[0], version: row[2], seq: row[3], position: row[4], at: row[5], status: row[6] }
-}
-
-export function incarnationIn(bytes: Buffer): number {
-  return (leadingItems(bytes, 2, RECORD_HEAD_BYTES)?.[1] ?? unpackAround(bytes).incarnation) as number
-}
-
-/** A field of every error. */
-const MESSAGE = Buffer.from('message')
-
-/** A record without its state. Undefined, without decoding it, if it cannot hold an error. */
-export function recordWithError(bytes: Buffer): Omit<ActorRecord, 'state'> | undefined {
-  if (!bytes.subarray(0, stateAt(bytes)).includes(MESSAGE)) return undefined
-  return unpackAround(bytes) as unknown as ActorRecord
-}
-
-const TIME_AT = entryFields.indexOf('at')
-const VALUE_AT = entryFields.indexOf('value')
-
-export function entryTime(bytes: Buffer): number {
-  return (leadingItems(bytes, TIME_AT + 1)?.[TIME_AT] as number | undefined) ?? unpackEntry(bytes).at
-}
-
-/** Whether an entry has a `value`. Decodes only entries that are not plain. */
-export function changesValue(bytes: Buffer): boolean {
-  reader.begin(bytes, 0)
-  const length = reader.listLength()
-  if (length > 0 && length <= VALUE_AT) return false
-  return length > 0 && reader.skip(VALUE_AT) ? !reader.isUndefined : unpackEntry(bytes).value !== undefined
-}
-
-type RecordHeadRow = [string, number, string, number, number, number, RecordHead['status']]
-
-function pack(names: readonly string[], value: object): unknown[] {
+export function pack(names: readonly string[], value: object): unknown[] {
   const source = value as Record<string, unknown>
   const row = new Array<unknown>(lengthOf(names, value))
   for (let at = 0; at < row.length; at++) row[at] = source[names[at]!]
@@ -365,123 +219,322 @@ function unpack(names: readonly string[], row: Row): Record<string, unknown> {
   return value
 }
 
-type Item = string | number
+const SENDER_AT = commandFields.result.indexOf('sender')
+/** Written as the sender when that equals the target. */
+const ITSELF = true
+const VALUE_AT = entryFields.indexOf('value')
+const TASKS_AT = invocationFields.indexOf('tasks')
+const STATE_OF_TASK_AT = taskFields.indexOf('state')
+const ACTOR_AT = tokenFields.indexOf('actor')
+const HANDLED_AT = recentFields.indexOf('handled')
 
-/**
- * Decodes the first items of a stored list without reading the rest. Undefined unless they are `count` strings or
- * numbers as `PlainWriter` encodes them; the caller must then decode the whole list.
- */
-function leadingItems(bytes: Buffer, count: number, from = 0): readonly Item[] | undefined {
-  reader.begin(bytes, from)
-  if (reader.listLength() < count) return undefined
-  const items = new Array<Item>(count)
-  for (let at = 0; at < count; at++) {
-    const item = reader.next()
-    if (item === undefined) return undefined
-    items[at] = item
-  }
-  return items
+function writePlainEntry(to: PlainWriter, entry: JournalEntry): boolean {
+  const length = entryLength(entry)
+  to.list(length)
+  return (
+    to.text(entry.address) &&
+    to.number(entry.seq) &&
+    to.number(entry.position) &&
+    to.number(entry.at) &&
+    writePlainCommand(to, entry) &&
+    to.text(entry.outcome) &&
+    (length <= VALUE_AT || to.item(entry.value)) &&
+    (length <= VALUE_AT + 1 || to.item(entry.error)) &&
+    (length <= VALUE_AT + 2 || to.item(entry.digest)) &&
+    (length <= VALUE_AT + 3 || to.item(entry.format)) &&
+    writeFields(to, entryFields, entry, VALUE_AT + 4, length)
+  )
 }
 
-const SHORT_BYTES_MAX = 10
-
-/** Bytes that follow the first one of nil, booleans and numbers. */
-const FIXED_BYTES = new Map([
-  [0xc0, 0],
-  [0xc2, 0],
-  [0xc3, 0],
-  [0xcb, 8],
-  [0xcc, 1],
-  [0xcd, 2],
-  [0xce, 4],
-])
-
-class Reader {
-  #bytes: Buffer = Buffer.alloc(0)
-  #at = 0
-  /** The last text of each length. Versions and statuses repeat, and comparing is cheaper than decoding. */
-  readonly #shortTexts: (string | undefined)[] = []
-
-  begin(bytes: Buffer, from: number): void {
-    this.#bytes = bytes
-    this.#at = from
-  }
-
-  /** 0 when there is no list. */
-  listLength(): number {
-    const word = this.#bytes[this.#at++]!
-    if ((word & 0xf0) === 0x90) return word & 0x0f
-    return word === 0xdc ? this.#uint(2) : 0
-  }
-
-  next(): Item | undefined {
-    const word = this.#bytes[this.#at++]!
-    if (word < 0x80) return word
-    if ((word & 0xe0) === 0xa0) return this.#text(word & 0x1f)
-    switch (word) {
-      case 0xd9:
-        return this.#text(this.#uint(1))
-      case 0xda:
-        return this.#text(this.#uint(2))
-      case 0xcc:
-        return this.#uint(1)
-      case 0xcd:
-        return this.#uint(2)
-      case 0xce:
-        return this.#uint(4)
-      case 0xcb:
-        this.#at += 8
-        return this.#bytes.readDoubleBE(this.#at - 8)
-      default:
-        return undefined
-    }
-  }
-
-  get isUndefined(): boolean {
-    return this.#bytes[this.#at] === 0xd4 && this.#bytes[this.#at + 1] === 0
-  }
-
-  /** Returns false at a value that is rare or not plain. */
-  skip(count: number): boolean {
-    for (let left = count; left > 0; left--) {
-      if (this.isUndefined) {
-        this.#at += 3
-        continue
-      }
-      const word = this.#bytes[this.#at++]!
-      let bytes: number | undefined = 0
-      if (word >= 0x80 && word < 0xa0) left += word < 0x90 ? 2 * (word & 0x0f) : word & 0x0f
-      else if (word === 0xdc || word === 0xde) left += this.#uint(2) * (word === 0xde ? 2 : 1)
-      else if (word >= 0xa0 && word < 0xc0) bytes = word & 0x1f
-      else if (word === 0xd9 || word === 0xda) bytes = this.#uint(word - 0xd8)
-      else if (word >= 0xc0 && word < 0xe0) bytes = FIXED_BYTES.get(word)
-      if (bytes === undefined) return false
-      this.#at += bytes
-    }
-    return true
-  }
-
-  #uint(length: number): number {
-    this.#at += length
-    return this.#bytes.readUIntBE(this.#at - length, length)
-  }
-
-  #text(length: number): string {
-    const from = this.#at
-    this.#at += length
-    const known = this.#shortTexts[length]
-    if (known !== undefined && isAsciiAt(this.#bytes, from, known)) return known
-    const text = this.#bytes.toString('utf8', from, this.#at)
-    if (length <= SHORT_BYTES_MAX && text.length === length) this.#shortTexts[length] = text
-    return text
-  }
+function writePlainCommand(to: PlainWriter, entry: JournalEntry): boolean {
+  const { command } = entry
+  const names = commandFields[command.kind]
+  const length = command.kind === 'result' ? resultLength(command) : lengthOf(names, command)
+  to.list(length)
+  if (!to.text(command.kind) || !to.text(command.commandId)) return false
+  if (!to.item(isTargetImplied(entry) ? null : command.target)) return false
+  if (command.kind !== 'result') return writeFields(to, names, command, TARGET_AT + 1, length)
+  const { sender, target, token, outcome } = command
+  return (
+    writeToken(to, token, target) &&
+    writeOutcome(to, outcome) &&
+    (length <= SENDER_AT || to.item(sender === target ? ITSELF : sender)) &&
+    writeFields(to, names, command, SENDER_AT + 1, length)
+  )
 }
 
-function isAsciiAt(bytes: Buffer, from: number, text: string): boolean {
-  for (let index = 0; index < text.length; index++)
-    if (bytes[from + index] !== text.charCodeAt(index)) return false
+/** Equivalent to `lengthOf`, without lookups by name. */
+function entryLength(entry: JournalEntry): number {
+  const { value, error, digest, format, patches, policies, generation, capacity, keyHashes } = entry
+  const rare = patches ?? policies ?? generation ?? capacity ?? keyHashes ?? entry.upgrade ?? entry.unreceived
+  if (rare !== undefined) return lengthOf(entryFields, entry)
+  if (format !== undefined) return VALUE_AT + 4
+  if (digest !== undefined) return VALUE_AT + 3
+  if (error !== undefined) return VALUE_AT + 2
+  return value === undefined ? VALUE_AT : VALUE_AT + 1
+}
+
+function resultLength(command: ResultCommand): number {
+  const { sender, at, trace, attempts, redriven, unheard } = command
+  const isPlain = at === undefined && trace === undefined && attempts === undefined
+  if (!isPlain || redriven !== undefined || unheard !== undefined)
+    return lengthOf(commandFields.result, command)
+  return sender === undefined ? SENDER_AT : SENDER_AT + 1
+}
+
+function writeToken(to: PlainWriter, token: InvocationToken, target: string): boolean {
+  const isOfTarget = token.actor === target
+  const { key } = token
+  to.list(key === undefined ? ACTOR_AT + Number(!isOfTarget) : tokenFields.length)
+  return (
+    to.number(token.incarnation) &&
+    to.text(token.id) &&
+    to.number(token.epoch) &&
+    to.number(token.task) &&
+    to.number(token.attempt) &&
+    (isOfTarget ? key === undefined || to.item(undefined) : to.text(token.actor)) &&
+    (key === undefined || to.text(key))
+  )
+}
+
+/** A successful outcome is written as `[output]`, any other as an object. */
+function writeOutcome(to: PlainWriter, outcome: Outcome): boolean {
+  if (outcome.status !== 'done') return to.item(outcome)
+  to.list(1)
+  return to.item(outcome.output)
+}
+
+/** The target is usually the entry's own address, and is then omitted. */
+function isTargetImplied({ address, command }: JournalEntry): boolean {
+  return command.target === address
+}
+
+function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean {
+  const { terminated, quarantine, link, attributes, watchers, successor, generation, cancelled } = record
+  const isUsual =
+    (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor ?? generation ?? cancelled) ===
+      undefined && (record.hasOlderIds ?? record.undelivered ?? record.resumePoint) === undefined
+  const length = isUsual ? RECENT_AT + 1 : lengthOf(recordFields, record)
+  to.list(length)
+  return (
+    to.text(record.address) &&
+    to.number(record.incarnation) &&
+    to.text(record.version) &&
+    to.number(record.seq) &&
+    to.number(record.position) &&
+    to.number(record.at) &&
+    to.text(record.status) &&
+    to.item(undefined) &&
+    to.item(record.child) &&
+    writeRows(to, timerFields, record.timers) &&
+    writeInvocations(to, itemsOf(record.invocations)) &&
+    writeRows(to, childFields, itemsOf(record.children)) &&
+    to.number(record.epoch) &&
+    to.number(record.timer) &&
+    writeRecent(to, record) &&
+    writeFields(to, recordFields, record, RECENT_AT + 1, length)
+  )
+}
+
+function writeInvocations(to: PlainWriter, invocations: readonly Invocation[]): boolean {
+  to.list(invocations.length)
+  for (const invocation of invocations) {
+    const isUsual = (invocation.trace ?? invocation.isStopping ?? invocation.keyHashes) === undefined
+    const length = isUsual ? TASKS_AT + 1 : lengthOf(invocationFields, invocation)
+    to.list(length)
+    const isWritten =
+      to.text(invocation.id) &&
+      to.text(invocation.src) &&
+      to.number(invocation.epoch) &&
+      to.number(invocation.startedAt) &&
+      to.number(invocation.position) &&
+      to.number(invocation.deadlineAt) &&
+      writeTasks(to, itemsOf(invocation.tasks)) &&
+      writeFields(to, invocationFields, invocation, TASKS_AT + 1, length)
+    if (!isWritten) return false
+  }
   return true
 }
 
-/** Shared to avoid an allocation per call, which is safe because decoding is synchronous. */
-const reader = new Reader()
+function writeTasks(to: PlainWriter, tasks: readonly Task[]): boolean {
+  to.list(tasks.length)
+  for (const task of tasks) {
+    const { input, attempt, state, dueAt, output, error, heartbeat, away, deaths, key } = task
+    // `endsAt` implies `dueAt`, and `begunWith` implies `deaths`, so neither needs a check.
+    const isUsual =
+      dueAt === undefined &&
+      output === undefined &&
+      error === undefined &&
+      heartbeat === undefined &&
+      away === undefined &&
+      deaths === undefined &&
+      key === undefined &&
+      task.resumes === undefined
+    if (!isUsual || holdsUndefined(task)) {
+      if (!writeRow(to, taskFields, task)) return false
+      continue
+    }
+    to.list(STATE_OF_TASK_AT + 1)
+    if (!(to.item(input) && to.number(attempt) && to.text(state))) return false
+  }
+  return true
+}
+
+function writeRecent(to: PlainWriter, { address, recent }: ActorRecord): boolean {
+  to.list(recent.length)
+  return windows.write(to, address, recent)
+}
+
+function writeRemembered(to: PlainWriter, command: RecentCommand): boolean {
+  const { error, created } = command
+  let length = HANDLED_AT + 1
+  if (error !== undefined || created !== undefined) length = lengthOf(recentFields, command)
+  to.list(length)
+  return (
+    to.text(command.commandId) &&
+    to.text(command.payload) &&
+    to.number(command.seq) &&
+    to.number(command.position) &&
+    to.number(command.at) &&
+    to.item(command.handled) &&
+    writeFields(to, recentFields, command, HANDLED_AT + 1, length)
+  )
+}
+
+function writeRows(to: PlainWriter, names: readonly string[], values: readonly object[]): boolean {
+  to.list(values.length)
+  for (const value of values) if (!writeRow(to, names, value)) return false
+  return true
+}
+
+/** A row cannot represent a field that is explicitly undefined, so such a value is written as an object. */
+function writeRow(to: PlainWriter, names: readonly string[], value: object): boolean {
+  if (holdsUndefined(value)) return to.item(value)
+  const length = lengthOf(names, value)
+  to.list(length)
+  return writeFields(to, names, value, 0, length)
+}
+
+function holdsUndefined(value: object): boolean {
+  for (const key in value) if ((value as Record<string, unknown>)[key] === undefined) return true
+  return false
+}
+
+/** Writes the fields in `[from, end)`. */
+function writeFields(
+  to: PlainWriter,
+  names: readonly string[],
+  value: object,
+  from: number,
+  end: number,
+): boolean {
+  const source = value as Record<string, unknown>
+  for (let at = from; at < end; at++) if (!to.item(source[names[at]!])) return false
+  return true
+}
+
+/** An actor's recent commands are cached in encoded form once there are this many. */
+export const CACHED_WINDOW_COMMANDS_MIN = 8
+
+/** Spare capacity of a buffer. Bytes dropped from the front are reclaimed only when the end is reached. */
+const CAPACITY_FACTOR = 2
+
+interface Window {
+  commands: readonly RecentCommand[]
+  /** Offset of each command in `bytes`. */
+  starts: readonly number[]
+  bytes: Buffer
+  end: number
+}
+
+/**
+ * Caches the encoded `recent` commands of busy actors. Every record contains the whole window, but only its newest
+ * commands need encoding. Measured for stepping and packing alone, 256 actors with 64 commands each: 57 → 25 µs per
+ * command. On a cache miss the whole window is encoded.
+ *
+ * Invariant: cached bytes are reused only for identical commands in the same order. Commands are only added at the end,
+ * and removed from the front or occasionally the middle. So two equally long ranges with the same first and last
+ * command are equal.
+ */
+export class RecentWindows {
+  readonly #write: (to: PlainWriter, command: RecentCommand) => boolean
+  readonly #windows = new Map<Address, Window>()
+
+  /** @param write encodes one command; returns false if it is not plain. */
+  constructor(write: (to: PlainWriter, command: RecentCommand) => boolean) {
+    this.#write = write
+  }
+
+  /** Writes the commands in order. Returns false if one is not plain. */
+  write(to: PlainWriter, address: Address, commands: readonly RecentCommand[]): boolean {
+    if (commands.length < CACHED_WINDOW_COMMANDS_MIN) return this.#writeNew(to, commands, 0)
+    const window = this.#windows.get(address)
+    const gone = window === undefined ? -1 : droppedSince(window, commands)
+    if (window === undefined || gone === -1) return this.#begin(to, address, commands)
+    to.writeBytes(window.bytes.subarray(window.starts[gone]!, window.end))
+    const start = to.length
+    const starts = window.starts.slice(gone)
+    if (!this.#writeNew(to, commands, starts.length, starts, window.end - start)) return false
+    window.commands = commands
+    window.starts = starts
+    append(window, to, start)
+    return true
+  }
+
+  #begin(to: PlainWriter, address: Address, commands: readonly RecentCommand[]): boolean {
+    const start = to.length
+    const starts: number[] = []
+    if (!this.#writeNew(to, commands, 0, starts, -start)) return false
+    // Evict the oldest window.
+    if (this.#windows.size >= limits.keptWindowsMax && !this.#windows.has(address))
+      this.#windows.delete(this.#windows.keys().next().value!)
+    const window: Window = { commands, starts, bytes: Buffer.alloc(0), end: 0 }
+    append(window, to, start)
+    this.#windows.set(address, window)
+    return true
+  }
+
+  /** @param offset added to the writer's position to get the offsets recorded in `starts`. */
+  #writeNew(
+    to: PlainWriter,
+    commands: readonly RecentCommand[],
+    from: number,
+    starts?: number[],
+    offset = 0,
+  ): boolean {
+    for (let at = from; at < commands.length; at++) {
+      starts?.push(to.length + offset)
+      if (!this.#write(to, commands[at]!)) return false
+    }
+    return true
+  }
+}
+
+/** Number of commands dropped from the front of the window; -1 if the rest is not a prefix of `commands`. */
+function droppedSince({ commands: known }: Window, commands: readonly RecentCommand[]): number {
+  const gone = known.indexOf(commands[0]!)
+  const last = known.length - 1
+  return gone !== -1 && commands[last - gone] === known[last] ? gone : -1
+}
+
+/** Caches the bytes written since `start`. */
+function append(window: Window, to: PlainWriter, start: number): void {
+  const length = to.length - start
+  if (window.end + length > window.bytes.length) makeSpace(window, length)
+  to.copySince(start, window.bytes, window.end)
+  window.end += length
+}
+
+function makeSpace(window: Window, length: number): void {
+  const first = window.starts[0]!
+  const held = window.end - first
+  const needed = (held + length) * CAPACITY_FACTOR
+  const bytes = needed <= window.bytes.length ? window.bytes : Buffer.allocUnsafeSlow(needed)
+  window.bytes.copy(bytes, 0, first, window.end)
+  window.bytes = bytes
+  window.end = held
+  window.starts = window.starts.map(at => at - first)
+}
+
+/** Shared by all journals of this thread: a cached window is validated by the identity of its commands. */
+const windows = new RecentWindows(writeRemembered)

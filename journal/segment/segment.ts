@@ -23,22 +23,18 @@ import type {
   StatesBefore,
 } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
+import { type EntryHead, entryHead, type RecordHead, recordHead } from './heads.js'
+import { isPatched, writePatchedRecord } from './patched-record.js'
 import {
   commandRow,
   deadLetterRow,
-  type EntryHead,
-  entryHead,
   indexedIdRow,
   indexRow,
-  isPatched,
   publishedRow,
-  type RecordHead,
-  recordHead,
   settledLetterRow,
   unpackEntry,
   unpackRecord,
   writeEntry,
-  writePatchedRecord,
   writeRecord,
 } from './rows.js'
 
@@ -303,25 +299,34 @@ export function keptIndexes(entries: Buffer): number[] {
 export function withEntriesAt(entries: Buffer, first: number, indexes: readonly number[]): Buffer {
   const kept = new Set(indexes)
   const { published, settledLetters } = tailOf(entries)
-  const events = published.filter(({ position }) => kept.has(position - first))
-  entryFrames.begin(frameCount(entries))
-  for (let index = 0; index < entryCount(entries); index++) {
-    if (kept.has(index)) entryFrames.to.writeBytes(frameAt(entries, index))
-    entryFrames.endPart()
-  }
-  writeKnown(entryFrames.to, [events.map(publishedRow.pack), [], settledLetters.map(settledLetterRow.pack)])
-  entryFrames.endPart()
-  return entryFrames.finish()
+  const parts = Array.from({ length: entryCount(entries) }, (_, index) =>
+    kept.has(index) ? frameAt(entries, index) : NO_ENTRY,
+  )
+  return joinEntries(
+    parts,
+    published.filter(({ position }) => kept.has(position - first)),
+    settledLetters,
+  )
 }
 
+const NO_ENTRY = Buffer.alloc(0)
+
 /** The `entries` buffer of a materialized segment, from encoded entries. An empty buffer stands for a removed entry. */
-export function joinEntries(entries: readonly Buffer[], published: readonly PublishedEvent[]): Buffer {
+export function joinEntries(
+  entries: readonly Buffer[],
+  published: readonly PublishedEvent[],
+  settledLetters: readonly ResolvedLetter[] = [],
+): Buffer {
   entryFrames.begin(entries.length + 1)
   for (const bytes of entries) {
     entryFrames.to.writeBytes(bytes)
     entryFrames.endPart()
   }
-  writeKnown(entryFrames.to, [published.map(publishedRow.pack), [], []])
+  writeKnown(entryFrames.to, [
+    published.map(publishedRow.pack),
+    [],
+    settledLetters.map(settledLetterRow.pack),
+  ])
   entryFrames.endPart()
   return entryFrames.finish()
 }

@@ -1,10 +1,10 @@
 /** Reads an agent's messages, and its answers as a UI message stream, for `useChat`. Works through any handle. */
+
 import { isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { OptionNames } from '../../actors/options/option-names.js'
-import { onAbort } from '../../actors/util/on-abort.js'
-import { Wakeup } from '../../actors/util/wakeup.js'
+import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import { AnswerChunks } from './answer-chunks.js'
 import { filesAsJson } from './files.js'
 import { DELIVERED } from './inputs.js'

@@ -9,7 +9,7 @@
  * differences are meaningful.
  */
 import { FORMAT_OF, type FormatGate } from '../../actors/model/formats.js'
-import { NativeDate } from '../../actors/util/realm.js'
+import { NativeDate } from '../../actors/util/objects.js'
 import { wrapPlatformSources } from './platform-sources.js'
 import {
   fillRandom,

@@ -18,7 +18,7 @@ import type { Behavior } from '../../actors/model/definition.js'
 import type { Parsed, Parser } from '../../actors/model/logic.js'
 import { suggestion, type WarningLogger } from '../../actors/options/option-names.js'
 import { BoundedMap } from '../../actors/util/bounded-map.js'
-import { prototypeHere } from '../../actors/util/realm.js'
+import { prototypeHere } from '../../actors/util/objects.js'
 
 type MaybePromise<Value> = Value | Promise<Value>
 

@@ -4,7 +4,7 @@
  * detecting them costs a walk over each state.
  */
 
-import { freezeDeep } from '../../actors/codec/own-copy.js'
+import { freezeDeep } from '../../actors/codec/codec.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorLogic, Step, StepContext, Stimulus } from '../../actors/model/logic.js'
 import { machineOf, rememberMachine } from '../statechart/machine-of.js'

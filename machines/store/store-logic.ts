@@ -7,7 +7,7 @@
 
 import { type AnyStore, createStore } from '@xstate/store'
 import * as codec from '../../actors/codec/codec.js'
-import { ownCopy } from '../../actors/codec/own-copy.js'
+import { ownCopy } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'

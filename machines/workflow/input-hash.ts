@@ -5,7 +5,7 @@
  * Invariant: hashes are stored, so a value must have the same hash in every release.
  */
 import { dismantle } from '../../actors/codec/special.js'
-import { prototypeHere } from '../../actors/util/realm.js'
+import { prototypeHere } from '../../actors/util/objects.js'
 import { withoutStackFrames } from './stack-frames.js'
 
 /** Each kind of value begins with another number. */

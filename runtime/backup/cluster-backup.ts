@@ -17,7 +17,7 @@ import { typeOf } from '../../actors/model/address.js'
 import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { onAbort } from '../../actors/util/on-abort.js'
+import { onAbort } from '../../actors/util/listeners.js'
 import {
   assertRestoreComplete,
   CheckpointStore,

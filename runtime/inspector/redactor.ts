@@ -5,9 +5,8 @@
  */
 
 import { toErrorValue, toJson } from '../../actors/codec/codec.js'
-import type { Address } from '../../actors/model/address.js'
+import { type Address, Reference } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { Reference } from '../../actors/model/reference.js'
 import { redacted } from '../api/common/redaction.js'
 import type { Inspection } from './options.js'
 import type { Message } from './protocol.js'

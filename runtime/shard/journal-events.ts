@@ -1,6 +1,7 @@
 /**
  * The event log of a journal. An offset is the position of an entry and the number of the event within it, from 1.
  */
+
 import { encodedLength } from '../../actors/codec/codec.js'
 import type { Input } from '../../actors/contract/contract.js'
 import {
@@ -12,8 +13,7 @@ import {
   SKIPPED_MAX,
 } from '../../actors/ports/event-log.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import { onAbort } from '../../actors/util/on-abort.js'
-import { Wakeup } from '../../actors/util/wakeup.js'
+import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import type { Followers } from '../engine/dispatch/followers.js'
 
 /** Bounds of what is read before other work may run. */

@@ -1,6 +1,6 @@
 /** A consumer group with an empty handler, embedded and on a cluster of one member: the rate on a backlog, and the delay of a single event. */
 import { join } from 'node:path'
-import { Wakeup } from '../../actors/util/wakeup.js'
+import { Wakeup } from '../../actors/util/listeners.js'
 import { createRuntime, type RuntimeOptions } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
 import { newsroom, publish } from '../support/newsroom.js'

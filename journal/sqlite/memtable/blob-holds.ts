@@ -3,7 +3,7 @@ import { blobHashesIn } from '../../../actors/codec/blob.js'
 import { encode } from '../../../actors/codec/codec.js'
 import type { Address } from '../../../actors/model/address.js'
 import { letterId } from '../../common/query.js'
-import { entryHead, recordHead } from '../../segment/rows.js'
+import { entryHead, recordHead } from '../../segment/heads.js'
 import {
   baseAt,
   entryBytesAt,

@@ -11,22 +11,21 @@ import TinyQueue from 'tinyqueue'
 import { SplitBytes } from '../../../actors/codec/split-bytes.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import { type StoredAuditRecord, withAuditIds } from '../../../actors/model/audit.js'
-import type { IndexedId } from '../../../actors/model/command-id.js'
+import { IdMap, type IndexedId } from '../../../actors/model/command-id.js'
 import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commit.js'
-import { IdMap } from '../../../actors/model/id-map.js'
 import { itemCount } from '../../../actors/model/record.js'
 import type { DueActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { letterId } from '../../common/query.js'
 import { keptSnapshots } from '../../common/snapshots.js'
+import type { RecordHead } from '../../segment/heads.js'
 import {
   applyPatch,
   baseIn,
   baseWith,
   hasChangedLists,
   isPatched,
-  type RecordHead,
   withoutPatch,
-} from '../../segment/rows.js'
+} from '../../segment/patched-record.js'
 import {
   baseAt,
   isPatchedAt,

@@ -15,7 +15,8 @@ import { type DeadLetterLocation, letterId, listedActor } from '../../common/que
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import type { Connection } from '../../files/database.js'
 import { decompressed } from '../../segment/compression.js'
-import { baseIn, unpackRecord } from '../../segment/rows.js'
+import { baseIn } from '../../segment/patched-record.js'
+import { unpackRecord } from '../../segment/rows.js'
 import { readAttributes } from './attribute-text.js'
 
 /** Damage that was detected and worked around. */

@@ -9,7 +9,7 @@
  */
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { Connection } from '../../files/database.js'
-import { entryHead } from '../../segment/rows.js'
+import { entryHead } from '../../segment/heads.js'
 import { entryBytesAt, keptIndexes, type SegmentHeader, withEntriesAt } from '../../segment/segment.js'
 import type { SegmentTable } from '../tables/segment-table.js'
 import type { CommitStore } from './commit-store.js'

@@ -5,7 +5,7 @@
  * Invariant: state, effects, errors, stored bytes and the arguments of user code are the same as those of the reference
  * executor (interpreter/xstate-logic.ts), so each can continue with states that the other stored.
  */
-import { setOwn } from '../../../actors/codec/special.js'
+
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { FormatGate } from '../../../actors/model/formats.js'
 import type {
@@ -16,6 +16,7 @@ import type {
   StepContext,
   Stimulus,
 } from '../../../actors/model/logic.js'
+import { setOwn } from '../../../actors/util/objects.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import { closeWindow, openWindow } from '../../common/deterministic-window.js'
 import { isReservedType } from '../../common/reserved-events.js'

@@ -3,8 +3,8 @@
  * code. Records effects in the same order as XState.
  */
 
-import { setOwn } from '../../../actors/codec/special.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import { setOwn } from '../../../actors/util/objects.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import type { SelfReference } from '../interpreter/references.js'
 import { type AnyChildren, manyChildrenOf } from '../interpreter/stored-children.js'

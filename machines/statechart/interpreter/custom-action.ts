@@ -3,8 +3,8 @@
  * the action's sender, so that they can also send from a listener that the action has registered.
  */
 
-import { ownCopy } from '../../../actors/codec/own-copy.js'
-import { Reference, type Sender, senders } from '../../../actors/model/reference.js'
+import { ownCopy } from '../../../actors/codec/codec.js'
+import { Reference, type Sender, senders } from '../../../actors/model/address.js'
 import { replaceReferences, type SelfReference } from './references.js'
 import type { Release } from './spawned-children.js'
 import type { ListedAction, OpenSnapshot } from './types.js'

@@ -6,10 +6,9 @@
  * Runs no user code. Custom actions run after the commit (custom-action.ts).
  */
 
-import type { Address, InstanceId } from '../../../actors/model/address.js'
+import { type Address, type InstanceId, Reference } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Effect } from '../../../actors/model/logic.js'
-import { Reference } from '../../../actors/model/reference.js'
 import { isReservedType } from '../../common/reserved-events.js'
 import { runAction } from './custom-action.js'
 import { ChildReference, childAddressOf, childIdUnder, SelfReference } from './references.js'

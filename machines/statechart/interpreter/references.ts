@@ -10,13 +10,13 @@ import {
   childIdOf,
   type InstanceId,
   parentOf,
+  Reference,
 } from '../../../actors/model/address.js'
 import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type { StepContext } from '../../../actors/model/logic.js'
 import { ownInstance } from '../../../actors/model/record.js'
-import { Reference } from '../../../actors/model/reference.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
-import { prototypeHere } from '../../../actors/util/realm.js'
+import { prototypeHere } from '../../../actors/util/objects.js'
 import type { StepSystem } from './system.js'
 
 /** Entries of a cache of strings derived from the ids of children and invocations. */

@@ -4,7 +4,7 @@
  */
 
 import { plainWriter } from '../../../actors/codec/codec.js'
-import { setOwn } from '../../../actors/codec/special.js'
+import { setOwn } from '../../../actors/util/objects.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import type { ChildReference } from './references.js'
 import type { OpenSnapshot } from './types.js'

@@ -8,9 +8,8 @@
 import * as codec from '../../../actors/codec/codec.js'
 import { NO_HEAD, SplitBytes } from '../../../actors/codec/split-bytes.js'
 import { limits } from '../../../actors/limits/limits.js'
-import { type Address, childIdOf, parentOf } from '../../../actors/model/address.js'
+import { type Address, childIdOf, parentOf, Reference } from '../../../actors/model/address.js'
 import { FORMAT_OF, type FormatGate } from '../../../actors/model/formats.js'
-import { Reference } from '../../../actors/model/reference.js'
 import { normalizeConfiguration } from './configuration.js'
 import { ChildReference, replaceReferences } from './references.js'
 import {

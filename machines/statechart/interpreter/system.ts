@@ -2,9 +2,10 @@
  * Replaces XState's actor system while it computes a step. It starts and delivers nothing: it records created children,
  * taken transitions and calls of `ref.send()`, derives ids from the step's number, and refuses operations that need a live system.
  */
+
+import { cannotSend, Reference, type Sender, senders } from '../../../actors/model/address.js'
 import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type { LogLine, StepContext } from '../../../actors/model/logic.js'
-import { cannotSend, Reference, type Sender, senders } from '../../../actors/model/reference.js'
 import { isStandIn } from './inert-machine.js'
 import type { InspectionEvent, ListedAction, SpawnedActor } from './types.js'
 

@@ -7,11 +7,10 @@
 
 import { copyKnown, encode } from '../../../actors/codec/codec.js'
 import { isQueued, queueName } from '../../../actors/contract/queues.js'
-import type { Address } from '../../../actors/model/address.js'
+import { type Address, Reference } from '../../../actors/model/address.js'
 import type { OldActor, Resumed } from '../../../actors/model/definition.js'
 import type { ActorLogic, Effect, Source, StepContext } from '../../../actors/model/logic.js'
 import { type Child, childInstance, type Invocation, type Timer } from '../../../actors/model/record.js'
-import { Reference } from '../../../actors/model/reference.js'
 import { WorkInProgressError } from '../../../actors/model/revision.js'
 import { runDeterministically } from '../../common/deterministic-window.js'
 import type { StoredChild } from '../interpreter/stored-children.js'

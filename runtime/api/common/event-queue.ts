@@ -5,8 +5,7 @@
 
 import { OverloadedError } from '../../../actors/errors/errors.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
-import { Wakeup } from '../../../actors/util/wakeup.js'
+import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
 import type { EmittedEvent } from '../../client/handle/resumed-events.js'
 import { Queue } from '../../util/queue.js'
 

@@ -12,7 +12,7 @@ import { NO_USER_DATA, type Schema } from '../../../actors/contract/schema.js'
 import { STATE_FIELD } from '../../../actors/contract/views.js'
 import { type ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
 import { AccessError, errorOf } from '../../../actors/errors/wire-error.js'
-import { Reference } from '../../../actors/model/reference.js'
+import { Reference } from '../../../actors/model/address.js'
 import { forwardingApi } from './forwarding-api.js'
 
 const REDACTED = '[redacted]'

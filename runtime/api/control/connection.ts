@@ -9,7 +9,7 @@ import type { Socket } from 'node:net'
 import { OverloadedError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
+import { onAbort } from '../../../actors/util/listeners.js'
 import { http } from '../../util/node-http.js'
 import { findControl, runningHolder } from './socket-path.js'
 

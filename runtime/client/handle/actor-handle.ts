@@ -1,8 +1,7 @@
 /** A handle on one actor: turns calls into commands, waits for their results, and streams its published events. It holds no state of the actor. */
 
 import type { AnyActorLogic, EmittedFrom, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import { ownCopy } from '../../../actors/codec/own-copy.js'
+import { ownCopy, toErrorValue } from '../../../actors/codec/codec.js'
 import {
   heldIn,
   InvalidEventError,
@@ -22,7 +21,7 @@ import { isWorkInProgress } from '../../../actors/model/revision.js'
 import type { Duration } from '../../../actors/options/duration.js'
 import type { OptionNames } from '../../../actors/options/option-names.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
+import { onAbort } from '../../../actors/util/listeners.js'
 import type { ActorDefinition } from '../../../machines/index.js'
 import { assertKnownState, matchesUntil } from '../../engine/step/until.js'
 import { admitReason } from './admission.js'

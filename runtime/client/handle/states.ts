@@ -8,8 +8,7 @@
 
 import { LaterEntryError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
-import { Wakeup } from '../../../actors/util/wakeup.js'
+import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
 import type { ActorService, CommittedState } from './service.js'
 
 interface StateListener {

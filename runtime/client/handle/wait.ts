@@ -4,7 +4,7 @@ import { OutcomeUnknownError, PerdureError, TimeoutError } from '../../../actors
 import type { Address } from '../../../actors/model/address.js'
 import { originOf } from '../../../actors/model/command-id.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
+import { onAbort } from '../../../actors/util/listeners.js'
 
 export interface WaitOptions {
   /** When it ends, the result cannot come any more. */

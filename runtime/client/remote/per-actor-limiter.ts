@@ -7,9 +7,10 @@
  */
 
 import { OverloadedError } from '../../../actors/errors/errors.js'
-import { type Limits, recordIdsMax } from '../../../actors/limits/limits.js'
+import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
-import { Wakeup } from '../../../actors/util/wakeup.js'
+import { recordIdsMax } from '../../../actors/model/command-id.js'
+import { Wakeup } from '../../../actors/util/listeners.js'
 
 interface ActorQueue {
   readonly address: Address

@@ -5,10 +5,9 @@
  */
 
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
+import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
+import { onAbort } from '../../../actors/util/listeners.js'
 
 /** One period without a response, for one request or stream. */
 export interface Outage {

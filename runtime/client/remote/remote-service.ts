@@ -32,20 +32,20 @@ import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { EventPage } from '../../../actors/ports/event-log.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/journal.js'
-import { ListenerList } from '../../../actors/util/listener-list.js'
+import { ListenerList } from '../../../actors/util/listeners.js'
 import { BlobGate } from '../../engine/inbox/blobs.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { SendOrder } from '../handle/send-order.js'
-import type {
-  ActorService,
-  CommittedState,
-  OnLost,
-  Revisions,
-  SubmitUntil,
-  Watch,
+import {
+  type ActorService,
+  type CommittedState,
+  type OnLost,
+  type Revisions,
+  STORED,
+  type SubmitUntil,
+  type Watch,
 } from '../handle/service.js'
-import { STORED } from '../handle/service.js'
 import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
 import { isAway, type Outage, Reconnecting } from './reconnecting.js'
 import { appliedIn, committedIn, RemoteApplied, type StateView } from './remote-snapshots.js'

@@ -10,7 +10,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import type { AuditRecord } from '../../../actors/model/audit.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { IdIndex } from '../../../actors/model/command-id.js'
+import { type IdIndex, IdMap } from '../../../actors/model/command-id.js'
 import type {
   Commit,
   InboxPosition,
@@ -19,10 +19,8 @@ import type {
   RecordChange,
 } from '../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { IdMap } from '../../../actors/model/id-map.js'
 import { type ActorRecord, areLong } from '../../../actors/model/record.js'
-import { isResumption } from '../../../actors/model/resumption.js'
-import { isRevision } from '../../../actors/model/revision.js'
+import { isResumption, isRevision } from '../../../actors/model/revision.js'
 import { droppingBaggage } from '../../../actors/model/trace-context.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'

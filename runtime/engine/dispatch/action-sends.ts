@@ -15,9 +15,15 @@ import {
   UnavailableError,
   ValueTooLargeError,
 } from '../../../actors/errors/errors.js'
-import { type Address, rootOf } from '../../../actors/model/address.js'
+import {
+  type Address,
+  cannotSend,
+  type Reference,
+  rootOf,
+  type Sender,
+  senders,
+} from '../../../actors/model/address.js'
 import type { ActorEvent, Command, MessageCommand } from '../../../actors/model/command.js'
-import { cannotSend, type Reference, type Sender, senders } from '../../../actors/model/reference.js'
 import type { CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import { defined } from '../../../actors/util/defined.js'
 import { isInWindow, isReservedType } from '../../../machines/index.js'

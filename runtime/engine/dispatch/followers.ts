@@ -2,13 +2,13 @@
  * Subscriptions in this process: listeners get each applied entry and each published event, after the commit and in order.
  * Delivery is best effort; a client that must not miss anything reads the history.
  */
+
 import { types } from 'node:util'
 import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
-import { KeyedListeners } from '../../../actors/util/keyed-listeners.js'
-import { ListenerList } from '../../../actors/util/listener-list.js'
+import { KeyedListeners, ListenerList } from '../../../actors/util/listeners.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 
 export interface FollowedStep {

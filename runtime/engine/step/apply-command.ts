@@ -25,8 +25,12 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import { FIRST_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { EventStimulus } from '../../../actors/model/logic.js'
 import { isInstance } from '../../../actors/model/record.js'
-import { isResumption, type ResumptionCommand } from '../../../actors/model/resumption.js'
-import { isRevision, type RevisionCommand } from '../../../actors/model/revision.js'
+import {
+  isResumption,
+  isRevision,
+  type ResumptionCommand,
+  type RevisionCommand,
+} from '../../../actors/model/revision.js'
 import { isReservedType, runDeterministically } from '../../../machines/index.js'
 import { type ActorInstance, copiedSnapshot } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'

@@ -1,5 +1,5 @@
 /**
- * Continues an ended actor from a `ResumePoint` (actors/model/resumption.ts).
+ * Continues an ended actor from a `ResumePoint` (actors/model/revision.ts).
  *
  * Invariants: unfinished tasks begin again under a new epoch, so that a late result of an earlier attempt is dropped, but
  * under their old idempotency keys. Children keep their epochs, and with them the references that others have to them.
@@ -9,8 +9,8 @@ import { decode } from '../../../actors/codec/codec.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import type { ActorRecord, PlainInvocation, Task } from '../../../actors/model/record.js'
-import { endOf, type ResumePoint, type ResumptionCommand } from '../../../actors/model/resumption.js'
+import { type ActorRecord, endOf, type PlainInvocation, type Task } from '../../../actors/model/record.js'
+import type { ResumePoint, ResumptionCommand } from '../../../actors/model/revision.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
 import { applyEffects, resumeChild } from './apply-effects.js'

@@ -8,10 +8,17 @@
 
 import { payloadHash } from '../../../actors/codec/digest.js'
 import { type ErrorValue, IdConflictError } from '../../../actors/errors/errors.js'
-import { type Limits, limits, limitsIdsByCount, recordIdsMax } from '../../../actors/limits/limits.js'
+import { type Limits, limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent, Command, MessageCommand } from '../../../actors/model/command.js'
-import { type IdIndex, type IndexedId, originOf, RESENT_ID_MS } from '../../../actors/model/command-id.js'
+import {
+  type IdIndex,
+  type IndexedId,
+  limitsIdsByCount,
+  originOf,
+  RESENT_ID_MS,
+  recordIdsMax,
+} from '../../../actors/model/command-id.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord, RecentCommand } from '../../../actors/model/record.js'
 import { requestOf } from '../../../actors/model/revision.js'

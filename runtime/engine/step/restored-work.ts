@@ -1,7 +1,7 @@
 /** Sets the timers and begins the invocations of an earlier state again, for a reset, a fork or a retry. */
 
+import { Reference } from '../../../actors/model/address.js'
 import type { Invocation, PlainInvocation, Task, Timer } from '../../../actors/model/record.js'
-import { Reference } from '../../../actors/model/reference.js'
 import type { RestorePoint } from '../../../actors/model/revision.js'
 import type { Relocated } from '../../../machines/index.js'
 import { applyEffects, beginTask, startState } from './apply-effects.js'

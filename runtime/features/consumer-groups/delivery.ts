@@ -1,13 +1,12 @@
 /** One attempt at one event: calls the handler, and decides between acknowledgement, retry and dead letter. */
 
-import { encodedLength } from '../../../actors/codec/codec.js'
-import { ownCopy } from '../../../actors/codec/own-copy.js'
+import { encodedLength, ownCopy } from '../../../actors/codec/codec.js'
 import { PerdureError, TimeoutError } from '../../../actors/errors/errors.js'
 import { type Address, idOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import { eventIdOf, type LoggedEvent } from '../../../actors/ports/event-log.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
+import { onAbort } from '../../../actors/util/listeners.js'
 import type { ActorService, CommittedState } from '../../client/handle/service.js'
 import { failureOf } from '../../engine/dispatch/thrown-failure.js'
 import { backoffMs } from '../../engine/step/apply-result.js'

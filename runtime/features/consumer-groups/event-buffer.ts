@@ -10,7 +10,7 @@ import {
   parseOffset,
   SKIPPED_MAX,
 } from '../../../actors/ports/event-log.js'
-import { Wakeup } from '../../../actors/util/wakeup.js'
+import { Wakeup } from '../../../actors/util/listeners.js'
 import type { ActorService } from '../../client/handle/service.js'
 import {
   actorHashOf,

@@ -5,7 +5,7 @@ import { OverloadedError, UnavailableError } from '../../../actors/errors/errors
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
+import { onAbort } from '../../../actors/util/listeners.js'
 import type { PollRequest } from '../../engine/ports/queues.js'
 
 /** The longest wait of a poll. */

@@ -10,7 +10,7 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
+import { onAbort } from '../../../actors/util/listeners.js'
 import {
   journalFiles,
   manifestFile,

@@ -6,7 +6,7 @@
  * that falls behind the log cannot be continued; nothing waits for a history that no member can send.
  */
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import { onAbort } from '../../../actors/util/on-abort.js'
+import { onAbort } from '../../../actors/util/listeners.js'
 import type { ClusterClient, ClusterLayout, Membership } from '../../../cluster/index.js'
 import { shardsIn } from '../../shard/directory-mode.js'
 import type { JournalTransfers } from '../api/journal-transfer.js'

@@ -1,4 +1,4 @@
-/** Reads from the history of an ended actor how it continues after a retry, or why it must not (actors/model/resumption.ts). */
+/** Reads from the history of an ended actor how it continues after a retry, or why it must not (actors/model/revision.ts). */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, childAddress } from '../../../actors/model/address.js'
@@ -10,7 +10,7 @@ import {
   plainInvocations,
   plainRecord,
 } from '../../../actors/model/record.js'
-import type { ResumePoint, Waiter } from '../../../actors/model/resumption.js'
+import type { ResumePoint, Waiter } from '../../../actors/model/revision.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'

@@ -1,6 +1,6 @@
 /**
  * Retries a failed actor on its owner: plans for it and for all that it waits for, and changes nothing unless all of them
- * can be resumed (actors/model/resumption.ts).
+ * can be resumed (actors/model/revision.ts).
  */
 
 import { encode } from '../../../actors/codec/codec.js'
@@ -11,8 +11,8 @@ import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import type { Operation } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
-import { endOf, type ResumePoint, type Waiter } from '../../../actors/model/resumption.js'
+import { type ActorRecord, endOf } from '../../../actors/model/record.js'
+import type { ResumePoint, Waiter } from '../../../actors/model/revision.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { ActorService } from '../../client/handle/service.js'
 import { type History, NotResumable } from './last-steps.js'

@@ -13,7 +13,7 @@ import {
 import { BIGINT_DIGITS_MAX } from '../../../actors/codec/special.js'
 import { UnserialisableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
-import { Reference } from '../../../actors/model/reference.js'
+import { Reference } from '../../../actors/model/address.js'
 import { anyValue } from '../../support/any-value.js'
 import { runs } from '../../support/effort.js'
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
-import { Wakeup } from '../../../actors/util/wakeup.js'
+import { Wakeup } from '../../../actors/util/listeners.js'
 import { activity, connect, createWorker, workflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { clientBlobsContract } from '../../contracts/client-blobs.contract.js'

@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { createActor, fromPromise, fromTransition, setup, toPromise } from 'xstate'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
+import { Reference } from '../../../actors/model/address.js'
 import type { ActivityCall, ActivitySource, Source } from '../../../actors/model/logic.js'
-import { Reference } from '../../../actors/model/reference.js'
 import { childLogger } from '../../../actors/util/logger.js'
 import {
   type ActivityOptions,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
 import { decode, encode, normalize } from '../../../actors/codec/codec.js'
-import { Reference } from '../../../actors/model/reference.js'
+import { Reference } from '../../../actors/model/address.js'
 import { inputHash } from '../../../machines/workflow/input-hash.js'
 
 const VALUES: readonly unknown[] = [

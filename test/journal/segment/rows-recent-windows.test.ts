@@ -5,7 +5,7 @@ import { plainWriter } from '../../../actors/codec/codec.js'
 import type { PlainWriter } from '../../../actors/codec/plain-writer.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
-import { CACHED_WINDOW_COMMANDS_MIN, RecentWindows } from '../../../journal/segment/plain-rows.js'
+import { CACHED_WINDOW_COMMANDS_MIN, RecentWindows } from '../../../journal/segment/rows.js'
 
 const A = 'order/a'
 

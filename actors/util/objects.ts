@@ -1,5 +1,5 @@
 /**
- * Values from other realms. Jest and `vitest --pool=vmThreads` run each test file in a realm with its own built-in classes, while Node's own functions
+ * The prototypes and properties of objects, also of other realms. Jest and `vitest --pool=vmThreads` run each test file in a realm with its own built-in classes, while Node's own functions
  * (`response.json()`, `structuredClone()`) return objects of another realm. Such objects are treated like local ones,
  * and so are the dates of these runners' fake timers, which are instances of a subclass.
  */
@@ -38,4 +38,11 @@ function counterpartOf(prototype: object): object {
   if (!/\{\s*\[native code\]\s*\}$/.test(Function.prototype.toString.call(type))) return prototype
   const here: unknown = type.name === 'Date' ? NativeDate : Reflect.get(globalThis, type.name)
   return typeof here === 'function' ? here.prototype : prototype
+}
+
+/** Sets an own property of any name, also `__proto__`. */
+export function setOwn(object: object, key: string, value: unknown): void {
+  if (key === '__proto__')
+    Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true })
+  else (object as Record<string, unknown>)[key] = value
 }

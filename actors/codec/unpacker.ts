@@ -1,0 +1,61 @@
+/**
+ * Reads MessagePack with msgpackr, and keeps a leading U+FEFF of every string. Without its native addon, msgpackr reads long strings with a
+ * `TextDecoder`, which drops one. Such strings get a second one before they are read, so stored bytes are the same with and without the addon.
+ */
+import type { Packr } from 'msgpackr'
+
+const MARK = Buffer.from('\uFEFF')
+
+/** For the type bytes 0xc0 to 0xdf: the size of the header, and of the length in it if data of that length follows. */
+const HEADER_BYTES = [
+  1, 1, 1, 1, 2, 3, 5, 3, 4, 6, 5, 9, 2, 3, 5, 9, 2, 3, 5, 9, 3, 4, 6, 10, 18, 2, 3, 5, 3, 5, 3, 5,
+]
+const LENGTH_BYTES: Readonly<Record<number, number>> = {
+  196: 1,
+  197: 2,
+  198: 4,
+  199: 1,
+  200: 2,
+  201: 4,
+  217: 1,
+  218: 2,
+  219: 4,
+}
+const STRING_8 = 0xd9
+const STRING_32 = 0xdb
+
+export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
+  const drops = (string: Uint8Array): boolean => {
+    const text = packr.unpack(string) as string
+    const first = HEADER_BYTES[string[0]! - 0xc0]!
+    return text !== Buffer.from(string.subarray(first)).toString()
+  }
+  if (!drops(packr.pack('\uFEFF'.padEnd(1_000)))) return bytes => packr.unpack(bytes)
+  return given => {
+    const bytes = Buffer.isBuffer(given) ? given : Buffer.from(given.buffer, given.byteOffset, given.length)
+    return packr.unpack(bytes.includes(MARK) ? withDoubledMarks(bytes, drops) : given)
+  }
+}
+
+/** MessagePack is a flat sequence of headers and data, so nesting need not be followed. Damaged bytes are left to msgpackr. */
+function withDoubledMarks(bytes: Buffer, drops: (string: Uint8Array) => boolean): Buffer {
+  const parts: Uint8Array[] = []
+  let copied = 0
+  for (let at = 0; at < bytes.length; ) {
+    const type = bytes[at]!
+    const data = at + (HEADER_BYTES[type - 0xc0] ?? 1)
+    if (data > bytes.length) break
+    const lengthBytes = LENGTH_BYTES[type]
+    const shortLength = type >= 0xa0 && type < 0xc0 ? type - 0xa0 : 0
+    const end = data + (lengthBytes === undefined ? shortLength : bytes.readUIntBE(at + 1, lengthBytes))
+    const isString = type >= STRING_8 && type <= STRING_32 && end <= bytes.length
+    if (isString && MARK.equals(bytes.subarray(data, data + MARK.length)) && drops(bytes.subarray(at, end))) {
+      const header = Buffer.of(STRING_32, 0, 0, 0, 0)
+      header.writeUInt32BE(end - data + MARK.length, 1)
+      parts.push(bytes.subarray(copied, at), header, MARK)
+      copied = data
+    }
+    at = end
+  }
+  return Buffer.concat([...parts, bytes.subarray(copied)])
+}

@@ -1,0 +1,207 @@
+/**
+ * A record that is stored as its difference from an earlier one, its base. Its fields are followed by the `seq` of the base, any changes of its
+ * lists, and a patch of its state (patch.ts).
+ *
+ * A list of changes has the id of each removed item, and each added or replaced item, in the order in which they are applied.
+ *
+ * Invariant: applying the changes to the lists that they were made from gives the newer lists exactly.
+ */
+
+import { decode, plainWriter, writeKnown } from '../../actors/codec/codec.js'
+import type { PlainWriter } from '../../actors/codec/plain-writer.js'
+import { SplitBytes, type StateBytes } from '../../actors/codec/split-bytes.js'
+import { limits } from '../../actors/limits/limits.js'
+import type { RecordChange, StateAt } from '../../actors/model/commit.js'
+import {
+  type ActorRecord,
+  type Child,
+  type Invocation,
+  type InvocationChange,
+  invocationChanges,
+  itemCount,
+  type RecordLists,
+  type Task,
+  taskAt,
+  withTask,
+} from '../../actors/model/record.js'
+import {
+  type ById,
+  type Identified,
+  itemChanges,
+  itemIn,
+  withItem,
+  withoutItem,
+} from '../../actors/util/shared-list.js'
+import { literalPatch, patchedState, patchOf } from './patch.js'
+import {
+  FIELDS_BYTES_END,
+  RECORD_HEAD_BYTES,
+  stateAt,
+  unpackAround,
+  writeAroundState,
+  writeRecord,
+} from './rows.js'
+
+/** Flag in a record's length prefix: its state is a patch. */
+const PATCHED = 2 * FIELDS_BYTES_END
+/** A further flag of a patched record: its lists are empty, and their changes precede the patch. */
+const WITH_CHANGES = FIELDS_BYTES_END
+const SEQ_BYTES = 8
+const CHANGES_HEAD_BYTES = 4
+
+/** Writes the whole record unless it is similar enough to its base. */
+export function writePatchedRecord(to: PlainWriter, { record, before }: RecordChange, base: StateAt): void {
+  const { state } = record
+  const changes = before?.seq === base.seq ? changedLists(before, record) : undefined
+  const patch = state.length < limits.patchedStateBytesMin ? undefined : patchOf(base.state, state)
+  if (changes === undefined && patch === undefined) return writeRecord(to, record)
+  if (changes === undefined) writeAroundState(to, record, PATCHED)
+  else writeAroundState(to, { ...record, invocations: [], children: [] }, PATCHED + WITH_CHANGES)
+  const seq = Buffer.allocUnsafe(SEQ_BYTES)
+  seq.writeDoubleLE(base.seq)
+  to.writeBytes(seq)
+  if (changes !== undefined) {
+    const lengthAt = to.reserve(CHANGES_HEAD_BYTES)
+    writeKnown(to, changes)
+    to.setUint32(lengthAt, to.length - lengthAt - CHANGES_HEAD_BYTES)
+  }
+  to.writeBytes(patch ?? literalPatch(state))
+}
+
+export function isPatched(bytes: Buffer, from = 0): boolean {
+  return bytes.readUInt32LE(from) >= PATCHED
+}
+
+/** Whether a record holds only the changes of its invocations and children. */
+export function hasChangedLists(bytes: Buffer): boolean {
+  return bytes.readUInt32LE(0) >= PATCHED + WITH_CHANGES
+}
+
+/** Stored size of the state, whether full or a patch, and of the changes of the lists. */
+export function stateBytes(bytes: Buffer): number {
+  return bytes.length - stateAt(bytes)
+}
+
+/** An unpatched record as the base of a patch. Its state is a view, not a copy. */
+export function baseIn(bytes: Buffer, seq: number): StateAt {
+  return { seq, state: bytes.subarray(stateAt(bytes)), lists: () => listsIn(bytes) }
+}
+
+function listsIn(bytes: Buffer): RecordLists {
+  return unpackAround(bytes) as unknown as RecordLists
+}
+
+/** The state and lists of the patched record with that `seq`; undefined if `base` is not its base. */
+export function applyPatch(bytes: Buffer, seq: number, base: StateAt): StateAt | undefined {
+  if (patchedSeq(bytes) !== base.seq) return undefined
+  const start = stateAt(bytes) + SEQ_BYTES
+  if (!hasChangedLists(bytes))
+    return { seq, state: patchedState(base.state, bytes.subarray(start)), lists: () => listsIn(bytes) }
+  const end = start + CHANGES_HEAD_BYTES + bytes.readUInt32LE(start)
+  const changes = decode(bytes.subarray(start + CHANGES_HEAD_BYTES, end)) as ChangedLists
+  const lists = base.lists && withChanges(base.lists(), changes)
+  return lists && baseWith(seq, patchedState(base.state, bytes.subarray(end)), lists)
+}
+
+export function baseWith(seq: number, state: StateBytes, lists: RecordLists): StateAt {
+  return { seq, state, lists: () => lists }
+}
+
+/** The seq of a patched record's base state. */
+export function patchedSeq(bytes: Buffer): number {
+  return bytes.readDoubleLE(stateAt(bytes))
+}
+
+const wholeRecords = plainWriter()
+
+/** A patched record as `writeRecord` would have written it. @param applied the result of its patch */
+export function withoutPatch(bytes: Buffer, applied: StateAt): Buffer {
+  if (hasChangedLists(bytes))
+    try {
+      writeRecord(wholeRecords, unpackPatched(bytes, applied))
+      return wholeRecords.since(0)
+    } finally {
+      wholeRecords.truncate(0)
+    }
+  const { state } = applied
+  const pieces = state instanceof SplitBytes ? [state.head.bytes, state.tail] : [state]
+  const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), ...pieces])
+  whole.writeUInt32LE(stateAt(bytes) - RECORD_HEAD_BYTES, 0)
+  return whole
+}
+
+/** Decodes a patched record. @param applied the result of its patch */
+export function unpackPatched(bytes: Buffer, applied: StateAt): ActorRecord {
+  const fields = unpackAround(bytes) as unknown as ActorRecord
+  const { invocations, children } = hasChangedLists(bytes) ? applied.lists!() : fields
+  const { state } = applied
+  const plainState =
+    state instanceof SplitBytes ? state : new Uint8Array(state.buffer, state.byteOffset, state.length)
+  return Object.assign(fields, { state: plainState, invocations, children })
+}
+
+/** An invocation in which only some tasks were replaced. */
+interface ReplacedTasks {
+  readonly id: string
+  readonly indexes: readonly number[]
+  readonly tasks: readonly Task[]
+}
+
+type ChangedLists = readonly [
+  invocations: readonly (string | Invocation | ReplacedTasks)[],
+  children: readonly (string | Child)[],
+]
+
+/** Changes are stored with the names of their fields, so whole lists are shorter unless they have that many items for each. */
+const ITEMS_PER_CHANGE_MIN = 4
+
+/** Undefined if too much has changed. */
+function changedLists(older: RecordLists, newer: RecordLists): ChangedLists | undefined {
+  const invocations = invocationChanges(older.invocations, newer.invocations)
+  const children = itemChanges(older.children, newer.children)
+  const count = invocations.reduce((sum, change) => sum + sizeOf(change), children.length)
+  if (count * ITEMS_PER_CHANGE_MIN > itemCount(newer)) return undefined
+  return [invocations.map(storedChange), children.map(({ key, after }) => after ?? key)]
+}
+
+function sizeOf({ after, indexes }: InvocationChange): number {
+  return indexes?.length ?? (after === undefined ? 1 : after.tasks.length)
+}
+
+function storedChange({ key, after, indexes }: InvocationChange): string | Invocation | ReplacedTasks {
+  if (after === undefined || indexes === undefined) return after ?? key
+  return { id: key, indexes, tasks: indexes.map(index => taskAt(after, index)!) }
+}
+
+/** Undefined if the changes name an item that these lists lack. */
+function withChanges(lists: RecordLists, changes: ChangedLists): RecordLists | undefined {
+  let invocations: ById<Invocation> | undefined = lists.invocations
+  let children: ById<Child> | undefined = lists.children
+  for (const change of changes[0]) {
+    const isWhole = typeof change === 'string' || !('indexes' in change)
+    invocations &&= isWhole ? withChange(invocations, change) : withTasks(invocations, change)
+  }
+  for (const change of changes[1]) children &&= withChange(children, change)
+  return invocations && children && { invocations, children }
+}
+
+function withChange<Item extends Identified>(
+  list: ById<Item>,
+  change: string | Item,
+): ById<Item> | undefined {
+  if (typeof change !== 'string') return withItem(list, change)
+  const removed = itemIn(list, change)
+  return removed && withoutItem(list, removed)
+}
+
+function withTasks(
+  list: ById<Invocation>,
+  { id, indexes, tasks }: ReplacedTasks,
+): ById<Invocation> | undefined {
+  const before = itemIn(list, id)
+  if (before === undefined || indexes.some(index => index >= before.tasks.length)) return undefined
+  return withItem(
+    list,
+    indexes.reduce((changed, index, at) => withTask(changed, index, tasks[at]!), before),
+  )
+}
