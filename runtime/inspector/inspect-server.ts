@@ -6,19 +6,20 @@
  * Any web page may try to open a WebSocket to this machine, so the origin is checked. Programs other than browsers send
  * none.
  */
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import { type AddressInfo, isIP } from 'node:net'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
-import { SetupError } from '../../actors/errors/errors.js'
 import { rootOf } from '../../actors/model/address.js'
-import { http } from '../util/node-http.js'
+import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '../util/node-http.js'
 import type { Inspector } from './inspector.js'
 import type { InspectOptions } from './options.js'
 import { pages } from './page.js'
+import { SOCKET_OPTIONS } from './protocol.js'
 
 /** The port at which Stately's tools expect an inspected program. */
 const PORT = 8080
+const FORBIDDEN = 'HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n'
 
 export interface RunningInspector {
   /** URL of the page, `http://127.0.0.1:8080/`, or of the external inspector. */
@@ -29,19 +30,14 @@ export interface RunningInspector {
 /** @throws SetupError `PortTaken` when it cannot listen. */
 export async function serveInspector(
   inspector: Inspector,
-  { port = PORT, host = '127.0.0.1', origins = [] }: InspectOptions,
-  messageBytesMax: number,
+  { port = PORT, host = LOOPBACK, origins = [] }: InspectOptions,
 ): Promise<RunningInspector> {
-  const sockets = new WebSocketServer({
-    noServer: true,
-    maxPayload: messageBytesMax,
-    perMessageDeflate: false,
-  })
+  const sockets = new WebSocketServer({ noServer: true, ...SOCKET_OPTIONS })
   const server = http.createServer(servePage)
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     // Node removes its own listener from an upgraded socket; without one, a client that is gone would end the process.
     socket.on('error', () => socket.destroy())
-    if (!isAllowed(request, origins)) return refuse(socket)
+    if (!isAllowed(request, origins)) return void socket.end(FORBIDDEN)
     sockets.handleUpgrade(request, socket, head, viewer => {
       // The socket is closed after any error.
       viewer.on('error', () => viewer.terminate())
@@ -50,35 +46,20 @@ export async function serveInspector(
       else inspector.joinOne(viewer, rootOf(actor), sockets.clients.size)
     })
   })
-  await listening(server, port, host)
-  const bound = server.address() as AddressInfo
+  const bound = await listen(
+    server,
+    { host, port },
+    code =>
+      `the inspector cannot listen on ${host}:${port} (${code}): set inspect.port to another port, or to 0 for any free port`,
+  )
   return {
-    url: `http://${bound.family === 'IPv6' ? `[${bound.address}]` : bound.address}:${bound.port}/`,
+    url: `${urlOf(bound.address, bound.port)}/`,
     close() {
       for (const viewer of sockets.clients) viewer.terminate()
       server.close()
       server.closeAllConnections()
     },
   }
-}
-
-function listening(server: Server, port: number, host: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const failed = (error: NodeJS.ErrnoException) =>
-      reject(
-        new SetupError(
-          'PortTaken',
-          `the inspector cannot listen on ${host}:${port} (${error.code ?? error.message}): set inspect.port to another port, or to 0 for any free port`,
-          { host, port },
-          error,
-        ),
-      )
-    server.once('error', failed)
-    server.listen(port, host, () => {
-      server.off('error', failed)
-      resolve()
-    })
-  })
 }
 
 function servePage(request: IncomingMessage, response: ServerResponse): void {
@@ -106,12 +87,8 @@ function isAllowed({ headers }: IncomingMessage, origins: readonly string[]): bo
   if (origin === undefined || origins.includes(origin)) return true
   if (!URL.canParse(origin)) return false
   const { protocol, hostname } = new URL(origin)
-  if (['localhost', '127.0.0.1', '[::1]'].includes(hostname)) return true
+  if (LOCAL_HOSTS.includes(hostname)) return true
   // A host name could be made to point to this machine after its page was loaded (DNS rebinding), an IP address could not.
   if (origin === `http://${host}` && isIP(hostname.replace(/[[\]]/g, '')) !== 0) return true
   return protocol === 'https:' && (hostname === 'stately.ai' || hostname.endsWith('.stately.ai'))
-}
-
-function refuse(socket: Duplex): void {
-  socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n')
 }

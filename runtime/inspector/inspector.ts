@@ -22,7 +22,6 @@ import { isMessage, type Message } from './protocol.js'
 import { Redactor } from './redactor.js'
 import { isSelected, VisibleActors } from './visible-actors.js'
 
-export const INSPECTOR_MESSAGE_BYTES_MAX = 256 * 1024
 /** Messages of other programs that are kept for new viewers. */
 const RELAYED_MESSAGES_MAX = 200
 
@@ -51,9 +50,7 @@ export class Inspector {
   constructor(inspection: Inspection, deps: InspectDeps) {
     this.#inspection = inspection
     this.#deps = deps
-    this.#redactor = new Redactor(inspection, INSPECTOR_MESSAGE_BYTES_MAX, (fields, message) =>
-      deps.logger.warn(fields, message),
-    )
+    this.#redactor = new Redactor(inspection, deps.logger)
   }
 
   /** Adds a viewer of one root actor, which needs no free slot. It must be among those that the options select. */
@@ -112,11 +109,7 @@ export class Inspector {
     this.#unfollow = () => {
       for (const stop of stops) stop()
     }
-    return new VisibleActors(this.#inspection, {
-      read: address => source.read(address),
-      list: (query, limit) => source.list(query, limit),
-      actorsMax: limits.inspectActorsMax,
-    })
+    return new VisibleActors(this.#inspection, source, limits.inspectActorsMax)
   }
 
   #end(): void {
@@ -197,18 +190,10 @@ export class Inspector {
 
   /** Passes on what another program reports about its actors, as Stately's own relay does. */
   #relay(from: WebSocket, text: string): void {
-    if (!isMessage(parsed(text))) return
+    if (!isMessage(text)) return
     this.#relayed.push(text)
     if (this.#relayed.length > RELAYED_MESSAGES_MAX) this.#relayed.shift()
     for (const [socket, viewer] of this.#viewers) if (socket !== from) viewer.send(text)
-  }
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
   }
 }
 

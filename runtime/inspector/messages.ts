@@ -7,25 +7,19 @@
  */
 
 import type { ErrorValue } from '../../actors/errors/errors.js'
-import {
-  type Address,
-  childAddress,
-  childIdOf,
-  encodeToken,
-  parentOf,
-  rootOf,
-} from '../../actors/model/address.js'
-import type { ActorEvent, Command } from '../../actors/model/command.js'
+import { type Address, childAddress, childIdOf, encodeToken, parentOf } from '../../actors/model/address.js'
+import type { ActorEvent, Command, Operation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { ActorStatus } from '../../actors/model/logic.js'
 import { type Invocation, taskAt } from '../../actors/model/record.js'
 import { requestOf } from '../../actors/model/revision.js'
+import { defined } from '../../actors/util/defined.js'
 import { itemsOf } from '../../actors/util/shared-list.js'
 import { configView } from '../../machines/statechart/diagram/config-view.js'
 import { machineOf } from '../../machines/statechart/machine-of.js'
 import { type ActorInstance, snapshotOf } from '../engine/step/actor-instance.js'
 import { isStartEntry } from '../engine/step/history.js'
-import { type ActorMessage, headOf, type InspectorSnapshot, type Message } from './protocol.js'
+import { headOf, type InspectorSnapshot, type Message, type MessageOrigin } from './protocol.js'
 import type { Redactor } from './redactor.js'
 
 export interface InspectedStep {
@@ -39,51 +33,52 @@ export interface InspectedStep {
 
 export function messagesOf(step: InspectedStep, redactor: Redactor): Message[] {
   const { before, entry, instance, past } = step
-  const event = eventOf(entry, before, instance)
-  const visible = event && redactedEvent(event, entry.address, redactor)
-  const eventMessages =
-    visible === undefined
-      ? []
-      : [
-          {
-            ...head(step, 1),
-            type: '@xstate.event' as const,
-            sourceId: sourceOf(entry, before),
-            event: visible,
-          },
-          {
-            ...head(step, 2),
-            type: '@xstate.snapshot' as const,
-            event: visible,
-            snapshot: inspectorSnapshot(instance, redactor),
-          },
-        ]
-  return [
-    ...(isStartEntry(entry) ? [actorMessage(instance, redactor, past)] : []),
-    ...endedInvocations(step, redactor),
-    ...eventMessages,
-    ...startedInvocations(step, redactor),
-  ]
+  const { address, seq, position, at, outcome, error } = entry
+  const { version } = instance.record
+  const origin = {
+    address,
+    seq,
+    position,
+    at,
+    version,
+    outcome,
+    ...defined({ error }),
+    ...(past && { past }),
+  }
+  const messages = isStartEntry(entry) ? [actorMessage(instance, redactor, past)] : []
+  const now = new Map(invocationsOf(instance).map(one => [one.epoch, one]))
+  // Invocations that ended, or that failed and will be repeated.
+  for (const was of invocationsOf(before)) {
+    const still = now.get(was.epoch)
+    now.delete(was.epoch)
+    if (still !== undefined && !hasProgressed(was, still)) continue
+    const end = still === undefined ? endOf(was, entry) : undefined
+    messages.push({
+      ...headOf(origin, 0, invocationSession(address, was)),
+      type: '@xstate.snapshot',
+      event: { type: end === undefined ? '$attempt' : `$${end.status}` },
+      snapshot: invocationSnapshot(address, still ?? was, redactor, end),
+    })
+  }
+  const given = eventOf(entry, before, instance)
+  const event = given && redactedEvent(given, address, redactor)
+  if (event !== undefined)
+    messages.push(
+      { ...headOf(origin, 1), type: '@xstate.event', sourceId: sourceOf(entry, before), event },
+      {
+        ...headOf(origin, 2),
+        type: '@xstate.snapshot',
+        event,
+        snapshot: inspectorSnapshot(instance, redactor),
+      },
+    )
+  return [...messages, ...Array.from(now.values(), begun => invocationMessage(origin, begun, redactor))]
 }
 
 /** The event inside a delayed one is redacted separately, so that sanitizers recognize it by its own type. */
 function redactedEvent(event: ActorEvent, address: Address, redactor: Redactor): ActorEvent {
   if (event.type !== '$delayed') return redactor.event(event, address)
   return { ...event, event: redactor.event(event.event as ActorEvent, address) }
-}
-
-function head({ entry, instance, past }: InspectedStep, number: number, session: string = entry.address) {
-  const { address, seq, position, at, outcome, error } = entry
-  return headOf(session, rootOf(address), at, number, {
-    address,
-    kind: session === address ? 'actor' : 'activity',
-    seq,
-    position,
-    version: instance.record.version,
-    outcome,
-    ...(error !== undefined && { error }),
-    ...(past && { past: true as const }),
-  })
 }
 
 /** The event that the machine got; undefined if it got none, as after a failed attempt that will be repeated. */
@@ -120,20 +115,20 @@ function resultEvent(
   // The child's own message has this snapshot.
   if (outcome.status === 'snapshot') return { type: `xstate.snapshot.${id}` }
   // Not over: there will be another attempt, or other tasks of an `each` are not done.
-  if (itemsOf(instance.record.invocations).some(one => one.epoch === epoch)) return undefined
+  if (invocationsOf(instance).some(one => one.epoch === epoch)) return undefined
   return outcome.status === 'done'
     ? { type: `xstate.done.actor.${id}`, output: outcome.output, actorId: id }
     : { type: `xstate.error.actor.${id}`, error: outcome.error, actorId: id }
 }
 
-function operationEvent(order: Extract<Command, { kind: 'operator' }>['order']): ActorEvent | undefined {
-  switch (order.type) {
+function operationEvent(operation: Operation): ActorEvent | undefined {
+  switch (operation.type) {
     case 'spawn':
-      return { type: 'xstate.init', input: order.input }
+      return { type: 'xstate.init', input: operation.input }
     case 'terminate':
-      return { type: '$terminate', reason: order.reason }
+      return { type: '$terminate', reason: operation.reason }
     case 'cancel':
-      return 'reason' in order ? { type: '$cancel', reason: order.reason } : undefined
+      return 'reason' in operation ? { type: '$cancel', reason: operation.reason } : undefined
     case 'stop':
       return { type: 'xstate.stop' }
     case 'quarantine':
@@ -142,9 +137,9 @@ function operationEvent(order: Extract<Command, { kind: 'operator' }>['order']):
     case 'resume':
     case 'fork':
     case 'upgrade':
-      return { ...requestOf(order), type: `$${order.type}` }
+      return { ...requestOf(operation), type: `$${operation.type}` }
     default:
-      // Bookkeeping of attempts, of which the machine is not told.
+      // Bookkeeping of attempts, which the machine does not get.
       return undefined
   }
 }
@@ -154,31 +149,12 @@ function sourceOf({ address, command }: JournalEntry, before: ActorInstance | un
   if (command.kind === 'timer') return address
   if (command.kind !== 'result') return command.sender ?? (isSpawn(command) ? parentOf(address) : undefined)
   const { id, epoch } = command.token
-  const isInvocation = itemsOf(before?.record.invocations ?? []).some(one => one.epoch === epoch)
+  const isInvocation = invocationsOf(before).some(one => one.epoch === epoch)
   return isInvocation ? invocationSession(address, { id, epoch }) : childAddress(address, id)
 }
 
 function isSpawn(command: Command): boolean {
   return command.kind === 'operator' && command.order.type === 'spawn'
-}
-
-/** Invocations that ended, or that failed and will be repeated. */
-function endedInvocations(step: InspectedStep, redactor: Redactor): Message[] {
-  const { before, entry, instance } = step
-  const now = new Map(itemsOf(instance.record.invocations).map(one => [one.epoch, one]))
-  return itemsOf(before?.record.invocations ?? []).flatMap(was => {
-    const still = now.get(was.epoch)
-    if (still !== undefined && !hasProgressed(was, still)) return []
-    const end = still === undefined ? endOf(was, entry) : undefined
-    return [
-      {
-        ...head(step, 0, invocationSession(entry.address, was)),
-        type: '@xstate.snapshot' as const,
-        event: { type: end === undefined ? '$attempt' : `$${end.status}` },
-        snapshot: invocationSnapshot(entry.address, still ?? was, redactor, end),
-      },
-    ]
-  })
 }
 
 function hasProgressed(was: Invocation, is: Invocation): boolean {
@@ -199,62 +175,47 @@ function endOf(was: Invocation, { command }: JournalEntry): InvocationEnd {
   }
 }
 
-function startedInvocations(step: InspectedStep, redactor: Redactor): Message[] {
-  const { before, entry, instance } = step
-  const known = new Set(itemsOf(before?.record.invocations ?? []).map(one => one.epoch))
-  return itemsOf(instance.record.invocations)
-    .filter(one => !known.has(one.epoch))
-    .map(one =>
-      invocationMessage(instance, one, redactor, head(step, 3, invocationSession(entry.address, one))),
-    )
-}
-
 /** Announces an invocation. */
-function invocationMessage(
-  instance: ActorInstance,
-  invocation: Invocation,
-  redactor: Redactor,
-  common: ReturnType<typeof headOf>,
-): Message {
-  const { address } = instance.record
+function invocationMessage(origin: MessageOrigin, invocation: Invocation, redactor: Redactor): Message {
   return {
-    ...common,
+    ...headOf(origin, 3, invocationSession(origin.address, invocation)),
     type: '@xstate.actor',
     name: invocation.src,
-    parentId: address,
+    parentId: origin.address,
     definition: JSON.stringify({ id: invocation.src }),
-    snapshot: invocationSnapshot(address, invocation, redactor),
+    snapshot: invocationSnapshot(origin.address, invocation, redactor),
   }
 }
 
 /** The current state of an actor and its invocations, for a viewer that has just connected. */
 export function currentStateMessages(instance: ActorInstance, redactor: Redactor, past: boolean): Message[] {
-  const { address, seq, position, at, version, invocations } = instance.record
   return [
     actorMessage(instance, redactor, past),
-    ...itemsOf(invocations).map(one => {
-      const origin = { address, kind: 'activity' as const, seq, position, version }
-      const common = headOf(invocationSession(address, one), rootOf(address), at, 3, origin)
-      return invocationMessage(instance, one, redactor, common)
-    }),
+    ...invocationsOf(instance).map(one => invocationMessage(originOf(instance), one, redactor)),
   ]
 }
 
 /** The last messages about an actor whose shard moves to another member. */
 export function leavingMessages(instance: ActorInstance, at: number, redactor: Redactor): Message[] {
-  const { address, seq, position, version } = instance.record
+  const origin = { ...originOf(instance), at }
   const event = { type: '$elsewhere' }
-  const head = (number: number) =>
-    headOf(address, rootOf(address), at, number, { address, kind: 'actor', seq, position, version })
   return [
-    { ...head(4), type: '@xstate.event', sourceId: undefined, event },
-    { ...head(5), type: '@xstate.snapshot', event, snapshot: inspectorSnapshot(instance, redactor) },
+    { ...headOf(origin, 4), type: '@xstate.event', sourceId: undefined, event },
+    {
+      ...headOf(origin, 5),
+      type: '@xstate.snapshot',
+      event,
+      snapshot: inspectorSnapshot(instance, redactor),
+    },
   ]
 }
 
-/** The addresses of an actor's current children. */
-export function childrenOf({ record }: ActorInstance): Address[] {
-  return itemsOf(record.children).map(child => childAddress(record.address, child.id))
+function invocationsOf(instance: ActorInstance | undefined): readonly Invocation[] {
+  return itemsOf(instance?.record.invocations ?? [])
+}
+
+function originOf({ record: { address, seq, position, at, version } }: ActorInstance): MessageOrigin {
+  return { address, seq, position, at, version }
 }
 
 const definitions = new WeakMap<object, string>()
@@ -272,7 +233,6 @@ function definitionOf({ binding: { logic, behavior } }: ActorInstance): string {
 function inspectorSnapshot(instance: ActorInstance, redactor: Redactor): InspectorSnapshot {
   const { address, children } = instance.record
   const { status, value, context, output, error, tags } = snapshotOf(instance)
-  const ended = { output, error }
   return {
     status,
     value,
@@ -281,14 +241,14 @@ function inspectorSnapshot(instance: ActorInstance, redactor: Redactor): Inspect
     children: Object.fromEntries(
       itemsOf(children).map(({ id }) => [id, { sessionId: childAddress(address, id) }]),
     ),
-    ...redactedEnd(address, ended, redactor),
+    ...redactedEnd(address, { output, error }, redactor),
   }
 }
 
 /** Output and error are redacted as in the corresponding `done` or `error` event. */
 function redactedEnd(
   address: Address,
-  { output, error }: { output: unknown; error: unknown },
+  { output, error }: { output?: unknown; error?: unknown },
   redactor: Redactor,
 ) {
   const id = childIdOf(address)
@@ -299,19 +259,11 @@ function redactedEnd(
 }
 
 /** Announces an actor with its state. */
-function actorMessage(instance: ActorInstance, redactor: Redactor, past: boolean): ActorMessage {
-  const { address, seq, position, at, version } = instance.record
-  const origin = {
-    address,
-    kind: 'actor' as const,
-    seq,
-    position,
-    version,
-    ...(past && { past: true as const }),
-  }
+function actorMessage(instance: ActorInstance, redactor: Redactor, past: boolean): Message {
+  const { address } = instance.record
   return {
     type: '@xstate.actor',
-    ...headOf(address, rootOf(address), at, 0, origin),
+    ...headOf({ ...originOf(instance), ...(past && { past }) }, 0),
     name: address,
     parentId: parentOf(address),
     definition: definitionOf(instance),
@@ -324,7 +276,7 @@ function invocationSession(address: Address, { id, epoch }: { id: string; epoch:
 }
 
 /** How an invocation ended. */
-export interface InvocationEnd {
+interface InvocationEnd {
   readonly status: ActorStatus
   readonly output?: unknown
   readonly error?: ErrorValue
@@ -333,32 +285,17 @@ export interface InvocationEnd {
 /** The state of an invocation. @param end how it ended; undefined while it runs. */
 function invocationSnapshot(
   address: Address,
-  { id, tasks }: Invocation,
+  { id, tasks: list }: Invocation,
   redactor: Redactor,
   end?: InvocationEnd,
 ): InspectorSnapshot {
-  const [task] = tasks
-  const { attempt, state, error: lastError } = task ?? {}
-  const input =
-    tasks.length === 1
-      ? redactor.event({ type: 'xstate.init', input: task?.input }, address).input
-      : undefined
-  const redactedError =
-    lastError === undefined
-      ? undefined
-      : redactor.event({ type: `xstate.error.actor.${id}`, error: lastError }, address).error
+  const tasks = itemsOf(list)
+  const { input, attempt, state, error } = tasks[0] ?? {}
+  const lastError = error && redactor.event({ type: `xstate.error.actor.${id}`, error }, address).error
   const context =
     tasks.length === 1
-      ? { input, attempt, state, lastError: redactedError }
-      : {
-          tasks: tasks.length,
-          ended: itemsOf(tasks).filter(one => ['done', 'failed'].includes(one.state)).length,
-        }
-  return {
-    status: end?.status ?? 'active',
-    context,
-    ...(end === undefined
-      ? {}
-      : redactedEnd(`${address}/${encodeToken(id)}`, { output: end.output, error: end.error }, redactor)),
-  }
+      ? { input: redactor.event({ type: 'xstate.init', input }, address).input, attempt, state, lastError }
+      : { tasks: tasks.length, ended: tasks.filter(one => ['done', 'failed'].includes(one.state)).length }
+  const ended = end && redactedEnd(`${address}/${encodeToken(id)}`, end, redactor)
+  return { status: end?.status ?? 'active', context, ...ended }
 }

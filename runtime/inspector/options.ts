@@ -2,7 +2,7 @@
 
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
-import { type Address, rootOf } from '../../actors/model/address.js'
+import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorStatus } from '../../actors/model/logic.js'
 import type { Journal } from '../../actors/ports/journal.js'
@@ -65,7 +65,7 @@ export function inspectionOf(options: InspectOptions, types: readonly string[], 
     throw refused('actors', `at most ${limits.inspectActorsMax} ids`, String(ids.length))
   for (const id of ids)
     if (!/^[^/]+\/[^/]+$/.test(id)) throw refused('actors', "an id like 'order/o-1'", `'${id}'`)
-  for (const type of [...ids.map(id => rootOf(id).split('/')[0]!), ...queries.map(query => query.type)])
+  for (const type of [...ids.map(id => id.slice(0, id.indexOf('/'))), ...queries.map(query => query.type)])
     if (!types.includes(type)) throw refused('actors', `one of the types ${types.join(', ')}`, `'${type}'`)
   if (!Number.isInteger(history) || history < 0 || history > HISTORY_ENTRIES_MAX)
     throw refused('history', `an integer from 0 to ${HISTORY_ENTRIES_MAX}`, String(history))

@@ -6,13 +6,16 @@
  */
 
 import type { ErrorValue } from '../../actors/errors/errors.js'
-import type { Address } from '../../actors/model/address.js'
+import { type Address, rootOf } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { ActorStatus } from '../../actors/model/logic.js'
 
 /** Version of the package that defines the messages. */
 const PROTOCOL = '0.7.2'
+
+export const MESSAGE_BYTES_MAX = 256 * 1024
+export const SOCKET_OPTIONS = { maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false }
 
 export type Message = ActorMessage | EventMessage | SnapshotMessage
 
@@ -28,7 +31,7 @@ interface Head {
 }
 
 /** Announces an actor. */
-export interface ActorMessage extends Head {
+interface ActorMessage extends Head {
   readonly type: '@xstate.actor'
   readonly name: string
   readonly parentId: string | undefined
@@ -38,14 +41,14 @@ export interface ActorMessage extends Head {
 }
 
 /** The actor got an event. */
-export interface EventMessage extends Head {
+interface EventMessage extends Head {
   readonly type: '@xstate.event'
   readonly sourceId: string | undefined
   readonly event: ActorEvent
 }
 
 /** The actor has a new state. */
-export interface SnapshotMessage extends Head {
+interface SnapshotMessage extends Head {
   readonly type: '@xstate.snapshot'
   readonly event: ActorEvent
   readonly snapshot: InspectorSnapshot
@@ -76,26 +79,35 @@ interface Origin {
   readonly missed?: number
 }
 
-/** Fields that all messages about one entry have in common. */
-export function headOf(sessionId: string, rootId: string, at: number, number: number, origin: Origin): Head {
+export type MessageOrigin = Omit<Origin, 'kind'> & { readonly at: number }
+
+/**
+ * The fields that all messages have.
+ * @param number orders the messages about one entry
+ * @param sessionId that of an invocation; by default the message is about the actor
+ */
+export function headOf(
+  { address, seq, position, at, version, ...more }: MessageOrigin,
+  number: number,
+  sessionId: string = address,
+): Head {
+  const kind = sessionId === address ? 'actor' : 'activity'
   return {
-    rootId,
+    rootId: rootOf(address),
     sessionId,
     createdAt: String(at),
-    id: `${sessionId}:${origin.seq}.${number}`,
+    id: `${sessionId}:${seq}.${number}`,
     _version: PROTOCOL,
-    perdure: origin,
+    perdure: { address, kind, seq, position, version, ...more },
   }
 }
 
-/** Whether a value from another program is a message of this protocol. */
-export function isMessage(value: unknown): value is { readonly type: string; readonly sessionId: string } {
-  if (typeof value !== 'object' || value === null) return false
-  const { type, _version, sessionId } = value as Partial<Record<string, unknown>>
-  return (
-    typeof type === 'string' &&
-    type.startsWith('@xstate.') &&
-    typeof _version === 'string' &&
-    typeof sessionId === 'string'
-  )
+/** Whether a text from another program is a message of this protocol. */
+export function isMessage(text: string): boolean {
+  try {
+    const { type, _version, sessionId } = JSON.parse(text)
+    return [type, _version, sessionId].every(one => typeof one === 'string') && type.startsWith('@xstate.')
+  } catch {
+    return false
+  }
 }

@@ -8,25 +8,29 @@ import { toErrorValue, toJson } from '../../actors/codec/codec.js'
 import { type Address, Reference } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { redacted } from '../api/common/redaction.js'
+import type { HostLogger } from '../util/default-logger.js'
 import type { Inspection } from './options.js'
-import type { Message } from './protocol.js'
+import { MESSAGE_BYTES_MAX, type Message } from './protocol.js'
 
 export class Redactor {
   readonly #inspection: Inspection
-  readonly #bytesMax: number
-  readonly #warn: (fields: object, message: string) => void
+  readonly #logger: Pick<HostLogger, 'warn'>
 
-  constructor(inspection: Inspection, bytesMax: number, warn: (fields: object, message: string) => void) {
+  constructor(inspection: Inspection, logger: Pick<HostLogger, 'warn'>) {
     this.#inspection = inspection
-    this.#bytesMax = bytesMax
-    this.#warn = warn
+    this.#logger = logger
   }
 
   /** A message as JSON text, without its payload if that is too long or cannot be encoded. */
   text(message: Message): string {
-    const text = this.#written(message)
-    if (text !== undefined && text.length <= this.#bytesMax) return text
-    const why = text === undefined ? 'cannot be encoded as JSON' : `${text.length} characters`
+    let why = 'cannot be encoded as JSON'
+    try {
+      const text = toJson(withoutUndefined(this.#redacted(message)))
+      if (text.length <= MESSAGE_BYTES_MAX) return text
+      why = `${text.length} characters`
+    } catch {
+      // The viewer gets the reason in place of the payload.
+    }
     return toJson(withoutPayload(message, `[omitted: ${why}]`))
   }
 
@@ -48,42 +52,27 @@ export class Redactor {
   }
 
   #failed(error: unknown, address: Address): string {
-    this.#warn(
+    this.#logger.warn(
       { actor: address, error: toErrorValue(error) },
       'an inspector sanitizer threw an error; the value is not shown',
     )
     return '[omitted: the sanitizer threw an error]'
   }
 
-  #written(message: Message): string | undefined {
-    try {
-      return toJson(withoutUndefined(this.#redacted(message)))
-    } catch {
-      return undefined
-    }
-  }
-
   /** Replaces the configured fields in payloads; the message's own fields stay. */
   #redacted(message: Message): object {
-    const { perdure } = message
-    const { error } = perdure
-    const redactedError = error && this.event({ type: 'xstate.error', error }, perdure.address).error
-    const origin = { ...perdure, error: this.#hidden(redactedError) }
-    const event = 'event' in message ? { event: this.#hidden(message.event) } : {}
-    if (message.type === '@xstate.event') return { ...message, ...event, perdure: origin }
-    const { context, output, error: failure } = message.snapshot
-    const snapshot = {
-      ...message.snapshot,
-      context: this.#hidden(context),
-      output: this.#hidden(output),
-      error: this.#hidden(failure),
-    }
-    return { ...message, ...event, snapshot, perdure: origin }
-  }
-
-  #hidden(value: unknown): unknown {
     const { redact } = this.#inspection
-    return redact.size === 0 ? value : redacted(value, redact)
+    const hide = (value: unknown) => (redact.size === 0 ? value : redacted(value, redact))
+    const { address, error: thrown } = message.perdure
+    const sanitized = thrown && this.event({ type: 'xstate.error', error: thrown }, address).error
+    const perdure = { ...message.perdure, error: hide(sanitized) }
+    const shown = { ...message, ...('event' in message && { event: hide(message.event) }), perdure }
+    if (message.type === '@xstate.event') return shown
+    const { context, output, error } = message.snapshot
+    return {
+      ...shown,
+      snapshot: { ...message.snapshot, context: hide(context), output: hide(output), error: hide(error) },
+    }
   }
 }
 

@@ -3,18 +3,16 @@
 import { WebSocket } from 'ws'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
-import type { Limits } from '../../actors/limits/limits.js'
-import type { Clock } from '../../actors/ports/clock.js'
-import type { HostLogger } from '../util/default-logger.js'
 import { type RunningInspector, serveInspector } from './inspect-server.js'
-import { INSPECTOR_MESSAGE_BYTES_MAX, type InspectDeps, Inspector } from './inspector.js'
+import { type InspectDeps, Inspector } from './inspector.js'
 import { type InspectOptions, inspectionOf } from './options.js'
+import { SOCKET_OPTIONS } from './protocol.js'
 
 /** @throws SetupError `InvalidDefinition` for invalid options, `PortTaken` when the server cannot listen. */
 export async function startInspector(options: InspectOptions, deps: InspectDeps): Promise<RunningInspector> {
   const inspector = new Inspector(inspectionOf(options, deps.bindings.types, deps.limits), deps)
   return options.url === undefined
-    ? await serveInspector(inspector, options, INSPECTOR_MESSAGE_BYTES_MAX)
+    ? await serveInspector(inspector, options)
     : reportTo(checkedUrl(options.url), inspector, deps)
 }
 
@@ -25,12 +23,6 @@ function checkedUrl(url: string): string {
   })
 }
 
-interface ReportDeps {
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
-}
-
 /**
  * Reports to an inspector in another process: a relay such as `createInspectorServer()` of `@statelyai/inspect`. After
  * a lost connection it reconnects and reports the current states first.
@@ -38,17 +30,14 @@ interface ReportDeps {
 function reportTo(
   url: string,
   inspector: Inspector,
-  { clock, limits, logger }: ReportDeps,
+  { clock, limits, logger }: InspectDeps,
 ): RunningInspector {
   let socket: WebSocket | undefined
   let cancel = () => {}
   let isClosed = false
   let isFailureLogged = false
   const connect = () => {
-    const attempt = new WebSocket(url, {
-      maxPayload: INSPECTOR_MESSAGE_BYTES_MAX,
-      perMessageDeflate: false,
-    })
+    const attempt = new WebSocket(url, SOCKET_OPTIONS)
     socket = attempt
     attempt.on('open', () => {
       isFailureLogged = false

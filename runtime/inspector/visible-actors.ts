@@ -5,34 +5,31 @@
  *
  * Children are shown with their root and need no slot.
  */
-import { type Address, idOf, rootOf } from '../../actors/model/address.js'
+import { type Address, childAddress, idOf, rootOf } from '../../actors/model/address.js'
+import { itemsOf } from '../../actors/util/shared-list.js'
 import { statePaths } from '../../journal/common/query.js'
 import type { FollowedStep } from '../engine/dispatch/followers.js'
 import { type ActorInstance, snapshotOf } from '../engine/step/actor-instance.js'
-import { childrenOf } from './messages.js'
-import type { Inspection, InspectQuery } from './options.js'
+import type { Inspection, InspectQuery, InspectSource } from './options.js'
 
-/** Access to actors. */
-export interface VisibleActorsDeps {
-  read(address: Address): ActorInstance | undefined
-  /** The first actors that match a query, in order of their addresses. */
-  list(query: InspectQuery, limit: number): readonly Address[]
-  readonly actorsMax: number
-}
+/** The actor before a step; or, for a root that is shown from now on, its whole tree. */
+type Change = { before: ActorInstance | undefined } | { arrived: readonly ActorInstance[] }
 
 export class VisibleActors {
   readonly #inspection: Inspection
-  readonly #deps: VisibleActorsDeps
+  readonly #source: InspectSource
+  readonly #actorsMax: number
   /** For each root that is shown, the actors of its tree, the root first. */
   readonly #families = new Map<Address, Map<Address, ActorInstance>>()
 
-  constructor(inspection: Inspection, deps: VisibleActorsDeps) {
+  constructor(inspection: Inspection, source: InspectSource, actorsMax: number) {
     this.#inspection = inspection
-    this.#deps = deps
-    for (const id of inspection.ids) this.#admit(id, deps.read(id))
+    this.#source = source
+    this.#actorsMax = actorsMax
+    for (const id of inspection.ids) this.#admit(source.read(id))
     for (const query of inspection.queries)
-      for (const address of deps.list(query, deps.actorsMax))
-        if (this.#hasFreeSlot()) this.#admit(address, deps.read(address))
+      for (const address of source.list(query, actorsMax))
+        if (this.#hasFreeSlot() && !this.#families.has(address)) this.#admit(source.read(address))
   }
 
   /** All actors that are shown, parents before their children. */
@@ -40,17 +37,8 @@ export class VisibleActors {
     for (const family of this.#families.values()) yield* family.values()
   }
 
-  /**
-   * Records a step. Returns what to send to viewers: the actor before the step; or, for a root that is shown from now
-   * on, its whole tree; undefined when the actor is not shown.
-   */
-  note({
-    entry,
-    instance,
-  }: FollowedStep):
-    | { before: ActorInstance | undefined }
-    | { arrived: readonly ActorInstance[] }
-    | undefined {
+  /** Records a step. Returns undefined when the actor is not shown. */
+  note({ entry, instance }: FollowedStep): Change | undefined {
     const { address } = entry
     const root = rootOf(address)
     const family = this.#families.get(root)
@@ -62,8 +50,8 @@ export class VisibleActors {
     }
     if (address !== root || !isSelected(instance, this.#inspection) || !this.#freeSlot(address))
       return undefined
-    this.#admit(address, instance)
-    return entry.seq === 1 ? { before: undefined } : { arrived: [...this.#families.get(root)!.values()] }
+    const arrived = this.#admit(instance)
+    return entry.seq === 1 ? { before: undefined } : { arrived }
   }
 
   /** Removes actors whose shard has moved. Returns them as they were last seen, parents before their children. */
@@ -73,23 +61,25 @@ export class VisibleActors {
     return left.flatMap(([, family]) => [...family.values()])
   }
 
-  #admit(address: Address, instance: ActorInstance | undefined): void {
-    if (instance === undefined || this.#families.has(address)) return
-    const family = new Map<Address, ActorInstance>()
-    const add = (one: ActorInstance | undefined) => {
-      if (one === undefined) return
-      family.set(one.record.address, one)
-      for (const child of childrenOf(one)) add(this.#deps.read(child))
-    }
-    add(instance)
-    this.#families.set(address, family)
+  /** Shows a root from now on, and returns its tree. */
+  #admit(root: ActorInstance | undefined): readonly ActorInstance[] {
+    if (root === undefined) return []
+    const tree = this.#treeOf(root)
+    this.#families.set(root.record.address, new Map(tree.map(one => [one.record.address, one])))
+    return tree
+  }
+
+  #treeOf(instance: ActorInstance): ActorInstance[] {
+    const { address, children } = instance.record
+    const found = itemsOf(children).flatMap(({ id }) => this.#source.read(childAddress(address, id)) ?? [])
+    return [instance, ...found.flatMap(child => this.#treeOf(child))]
   }
 
   /** Whether a slot is free that is not reserved for an actor selected by id. */
   #hasFreeSlot(): boolean {
     const { ids } = this.#inspection
     const named = ids.filter(id => !this.#families.has(id)).length
-    return this.#families.size + named < this.#deps.actorsMax
+    return this.#families.size + named < this.#actorsMax
   }
 
   #freeSlot(address: Address): boolean {

@@ -2,12 +2,9 @@
 
 import { once } from 'node:events'
 import type { IncomingMessage, RequestListener } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import { SetupError } from '../../../actors/errors/errors.js'
 import type { AccessOptions } from '../../api/http/access.js'
 import { HttpRefusal, replyError } from '../../api/http/replies.js'
-import { http } from '../../util/node-http.js'
+import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '../../util/node-http.js'
 
 /** How a server of the command line listens. */
 export interface Listening {
@@ -15,10 +12,6 @@ export interface Listening {
   /** Absent without tokens. */
   readonly authorize?: AccessOptions['authorize']
 }
-
-const HOST = '127.0.0.1'
-/** Names of this machine in a `Host` or `Origin` header. */
-const LOCAL_HOSTS: readonly string[] = ['localhost', HOST, '[::1]']
 
 export const CONSOLE_PORT = 7373
 const CONSOLE_PORTS_TRIED = 20
@@ -59,7 +52,7 @@ export async function serveLocally(
   listener: RequestListener,
   flag: string,
   port: number,
-  { host = HOST, authorize }: Listening,
+  { host = LOOPBACK, authorize }: Listening,
 ): Promise<HttpServer> {
   const server = http.createServer((request, response) => {
     if (authorize !== undefined || isLocalRequest(request, host)) return listener(request, response)
@@ -68,26 +61,17 @@ export async function serveLocally(
     })
     replyError(request, response, refusal, () => {})
   })
-  server.listen(port, host)
-  try {
-    await once(server, 'listening')
-  } catch (error) {
-    const isOfHost = /^(EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN)$/.test(String(toErrorValue(error).code))
+  const bound = await listen(server, { host, port }, code => {
+    const isOfHost = /^(EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN)$/.test(code)
     const advice = isOfHost
       ? '--host must be an address of this machine'
       : 'use another port, or 0 for a free one'
-    throw new SetupError(
-      'PortTaken',
-      `${flag}: cannot listen on ${host}:${port} (${toErrorValue(error).code}); ${advice}`,
-      { port },
-      error,
-    )
-  }
-  const { port: given } = server.address() as AddressInfo
+    return `${flag}: cannot listen on ${host}:${port} (${code}); ${advice}`
+  })
   const closed = once(server, 'close')
   const stopAccepting = () => void server.close().closeIdleConnections()
   return {
-    url: `http://${host.includes(':') ? `[${host}]` : host}:${given}`,
+    url: urlOf(host, bound.port),
     stopAccepting,
     close: async () => {
       if (server.listening) stopAccepting()

@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import type { Message } from '../../../runtime/inspector/protocol.js'
 import { approved, delivered, handedOver, purchased } from '../../examples/orders/actors/order-life.js'
 import { slowTest } from '../../support/effort.js'
-import { InspectedOrders, Listener, tellOf } from './orders.js'
+import { InspectedOrders, Listener, lineOf } from './orders.js'
 
 const o1 = { actors: ['order/o-1'] }
 
@@ -193,7 +193,7 @@ suite('the selection of actors', () => {
     using viewer = await Listener.open(orders.webSocket)
     await orders.runtime.actor(orders.order, 'o-1').send(purchased())
     await viewer.until(isAt('order/o-1', 'awaitingPayment'), 'the order')
-    assert.equal(tellOf(viewer.heard[0]!), 'order/o-1 is there')
+    assert.equal(lineOf(viewer.heard[0]!), 'order/o-1 is there')
     assert.ok(isAt('order/o-1', 'awaitingPayment')(viewer.heard[0]!))
   })
 })

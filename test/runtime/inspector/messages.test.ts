@@ -4,18 +4,17 @@ import { suite, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
 import { limits } from '../../../actors/limits/limits.js'
 import { activity, defineActor, ref } from '../../../runtime/index.js'
-import { INSPECTOR_MESSAGE_BYTES_MAX } from '../../../runtime/inspector/inspector.js'
 import { messagesOf } from '../../../runtime/inspector/messages.js'
 import { inspectionOf } from '../../../runtime/inspector/options.js'
 import { Redactor } from '../../../runtime/inspector/redactor.js'
 import { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
-import { tellOf } from './orders.js'
+import { lineOf } from './orders.js'
 
 const inspection = inspectionOf({ actors: ['job/j'] }, ['job'], limits)
-const redactor = new Redactor(inspection, INSPECTOR_MESSAGE_BYTES_MAX, () => {})
+const redactor = new Redactor(inspection, { warn: () => {} })
 
 /** A runtime that records the inspector messages of every step as text. */
-function tellingRuntime() {
+function recordingRuntime() {
   let failures = 2
   const job = defineActor({
     machine: setup({
@@ -53,7 +52,7 @@ function tellingRuntime() {
     create: () => undefined,
   })
   const runtime = new VirtualTimeRuntime({ actors: [job] })
-  const told: string[] = []
+  const lines: string[] = []
   const before = new Map<string, Parameters<typeof messagesOf>[0]['instance']>()
   runtime.engine.shard.host.followers.onEveryStep(({ entry, instance }) => {
     for (const message of messagesOf(
@@ -62,22 +61,22 @@ function tellingRuntime() {
     )) {
       const source = message.type === '@xstate.event' && message.sourceId ? ` from ${message.sourceId}` : ''
       const { outcome = 'applied' } = message.perdure
-      told.push(
-        `${tellOf(JSON.parse(redactor.text(message)))}${source}${outcome === 'applied' ? '' : ` (${outcome})`}`,
+      lines.push(
+        `${lineOf(JSON.parse(redactor.text(message)))}${source}${outcome === 'applied' ? '' : ` (${outcome})`}`,
       )
     }
     before.set(entry.address, instance)
   })
-  return { runtime, told, job: runtime.actor(job, 'j') }
+  return { runtime, lines, job: runtime.actor(job, 'j') }
 }
 
 suite('the inspector messages of an entry', () => {
   test('retries show on the activity; the machine receives only the final result', async () => {
-    const { runtime, told, job } = tellingRuntime()
+    const { runtime, lines, job } = recordingRuntime()
     await using _ = runtime
     await job.send({ type: 'GO' })
     await runtime.advance(60_000)
-    assert.deepEqual(told, [
+    assert.deepEqual(lines, [
       'job/j is there',
       'job/j hears xstate.init',
       'job/j is "idle"',
@@ -99,40 +98,40 @@ suite('the inspector messages of an entry', () => {
   })
 
   test('a timer is shown as its event, sent by the actor itself', async () => {
-    const { runtime, told, job } = tellingRuntime()
+    const { runtime, lines, job } = recordingRuntime()
     await using _ = runtime
     await job.send({ type: 'WAIT' })
     await runtime.advance(500)
-    assert.deepEqual(told.slice(-2), [
+    assert.deepEqual(lines.slice(-2), [
       'job/j hears xstate.after.500.job.waiting from job/j',
       'job/j is "idle"',
     ])
   })
 
   test('a message says which actor sent it', async () => {
-    const { runtime, told, job } = tellingRuntime()
+    const { runtime, lines, job } = recordingRuntime()
     await using _ = runtime
     await job.send({ type: 'CALL' })
-    assert.ok(told.includes('job/other hears WAIT from job/j'), told.join('\n'))
+    assert.ok(lines.includes('job/other hears WAIT from job/j'), lines.join('\n'))
   })
 
   test('unhandled and failed events are marked with their outcome', async () => {
-    const { runtime, told, job } = tellingRuntime()
+    const { runtime, lines, job } = recordingRuntime()
     await using _ = runtime
     await job.send({ type: 'WAIT' })
     await job.send({ type: 'GO' })
-    assert.deepEqual(told.slice(-2), ['job/j hears GO (unhandled)', 'job/j is "waiting" (unhandled)'])
+    assert.deepEqual(lines.slice(-2), ['job/j hears GO (unhandled)', 'job/j is "waiting" (unhandled)'])
     await runtime.advance(500)
     await assert.rejects(job.send({ type: 'BOOM' }), { code: 'StepFailed' })
-    assert.deepEqual(told.slice(-2), ['job/j hears BOOM (failed)', 'job/j is "idle" (failed)'])
+    assert.deepEqual(lines.slice(-2), ['job/j hears BOOM (failed)', 'job/j is "idle" (failed)'])
   })
 
   test('a delayed send and a termination are shown as events', async () => {
-    const { runtime, told, job } = tellingRuntime()
+    const { runtime, lines, job } = recordingRuntime()
     await using _ = runtime
     await job.send({ type: 'WAIT' }, { delayMs: 10_000 })
-    assert.equal(told.at(-2), 'job/j hears $delayed')
+    assert.equal(lines.at(-2), 'job/j hears $delayed')
     await job.terminate('enough')
-    assert.equal(told.at(-2), 'job/j hears $terminate')
+    assert.equal(lines.at(-2), 'job/j hears $terminate')
   })
 })

@@ -130,7 +130,7 @@ export class Listener implements Disposable {
     if (found !== undefined) return found
     await new Promise<void>((resolve, reject) => {
       const timer = setTimeout(
-        () => reject(new Error(`never heard ${what}; heard ${this.heard.map(tellOf).join(', ')}`)),
+        () => reject(new Error(`never heard ${what}; heard ${this.heard.map(lineOf).join(', ')}`)),
         TIMEOUT_MS,
       )
       this.#check = () => {
@@ -168,7 +168,7 @@ export class Listener implements Disposable {
 }
 
 /** A short description of a message. */
-export function tellOf(message: Message): string {
+export function lineOf(message: Message): string {
   const { type, sessionId } = message
   if (type === '@xstate.actor') return `${sessionId} is there`
   return type === '@xstate.event'
