@@ -4,7 +4,7 @@ export { ClusterCut, type EventInLog } from './backup/cut.js'
 export { NewCluster } from './backup/new-cluster.js'
 export { BLOBS_VERB, type BlobBucket, type BlobObject } from './blobs/blob-bucket.js'
 export type { StoredCheckpoint } from './checkpoints/checkpoint-store.js'
-export { CheckpointStore, ImageDamagedError } from './checkpoints/checkpoint-store.js'
+export { CheckpointDamagedError, CheckpointStore } from './checkpoints/checkpoint-store.js'
 export { type LogFloor, LogFloors } from './checkpoints/log-floor.js'
 export { SentRetention } from './checkpoints/sent-retention.js'
 export { ClusterClient, type CommandOptions } from './client/cluster-client.js'
@@ -47,11 +47,12 @@ export {
   readStoreId,
   type StoredCluster,
 } from './members/cluster-identity.js'
+export { inferShards } from './members/legacy-shards.js'
 export type { MemberView } from './members/membership.js'
 export { Membership } from './members/membership.js'
 export {
   assertRestoreComplete,
-  isHeldByBackup,
+  isNeededByBackup,
   Reservation,
   restoreIncomplete,
 } from './members/reservations.js'
@@ -75,6 +76,6 @@ export {
   missingStreamsMessage,
   streamInfo,
 } from './streams/check-streams.js'
-export { type ClusterShape, DEFAULT_SHARDS, FORMER_DEFAULT_SHARDS, prepareStreams } from './streams/setup.js'
+export { type ClusterShape, DEFAULT_SHARDS, prepareStreams } from './streams/setup.js'
 export type { ClusterLayout } from './streams/stream-plans.js'
 export { packFrame, readFrame } from './wire/reply.js'

@@ -36,9 +36,9 @@ export const internalLimits = {
   retryFactor: 2,
   retryMaxMs: 60_000,
   /** Commits that may wait to be materialized; beyond that, a commit materializes first. */
-  unsettledSegmentsMax: 256,
+  backlogSegmentsMax: 256,
   /** Entries materialized before a slice looks whether a commit waits. */
-  settleSliceEntriesMax: 256,
+  materializeSliceEntriesMax: 256,
   /** Idle time after which commits are materialized. */
   settleAfterMs: 50,
   /** Size at which the write-ahead log is emptied during a pause between commits. */
@@ -99,7 +99,7 @@ export const internalLimits = {
   /** Encoded size of a state from which a commit may hold only a patch to the previous state. */
   patchedStateBytesMin: 4 * 1024,
   /** Bytes of complete states kept in memory until their commits are materialized. */
-  unsettledStatesBytesMax: 64 * 1024 * 1024,
+  backlogStatesBytesMax: 64 * 1024 * 1024,
   /** Consecutive patches of one actor's state in a cluster's log. Records above 128 KiB may have more. */
   logPatchesMax: 64,
 
@@ -112,10 +112,10 @@ export const internalLimits = {
   /** Timeout for a message or request to the log, and the pause before it is retried. */
   clusterAckMs: 1_000,
   clusterRetryMs: 50,
-  /** How often the object store is searched for blobs that no actor holds. */
+  /** How often the object store is searched for blobs that no actor refers to. */
   blobSweepMs: 900_000,
-  /** Messages in one atomic batch. A member lowers it to what its servers accept. */
-  clusterBatchMessagesMax: 1_000,
+  /** Messages in one atomic publish. A member lowers it to what its servers accept. */
+  atomicPublishMessagesMax: 1_000,
   /** Busy shards of a member in one group commit; further ones take turns and gather commands meanwhile. */
   departTogetherMax: 16,
   /** How long a group commit waits for other shards to join, and for earlier commits to be acknowledged. */
@@ -154,20 +154,20 @@ export const internalLimits = {
   // Copies and checkpoints of shards
 
   /** A copy of a shard buffers commits of the log and writes them as one: their number, bytes and longest delay. */
-  copyHeldCommitsMax: 256,
-  copyHeldBytesMax: 2 * 1024 * 1024,
-  copyHeldMs: 2_000,
+  copyBufferCommitsMax: 256,
+  copyBufferBytesMax: 2 * 1024 * 1024,
+  copyBufferMs: 2_000,
   /** Messages that a purge of delivered commands and events must remove to be worth its cost. */
   logPurgeSpan: 50_000,
   /** How often a member checks whether a checkpoint is due. */
-  imageLookMs: 10_000,
-  /** A checkpoint is due after `imageEntriesMin` entries and this many per actor, so its cost is proportional to what is committed. */
-  imageEntriesPerActor: 4,
+  checkpointCheckMs: 10_000,
+  /** A checkpoint is due after `checkpointEntriesMin` entries and this many per actor, so its cost is proportional to what is committed. */
+  checkpointEntriesPerActor: 4,
   /** How many times overdue a checkpoint must be before the owner makes it instead of the standby. */
-  imagePatience: 3,
+  checkpointOverdueFactor: 3,
   /** Bytes of one message of a checkpoint, and bytes sent per second. */
-  imageChunkBytes: 512 * 1024,
-  imageBytesPerSecond: 32 * 1024 * 1024,
+  checkpointChunkBytes: 512 * 1024,
+  checkpointBytesPerSecond: 32 * 1024 * 1024,
 }
 
 /** Names that `limits` accepts and ignores, with a warning: their values are constants. */

@@ -7,6 +7,7 @@ import { SetupError } from '../errors/errors.js'
 import { A_DURATION, isDurationName, type WithDurations, withMs } from '../options/duration.js'
 import { suggestion, type WarningLogger, warnOnce } from '../options/option-names.js'
 import { fixedLimitNames, internalLimits } from './internal-limits.js'
+import { NEW_NAMES } from './legacy-names.js'
 
 /** The default of a limit that applies only when it is set. */
 export const NO_LIMIT: number = Number.MAX_SAFE_INTEGER
@@ -101,9 +102,9 @@ export const documentedLimits = {
   digestEvery: 16,
   /**
    * Committed bytes that wait in memory to be materialized, in all journals of one writer thread, including states restored
-   * from patches.
+   * from patches. Its former name `unsettledSharedBytesMax` still works.
    */
-  unsettledSharedBytesMax: 64 * 1024 * 1024,
+  backlogSharedBytesMax: 64 * 1024 * 1024,
   /** Size of the write-ahead log at which it is copied into the journal's file. Under load the log's file is reused. */
   walBytesMax: 4 * 1024 * 1024,
   /** How often expired actors and old entries are searched for. */
@@ -155,8 +156,8 @@ export const documentedLimits = {
   shardAwayMsMax: 5_000,
   /** How long a leaving member waits until others have taken its shards and their histories. */
   leaveMsMax: 10_000,
-  /** Minimum number of entries between two checkpoints of a shard. */
-  imageEntriesMin: 50_000,
+  /** Minimum number of entries between two checkpoints of a shard. Its former name `imageEntriesMin` still works. */
+  checkpointEntriesMin: 50_000,
   /** How long a new format waits after the last member that does not read it has left, since that member may be restarting. */
   formatWaitMs: 60_000,
 
@@ -186,16 +187,10 @@ export interface Limits
     FixedLimits {}
 
 /** Limits to replace. Those whose names end with `Ms` or `MsMax` take any duration. */
-export type LimitOptions = WithDurations<Partial<Limits>> & RenamedLimits
+export type LimitOptions = WithDurations<Partial<Limits> & RenamedLimits>
 
-interface RenamedLimits {
-  /** @deprecated Use `commitCommandsMax`. */
-  readonly batchCommandsMax?: number
-}
-
-const NEW_NAMES: Readonly<Record<keyof RenamedLimits, keyof Limits>> = {
-  batchCommandsMax: 'commitCommandsMax',
-}
+/** @deprecated Use the present names. */
+type RenamedLimits = { readonly [Name in keyof typeof NEW_NAMES]?: number }
 
 export const limits: Limits = { ...documentedLimits, ...internalLimits }
 

@@ -1,6 +1,6 @@
 /**
  * The interfaces of storage for the bytes of blobs (actors/codec/blob.ts): a table of the journal, an object store in a cluster, or another
- * process. A blob is written before the commit that first names it, and is held by each actor whose history, record or dead letters name it.
+ * process. A blob is written before the commit that first names it, and is referenced by each actor whose history, record or dead letters name it.
  */
 import type { BlobSource } from '../codec/blob.js'
 import type { Address } from '../model/address.js'
@@ -14,16 +14,16 @@ export interface BlobStore extends BlobSource {
   write(hash: string, content: Blob): Promise<void>
   /** Keeps a blob from being collected until the returned function is called. Absent: the store is not that of a shard in this process. */
   pin?(hash: string): () => void
-  /** Resolves once the blobs that removed actors held are deleted. Absent: a compaction of the journal waits for that. */
+  /** Resolves once the blobs that removed actors referred to are deleted. Absent: a compaction of the journal waits for that. */
   collected?(): Promise<void>
 }
 
-/** Which blobs the actors of a journal hold, as last committed. */
-export interface BlobHolds {
-  /** The hashes that these roots and their children hold. */
-  heldBy(...roots: readonly Address[]): string[]
-  /** Those of the hashes that no actor holds and no pending command names. */
-  unheld(hashes: readonly string[]): string[]
+/** Which blobs the actors of a journal refer to, as last committed. */
+export interface BlobReferences {
+  /** The hashes that these roots and their children refer to. */
+  referencedBy(...roots: readonly Address[]): string[]
+  /** Those of the hashes that no actor refers to and no pending command names. */
+  unreferenced(hashes: readonly string[]): string[]
 }
 
 /** Counts the pins of a store. */

@@ -24,7 +24,7 @@ import type { ActorStatus } from '../model/logic.js'
 import type { Occurrence, Problems } from '../model/problem.js'
 import type { ActorRecord } from '../model/record.js'
 import type { StatesQuery, StateTotal, Suggested, SuggestionQuery } from '../model/summaries.js'
-import type { BlobHolds, BlobStore } from './blobs.js'
+import type { BlobReferences, BlobStore } from './blobs.js'
 
 /** Makes commits durable. */
 export interface CommitLog {
@@ -55,7 +55,7 @@ export interface Journal extends CommitLog {
   /** Whether the last holder ended without closing the journal: a command may have killed its process. */
   readonly wasKilled: boolean
   /** In a cluster only the holds are used: the bytes are in an object store. */
-  readonly blobs: BlobStore & BlobHolds
+  readonly blobs: BlobStore & BlobReferences
   /** Commands that the last commit has left to be stepped. */
   pending(): readonly Command[]
   /** How far the commits have read the stream of each inbox. */
@@ -115,7 +115,7 @@ export interface Journal extends CommitLog {
    * Adds idle actors to the attribute index, now or soon after. Skips actors whose last entry is not `seq` any more, and the whole batch if the
    * index has not reached `from`.
    */
-  indexAttributes(batch: AttributeIndexBatch): void
+  indexAttributes(batch: AttributeIndexPage): void
   /** Dead letters after the one with that id, oldest first. @param only the letters that are needed; others may be left out */
   deadLetters(after: string | undefined, limit: number, only?: LetterFilter): readonly StoredDeadLetter[]
   /** Undefined when the dead letter does not exist. */
@@ -165,7 +165,7 @@ export interface AttributeIndexProgress {
   readonly to: Address | undefined
 }
 
-export interface AttributeIndexBatch {
+export interface AttributeIndexPage {
   readonly type: string
   readonly version: string
   readonly from: AttributeIndexProgress | undefined

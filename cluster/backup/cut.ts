@@ -1,10 +1,11 @@
 /**
  * A consistent cut through a running cluster, and what its streams hold at that cut besides commits.
  *
- * The log is one ordered stream of atomic batches, so the commits before any message of it fit together: a message between shards that one
+ * The log is one ordered stream of atomic publishes, so the commits before any message of it fit together: a message between shards that one
  * of them has read was sent by another of them. Commands are taken up to a moment just after the cut, so none is missing that a commit
  * before the cut relies on.
  */
+
 import { AckPolicy, DeliverPolicy, type JsMsg } from '@nats-io/jetstream'
 import { type MsgHdrs, nanos } from '@nats-io/transport-node'
 import { type PerdureError, UnavailableError } from '../../actors/errors/errors.js'
@@ -12,6 +13,7 @@ import type { Command } from '../../actors/model/command.js'
 import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js'
 import { isAfter, START_OFFSET } from '../../actors/ports/event-log.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
+import { sleep } from '../../actors/ports/timers.js'
 import { eventsCopiedTo, lastEventToCopy } from '../checkpoints/sent-retention.js'
 import { eventIn, sourceOf } from '../client/events.js'
 import { messagesAtOnce } from '../connection/connection.js'
@@ -21,7 +23,7 @@ import { readSentCommands } from '../inbox/stream-inbox.js'
 import { HEADER } from '../log/log-message.js'
 import { messageAt } from '../log/stream-reads.js'
 import type { VerifyDeps } from '../log/verify-position.js'
-import { commandBatchSubject, unpackCommands } from '../wire/command-message.js'
+import { commandGroupSubject, unpackCommands } from '../wire/command-message.js'
 import { headerFields } from '../wire/header.js'
 import { readCommand, type StoredMessage } from '../wire/read-command.js'
 
@@ -56,7 +58,7 @@ export class ClusterCut {
     this.#lastCommand = lastCommand
   }
 
-  /** The cut is a message of its own, since the last sequence that a stream reports may be in the middle of a batch. */
+  /** The cut is a message of its own, since the last sequence that a stream reports may be in the middle of an atomic publish. */
   static async make(deps: VerifyDeps): Promise<ClusterCut> {
     const { names, incarnation } = deps.layout
     const { js, jsm } = deps.connection.slow
@@ -91,7 +93,7 @@ export class ClusterCut {
     if (after !== undefined) await assertPosition(connection, stream, shard, after)
   }
 
-  /** How many events of a shard's last commit had yet to follow in further batches, given its last commit or claim before the cut. */
+  /** How many events of a shard's last commit had yet to follow in further atomic publishes, given its last commit or claim before the cut. */
   async unpublishedAt({ sequence }: LogPosition): Promise<number> {
     const message = await messageAt(this.#deps, sequence)
     return typeof message === 'object' ? (message.unpublished?.count ?? 0) : 0
@@ -123,15 +125,12 @@ export class ClusterCut {
       // The servers may have copied it twice.
       if (!isAfter(id, last)) continue
       last = id
-      const [seq, position, at] = [HEADER.seq, HEADER.position, HEADER.at].map(one =>
-        Number(headers.get(one)),
-      )
       yield {
         id,
         address: headers.get(HEADER.address),
-        seq: seq!,
-        position: position!,
-        at: at!,
+        seq: Number(headers.get(HEADER.seq)),
+        position: Number(headers.get(HEADER.position)),
+        at: Number(headers.get(HEADER.at)),
         event: eventIn(data, headers),
         json: hasTags(headers, data) ? data : undefined,
         originalId: headers.get(HEADER.originalId) || undefined,
@@ -143,11 +142,11 @@ export class ClusterCut {
     const { layout, limits } = this.#deps
     const { subject, seq: sequence, data: body } = message
     const deps = { name: layout.names.name, identity: layout.commandsCreated, limits }
-    const batch = commandBatchSubject(subject)
-    const items = batch && unpackCommands(body)
-    if (batch && items?.every(({ key }) => shardOf(`${batch.type}/${key}`, layout.shards) === shard))
+    const group = commandGroupSubject(subject)
+    const items = group && unpackCommands(body)
+    if (group && items?.every(({ key }) => shardOf(`${group.type}/${key}`, layout.shards) === shard))
       return items.map(({ key, ...rest }, item) =>
-        readCommand({ subject: batch.prefix + key, sequence, item, ...rest }, deps),
+        readCommand({ subject: group.prefix + key, sequence, item, ...rest }, deps),
       )
     const { headers, headersError } = readHeaders(() => message.headers)
     const stored: StoredMessage = { subject, sequence, fields: headerFields(headers), body, headersError }
@@ -173,10 +172,10 @@ export class ClusterCut {
       try {
         if (pending === 0) return
         const consumer = await js.consumers.get(stream, name)
-        const batchMax = await messagesAtOnce(consumer, MESSAGES_AT_ONCE)
+        const fetchMax = await messagesAtOnce(consumer, MESSAGES_AT_ONCE)
         for (let delivered = 0, isIntact = true; isIntact; ) {
           if (delivered === pending) return
-          const wanted = Math.min(batchMax, pending - delivered)
+          const wanted = Math.min(fetchMax, pending - delivered)
           const page: JsMsg[] = []
           for await (const message of await consumer.fetch({ max_messages: wanted, expires: FETCH_MS }))
             if (message.info.deliverySequence === delivered + page.length + 1) page.push(message)
@@ -224,6 +223,6 @@ export async function untilEventsCopied(
       throw new UnavailableError(
         `stream ${layout.names.eventsStream} has copied the events of the log up to message ${copied}, not ${sequence}: check the NATS servers`,
       )
-    else await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+    else await sleep(clock, limits.clusterRetryMs)
   }
 }

@@ -5,6 +5,7 @@
  * Invariants: no member joins before `complete`; nothing else writes meanwhile, so the sequence of each message is known before it is
  * acknowledged; only streams that a restore has created, and that no member has used, are ever deleted.
  */
+
 import { headers, nuid } from '@nats-io/transport-node'
 import { encode } from '../../actors/codec/codec.js'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
@@ -14,6 +15,7 @@ import type { Commit } from '../../actors/model/commit.js'
 import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
+import { required } from '../../actors/util/invariant.js'
 import { BlobBucket } from '../blobs/blob-bucket.js'
 import { CheckpointStore } from '../checkpoints/checkpoint-store.js'
 import { createdOf } from '../client/stream-events.js'
@@ -91,7 +93,7 @@ export class NewCluster {
     }
     try {
       const layout = await prepareStreams(connection, name, { ...shape, reserve }, deps.limits)
-      return new NewCluster(deps, layout, reservation!)
+      return new NewCluster(deps, layout, required(reservation, 'new streams are reserved'))
     } catch (error) {
       // If this fails too, the next restore replaces the streams.
       await reservation
@@ -163,12 +165,12 @@ export class NewCluster {
     metadata: CheckpointMetadata,
     read: (offset: number, bytes: number) => Promise<Uint8Array>,
   ): Promise<void> {
-    const limits = { ...this.#deps.limits, imageBytesPerSecond: Number.POSITIVE_INFINITY }
+    const limits = { ...this.#deps.limits, checkpointBytesPerSecond: Number.POSITIVE_INFINITY }
     const store = new CheckpointStore({ ...this.#deps, limits })
     if (!(await store.store(shard, { metadata, member: WRITER, before: 0 }, read)))
       throw this.#otherWriter(this.layout.names.checkpointsStream)
     const [stored] = await store.kept(shard)
-    await store.read(shard, stored!, async () => {})
+    await store.read(shard, required(stored, 'a stored checkpoint is kept'), async () => {})
   }
 
   /** Waits until the event log is complete. Returns how many of the oldest events exceeded its size. */

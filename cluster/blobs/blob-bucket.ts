@@ -23,6 +23,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { InboxPosition } from '../../actors/model/commit.js'
 import type { BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { sleep } from '../../actors/ports/timers.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { messageOf } from '../connection/message-of.js'
@@ -140,7 +141,7 @@ export class BlobBucket implements BlobStore {
           `stream ${this.#stream} has only ${at} of the ${info.size} bytes of blob ${hash}`,
         )
       // The replica is behind.
-      await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+      await sleep(clock, limits.clusterRetryMs)
       waitedMs += limits.clusterRetryMs
     }
   }
@@ -268,7 +269,7 @@ export class BlobBucket implements BlobStore {
           if (error instanceof PerdureError || connection.nc.isClosed() || clock.elapsed() > deadline)
             throw error
         }
-        await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+        await sleep(clock, limits.clusterRetryMs)
       }
     })
   }

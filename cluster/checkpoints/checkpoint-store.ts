@@ -5,6 +5,7 @@
  * a checkpoint at once one gives up, and a newer checkpoint never holds an older state; only checkpoints older than those kept are
  * dropped; the hash of every chunk is checked when it is read.
  */
+
 import { createHash } from 'node:crypto'
 import { AckPolicy, type Consumer, DeliverPolicy, type JsMsg } from '@nats-io/jetstream'
 import { headers, nanos, nuid } from '@nats-io/transport-node'
@@ -12,6 +13,7 @@ import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { sleep } from '../../actors/ports/timers.js'
 import { type ClusterConnection, messagesAtOnce } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { isRevisionConflict } from '../members/buckets.js'
@@ -31,7 +33,7 @@ export interface CheckpointStoreDeps {
 }
 
 /** A checkpoint that does not match its manifest. */
-export class ImageDamagedError extends Error {
+export class CheckpointDamagedError extends Error {
   constructor(shard: number, id: string, expected: string, found: string) {
     super(`checkpoint ${id} of shard ${shard} is damaged: expected ${expected}, found ${found}`)
     this.name = new.target.name
@@ -79,7 +81,7 @@ export class CheckpointStore {
   /** Size of every chunk except the last, in bytes. */
   get chunkBytes(): number {
     const { limits, layout } = this.#deps
-    return Math.min(limits.imageChunkBytes, layout.maxPayload - HEADER_RESERVE_BYTES)
+    return Math.min(limits.checkpointChunkBytes, layout.maxPayload - HEADER_RESERVE_BYTES)
   }
 
   /**
@@ -133,15 +135,15 @@ export class CheckpointStore {
       head.set(HASH, createHash('sha256').update(body).digest('hex'))
       await connection.js.publish(subject, body, { headers: head })
       offset += body.length
-      const aheadMs = (offset / limits.imageBytesPerSecond) * 1000 - (clock.elapsed() - since)
-      if (aheadMs > 0) await new Promise<void>(resolve => clock.after(aheadMs, resolve))
+      const aheadMs = (offset / limits.checkpointBytesPerSecond) * 1000 - (clock.elapsed() - since)
+      if (aheadMs > 0) await sleep(clock, aheadMs)
     }
     return chunk
   }
 
   /**
    * Passes the chunks of a checkpoint to `take`, in order.
-   * @throws ImageDamagedError when chunks are missing or differ; UnavailableError when they exist but do not arrive.
+   * @throws CheckpointDamagedError when chunks are missing or differ; UnavailableError when they exist but do not arrive.
    */
   async read(
     shard: number,
@@ -170,7 +172,12 @@ export class CheckpointStore {
 
   async #assertComplete(shard: number, checkpoint: StoredCheckpoint): Promise<void> {
     if ((await this.complete(shard, [checkpoint])).length === 0)
-      throw new ImageDamagedError(shard, checkpoint.id, `${checkpoint.chunks} chunks`, 'a different number')
+      throw new CheckpointDamagedError(
+        shard,
+        checkpoint.id,
+        `${checkpoint.chunks} chunks`,
+        'a different number',
+      )
   }
 
   /** Reads some chunks. Returns the number of the next one. */
@@ -183,8 +190,8 @@ export class CheckpointStore {
   ): Promise<number> {
     const { layout } = this.#deps
     const { id, chunks } = checkpoint
-    const batchMax = await messagesAtOnce(consumer, READ_AHEAD_BYTES / this.chunkBytes)
-    const wanted = Math.min(chunks - from, batchMax)
+    const fetchMax = await messagesAtOnce(consumer, READ_AHEAD_BYTES / this.chunkBytes)
+    const wanted = Math.min(chunks - from, fetchMax)
     let next = from
     for await (const message of await consumer.fetch({
       max_messages: wanted,
@@ -203,10 +210,10 @@ export class CheckpointStore {
 
   #check(shard: number, id: string, { headers: head, data }: JsMsg, chunk: number): void {
     const found = `chunk ${head?.get(CHUNK)}`
-    if (head?.get(CHUNK) !== `${chunk}`) throw new ImageDamagedError(shard, id, `chunk ${chunk}`, found)
+    if (head?.get(CHUNK) !== `${chunk}`) throw new CheckpointDamagedError(shard, id, `chunk ${chunk}`, found)
     const hash = createHash('sha256').update(data).digest('hex')
     if (head.get(HASH) !== hash)
-      throw new ImageDamagedError(shard, id, `${found} with SHA-256 ${head.get(HASH)}`, hash)
+      throw new CheckpointDamagedError(shard, id, `${found} with SHA-256 ${head.get(HASH)}`, hash)
   }
 
   /** Drops checkpoints older than those kept, and chunks left by members that were killed while storing. */

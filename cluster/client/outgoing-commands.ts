@@ -12,10 +12,10 @@ import type { ClusterConnection } from '../connection/connection.js'
 import type { Requests } from '../requests/requests.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import {
-  type BatchedCommand,
-  batchedCommand,
-  commandBatchAddress,
+  commandGroupAddress,
   type EncodedCommand,
+  type GroupedCommand,
+  groupedCommand,
   itemBytes,
   packCommands,
   singleMessage,
@@ -62,7 +62,7 @@ type Send = (message: WireMessage) => Promise<StoreReply>
 
 class OutgoingBatch implements Outgoing {
   readonly first: EncodedCommand
-  readonly items: BatchedCommand[] = []
+  readonly items: GroupedCommand[] = []
   readonly listeners: StoreListener[] = []
   bytes = 0
   /** Kept as it was sent, so that each repetition is identical. */
@@ -136,7 +136,7 @@ export class OutgoingCommands {
     const { clusterParcelCommandsMax } = this.#deps.limits
     const { target } = encoded.command
     const type = target.slice(0, target.indexOf('/'))
-    const item = batchedCommand(rootOf(target), encoded)
+    const item = groupedCommand(rootOf(target), encoded)
     const bytes = itemBytes(item)
     let batch = this.#open.get(type)?.[shard]
     if (
@@ -176,7 +176,7 @@ export class OutgoingCommands {
   #messageOf(type: string, shard: number, { first, items }: OutgoingBatch): WireMessage {
     const { layout, id } = this.#deps
     if (items.length === 1) return singleMessage(first, layout.names)
-    const address = commandBatchAddress(type, shard, layout.shards)
+    const address = commandGroupAddress(type, shard, layout.shards)
     return {
       subject: layout.names.command(address),
       headers: [[HEADER.messageId, `${address}/${id}.${++this.#batches}`]],

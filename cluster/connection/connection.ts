@@ -68,7 +68,7 @@ export interface ClusterConnection extends JetStreamClients {
   close(): Promise<void>
 }
 
-/** The oldest servers with atomic batches. */
+/** The oldest servers with atomic publishes. */
 const VERSION_MIN = [2, 12] as const
 const SLOW_REQUEST_MS = 30_000
 

@@ -22,12 +22,13 @@ import type { Command } from '../../actors/model/command.js'
 import type { InboxPosition } from '../../actors/model/commit.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Delivery, Inbox } from '../../actors/ports/inbox.js'
+import { sleep } from '../../actors/ports/timers.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import { shardOf } from '../connection/names.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { type SessionDeps, StreamSession } from '../streams/stream-session.js'
-import { commandBatchSubject, unpackCommands } from '../wire/command-message.js'
+import { commandGroupSubject, unpackCommands } from '../wire/command-message.js'
 import { headerFields } from '../wire/header.js'
 import { type ReadDeps, readCommand, type StoredMessage } from '../wire/read-command.js'
 import { encodeReply } from '../wire/reply.js'
@@ -64,7 +65,7 @@ export class StreamInbox implements Inbox {
   /** How often the connection was lost or restored. */
   #changes = 0
   /** The most commands in one message since messages were last requested. */
-  #largestBatch = 1
+  #largestGroup = 1
   /** Messages in the stream after the last one read. */
   #waiting = 0
   /** Why nothing can be committed right now. */
@@ -92,7 +93,7 @@ export class StreamInbox implements Inbox {
 
   /** What is still to be taken: commands that have arrived, and messages that have not. */
   get backlog(): number {
-    return this.#waiting + this.#arrivals.held
+    return this.#waiting + this.#arrivals.count
   }
 
   onArrival(listener: () => void): void {
@@ -201,16 +202,16 @@ export class StreamInbox implements Inbox {
     }
   }
 
-  /** Requests more messages when few enough are held. */
+  /** Requests more messages when few enough are buffered. */
   #ask(): void {
     const session = this.#session
     if (session === undefined || session.isAsking) return
     const { limits } = this.#deps
     const half = Math.ceil(limits.clusterInboxCommandsMax / 2)
     const halfBytes = Math.ceil(limits.clusterInboxBytesMax / 2)
-    if (this.#arrivals.held > half || this.#arrivals.bytes > halfBytes) return
-    const messages = Math.ceil(half / this.#largestBatch)
-    this.#largestBatch = 1
+    if (this.#arrivals.count > half || this.#arrivals.bytes > halfBytes) return
+    const messages = Math.ceil(half / this.#largestGroup)
+    this.#largestGroup = 1
     session.ask(messages, halfBytes)
   }
 
@@ -223,7 +224,7 @@ export class StreamInbox implements Inbox {
     this.#last = position
     const from = sequence === before?.sequence ? (before.index ?? 0) : 0
     if (this.#deps.kind === 'sends') return this.#receiveSent(message, position, from)
-    const wrapped = commandBatchSubject(subject)
+    const wrapped = commandGroupSubject(subject)
     const items = wrapped === undefined ? undefined : unpackCommands(body)
     if (wrapped === undefined || !items?.every(({ key }) => this.#isHere(`${wrapped.type}/${key}`))) {
       return this.#receiveCommand(
@@ -231,7 +232,7 @@ export class StreamInbox implements Inbox {
         position,
       )
     }
-    this.#largestBatch = Math.max(this.#largestBatch, items.length)
+    this.#largestGroup = Math.max(this.#largestGroup, items.length)
     for (let index = from; index < items.length; index++) {
       const { key, fields, body } = items[index]!
       const command = { subject: wrapped.prefix + key, sequence, item: index, fields, body }
@@ -314,7 +315,7 @@ export class StreamInbox implements Inbox {
       } catch (error) {
         if (error instanceof LogMismatchError || connection.nc.isClosed()) return this.#fail(error)
         this.#isOpening = true
-        await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+        await sleep(clock, limits.clusterRetryMs)
       }
     }
   }
@@ -376,8 +377,8 @@ export class Arrivals {
     return this.#ready - this.#taken
   }
 
-  /** How many are held, checked or not. */
-  get held(): number {
+  /** How many are buffered, checked or not. */
+  get count(): number {
     return this.#arrived.length - this.#taken
   }
 
@@ -406,7 +407,7 @@ export class Arrivals {
     return delivery
   }
 
-  /** All that are held, checked or not. */
+  /** All that are buffered, checked or not. */
   get all(): readonly Delivery[] {
     return this.#arrived.slice(this.#taken).flatMap(one => one?.delivery ?? [])
   }

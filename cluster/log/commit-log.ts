@@ -3,9 +3,9 @@
  *
  * This is the fence between owners: a commit is accepted only if it follows the last message of its shard's owner. After a
  * claim by another member every append of the previous owner fails, whatever its lease says. The server checks the
- * condition, which atomic-batch.ts sets as `Nats-Expected-Last-Subject-Sequence`.
+ * condition, which atomic-publish.ts sets as `Nats-Expected-Last-Subject-Sequence`.
  *
- * Invariant: every event of a commit is in the log once, before the shard's next commit. If an owner dies between the batches
+ * Invariant: every event of a commit is in the log once, before the shard's next commit. If an owner dies between the atomic publishes
  * of a commit's events, the next owner appends the rest with its claim.
  */
 import { headers, nuid } from '@nats-io/transport-node'
@@ -210,7 +210,7 @@ class OwnedShard implements ShardLog {
   }
 
   /**
-   * Appends events that did not fit the batch of their commit. That commit is durable already, so a failure is thrown by the
+   * Appends events that did not fit the atomic publish of their commit. That commit is durable already, so a failure is thrown by the
    * next append, and the next owner publishes what is left.
    * @param of sequence of the commit
    */

@@ -1,12 +1,14 @@
 /**
  * Turns a commit into messages of the log: its bytes in chunks, then commands to other shards, then published events. They are
- * written as one atomic batch. Events that do not fit it follow in further batches, each headed by a claim of the owner.
+ * written as one atomic publish. Events that do not fit it follow in further atomic publishes, each headed by a claim of the owner.
  */
+
 import { encode, toReplyJson } from '../../actors/codec/codec.js'
 import { CommitTooLargeError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Command } from '../../actors/model/command.js'
 import type { Commit, LoggedCommit, PublishedEvent, StatesBefore } from '../../actors/model/commit.js'
+import { required } from '../../actors/util/invariant.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { shardOf } from '../connection/names.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
@@ -34,7 +36,7 @@ export interface PreparedAppend {
 
 /**
  * @param bytes the encoded commit.
- * @throws CommitTooLargeError when it does not fit one batch even without its events.
+ * @throws CommitTooLargeError when it does not fit one atomic publish even without its events.
  */
 export function prepareCommit(
   deps: CommitDeps,
@@ -49,7 +51,7 @@ export function prepareCommit(
   const subject = deps.layout.names.commit(deps.layout.incarnation, shard)
   const sent = sentMessages(deps, shard, commitId, commit.sent ?? [], bodyBytesMax)
   const events = eventMessages(deps, shard, commit.published)
-  const left = events.splice(Math.max(0, deps.limits.clusterBatchMessagesMax - chunks.length - sent.length))
+  const left = events.splice(Math.max(0, deps.limits.atomicPublishMessagesMax - chunks.length - sent.length))
   const messages: LogMessage[] = chunks.map((body, index) => ({
     subject,
     body,
@@ -75,7 +77,7 @@ export function prepareClaim(
   unpublished?: Pick<UnpublishedEvents, 'of'> & { readonly events: readonly LogMessage[] },
 ): PreparedAppend {
   const events = [...(unpublished?.events ?? [])]
-  const left = events.splice(deps.limits.clusterBatchMessagesMax - 1)
+  const left = events.splice(deps.limits.atomicPublishMessagesMax - 1)
   const fields = headers(deps, 'claim', epoch, commitId, '1/1')
   if (left.length > 0)
     fields.push([HEADER.eventsLeft, `${left.length}`], [HEADER.eventsOf, `${unpublished?.of}`])
@@ -106,11 +108,11 @@ function checked(
 ): PreparedAppend {
   const { shard, messages, commitId } = prepared
   const bytes = messages.reduce((sum, message) => sum + message.body.length, 0)
-  if (messages.length > limits.clusterBatchMessagesMax)
-    throw new CommitTooLargeError(shard, 'messages', messages.length, limits.clusterBatchMessagesMax)
+  if (messages.length > limits.atomicPublishMessagesMax)
+    throw new CommitTooLargeError(shard, 'messages', messages.length, limits.atomicPublishMessagesMax)
   if (bytes > limits.clusterCommitBytesMax)
     throw new CommitTooLargeError(shard, 'bytes', bytes, limits.clusterCommitBytesMax)
-  const first = messages[0]!
+  const first = required(messages[0], 'an append has a message')
   return { bytes, hash: messageHash(first.subject, first.body, commitId), ...prepared }
 }
 

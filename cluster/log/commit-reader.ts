@@ -5,10 +5,12 @@
  * Invariants: at most one page of messages is read ahead; each commit is passed on once; a commit that does not follow the one
  * before ends the reading with an error.
  */
+
 import type { Msg } from '@nats-io/transport-node'
 import { type LogMismatch, LogMismatchError } from '../../actors/errors/errors.js'
 import type { LoggedCommit } from '../../actors/model/commit.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
+import { sleep } from '../../actors/ports/timers.js'
 import { Wakeup } from '../../actors/util/listeners.js'
 import { StreamSession } from '../streams/stream-session.js'
 import type { CommitForm } from './commit-messages.js'
@@ -116,7 +118,7 @@ class LogCommitReader implements CommitReader {
         if (this.#stopped.signal.aborted) break
         await this.#session()
         if (this.#stopped.signal.aborted) break
-        await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+        await sleep(clock, limits.clusterRetryMs)
       }
       this.#end(new Error(`the log reader of shard ${this.#shard} was stopped`))
     } catch (error) {

@@ -1,7 +1,7 @@
 /**
- * Appends commits of many shards to the log. Appends that arrive while others are in flight are gathered into one atomic batch,
- * bounded in messages and bytes. A shard has one append at a time, so batches never depend on each other. In a log with one
- * replica, appends of a single message are sent on their own, which costs such a server less than a batch.
+ * Appends commits of many shards to the log. Appends that arrive while others are in flight are gathered into one atomic publish,
+ * bounded in messages and bytes. A shard has one append at a time, so atomic publishes never depend on each other. In a log with one
+ * replica, appends of a single message are sent on their own, which costs such a server less than an atomic publish.
  *
  * Invariants: an append ends only with a known outcome, or when nobody waits for it any more. Until then the identical messages
  * are sent again. If they were written before, they are found by their commit id, and the repetition is refused because its
@@ -11,22 +11,23 @@
 import { LogMismatchError, SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { sleep } from '../../actors/ports/timers.js'
 import type { Requests } from '../requests/requests.js'
-import { type BatchOutcome, type ExpectingMessage, publishBatch } from './atomic-batch.js'
+import { type ExpectingMessage, type PublishOutcome, publishAtomically } from './atomic-publish.js'
 import type { PreparedAppend } from './commit-messages.js'
 import type { StoredLogMessage } from './log-message.js'
 import { type LogDeps, logState, messageAfter, messageAt } from './stream-reads.js'
 import { whyMissing } from './verify-position.js'
 
-/** Bytes of one atomic batch, and batches in flight. */
-const BATCH_BYTES_MAX = 8 * 1024 * 1024
-const BATCHES_IN_FLIGHT_MAX = 2
+/** Bytes of one atomic publish, and atomic publishes in flight. */
+const PUBLISH_BYTES_MAX = 8 * 1024 * 1024
+const PUBLISHES_IN_FLIGHT_MAX = 2
 /**
- * Single-message appends in flight separately; more are sent as a batch. A server without replicas stages a batch in
- * files: 3–5 ms of CPU, as much as sixteen messages that it syncs one by one. With replicas a batch is staged in memory,
+ * Single-message appends in flight separately; more are sent as an atomic publish. A server without replicas stages an atomic publish in
+ * files: 3–5 ms of CPU, as much as sixteen messages that it syncs one by one. With replicas an atomic publish is staged in memory,
  * and sixteen separate messages cost half as much again.
  */
-const UNBATCHED_APPENDS_MAX = 16
+const SEPARATE_APPENDS_MAX = 16
 
 /** Result of an append: the sequence of its first message, or the message of another member that took its place. */
 export type AppendOutcome =
@@ -64,7 +65,7 @@ export class InFlightCommit implements Append {
   /** Whether the outcome is reported. */
   isOver = false
   /** Whether it waits because the servers have no space. */
-  isHeldUp = false
+  waitsForSpace = false
   #resolve: (appendOutcome: AppendOutcome) => void = () => {}
   #reject: (error: Error) => void = () => {}
 
@@ -118,7 +119,7 @@ export class InFlightCommits {
     this.#deps.clock.soon(() => {
       this.#isDue = false
       this.#sendAlone()
-      while (this.#waiting.length > 0 && this.#sending < BATCHES_IN_FLIGHT_MAX) {
+      while (this.#waiting.length > 0 && this.#sending < PUBLISHES_IN_FLIGHT_MAX) {
         this.#sending++
         void this.#send(this.#gather()).finally(() => {
           this.#sending--
@@ -132,20 +133,20 @@ export class InFlightCommits {
   #sendAlone(): void {
     if (this.#deps.layout.durability.replicas > 1) return
     const singles = this.#waiting.filter(({ prepared }) => prepared.messages.length === 1)
-    if (singles.length > UNBATCHED_APPENDS_MAX) return
+    if (singles.length > SEPARATE_APPENDS_MAX) return
     this.#waiting = this.#waiting.filter(({ prepared }) => prepared.messages.length > 1)
     for (const append of singles) void this.#send([append])
   }
 
   #gather(): InFlightCommit[] {
-    const { clusterBatchMessagesMax } = this.#deps.limits
+    const { atomicPublishMessagesMax } = this.#deps.limits
     let messages = 0
     let bytes = 0
     let count = 0
     for (const { prepared } of this.#waiting) {
       messages += prepared.messages.length
       bytes += prepared.bytes
-      if (count > 0 && (messages > clusterBatchMessagesMax || bytes > BATCH_BYTES_MAX)) break
+      if (count > 0 && (messages > atomicPublishMessagesMax || bytes > PUBLISH_BYTES_MAX)) break
       count++
     }
     return this.#waiting.splice(0, count)
@@ -180,8 +181,7 @@ export class InFlightCommits {
       }
       const isStuck = left.length === open.length
       open = isStuck ? await this.#failMismatched(left, mismatchSince) : left
-      if (isStuck || outcome.kind === 'unknown')
-        await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+      if (isStuck || outcome.kind === 'unknown') await sleep(clock, limits.clusterRetryMs)
     }
   }
 
@@ -189,22 +189,22 @@ export class InFlightCommits {
     const { clock, limits, layout, storage } = this.#deps
     const reason = `NATS has no space left in stream ${layout.names.journalStream}: ${why}`
     for (const append of appends) {
-      if (append.isHeldUp) continue
-      append.isHeldUp = true
+      if (append.waitsForSpace) continue
+      append.waitsForSpace = true
       const { shard } = append.prepared
       storage?.fails('cluster', reason, shard)
       const end = () => storage?.works('cluster', shard)
       append.outcome.then(end, end)
     }
-    await new Promise<void>(resolve => clock.after(limits.journalFullRetryMs, resolve))
+    await sleep(clock, limits.journalFullRetryMs)
   }
 
-  async #publish(appends: readonly InFlightCommit[]): Promise<BatchOutcome> {
+  async #publish(appends: readonly InFlightCommit[]): Promise<PublishOutcome> {
     const { clock, observer } = this.#deps
     const messages = messagesOf(appends)
-    if (observer === undefined) return publishBatch(this.#deps, messages)
+    if (observer === undefined) return publishAtomically(this.#deps, messages)
     const startedMs = clock.elapsed()
-    const outcome = await publishBatch(this.#deps, messages)
+    const outcome = await publishAtomically(this.#deps, messages)
     observer.appended({
       outcome: outcome.kind,
       commits: appends.length,
@@ -218,19 +218,15 @@ export class InFlightCommits {
   /** Sends each append separately, so that one that can never be written does not stop the others. */
   async #sendSeparately(
     appends: readonly InFlightCommit[],
-    { why }: BatchOutcome & { kind: 'impossible' },
+    { why }: PublishOutcome & { kind: 'impossible' },
   ): Promise<void> {
     const stream = this.#deps.layout.names.journalStream
-    const [only] = appends
-    if (appends.length > 1) for (const append of appends) await this.#send([append])
-    else
-      only!.fail(
-        new SetupError(
-          'StreamMismatch',
-          `stream ${stream} rejected a commit of shard ${only!.prepared.shard}: ${why}`,
-          { stream, shard: only!.prepared.shard, found: why },
-        ),
-      )
+    for (const append of appends) {
+      const { shard } = append.prepared
+      const message = `stream ${stream} rejected a commit of shard ${shard}: ${why}`
+      if (appends.length > 1) await this.#send([append])
+      else append.fail(new SetupError('StreamMismatch', message, { stream, shard, found: why }))
+    }
   }
 
   /** Looks up what follows in the log for each append. Returns those whose outcome is still open. */
@@ -310,9 +306,9 @@ function resolveAll(appends: readonly InFlightCommit[], first: number): void {
   }
 }
 
-/** One message, or atomic batch of several, that was sent to the log, and its outcome. */
+/** One message, or atomic publish of several, that was sent to the log, and its outcome. */
 export interface LogAppendReport {
-  readonly outcome: BatchOutcome['kind']
+  readonly outcome: PublishOutcome['kind']
   /** Commits and claims in it, each of a different shard. */
   readonly commits: number
   readonly messages: number
@@ -329,5 +325,5 @@ export interface LogStorage {
 
 /** Receives a member's appends to the log, for metrics. Without an observer nothing is measured. */
 export interface ClusterObserver {
-  appended(inFlightCommit: LogAppendReport): void
+  appended(report: LogAppendReport): void
 }

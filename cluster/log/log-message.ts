@@ -18,7 +18,7 @@ export const HEADER = {
   chunk: 'Perdure-Chunk',
   /** Position of the commit's first entry. */
   first: 'Perdure-First',
-  /** How many of a commit's events are not in the log yet, after the batch of this message. */
+  /** How many of a commit's events are not in the log yet, after the atomic publish of this message. */
   eventsLeft: 'Perdure-Events-Left',
   /** On a claim with `eventsLeft`: the sequence of that commit's first message. */
   eventsOf: 'Perdure-Events-Of',
@@ -59,7 +59,7 @@ export interface StoredLogMessage {
   readonly body: Uint8Array
 }
 
-/** The last events of a commit, which did not fit its batch and have not been appended since. */
+/** The last events of a commit, which did not fit its atomic publish and have not been appended since. */
 export interface UnpublishedEvents {
   /** Sequence of the commit's first message. */
   readonly of: number

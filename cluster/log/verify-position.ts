@@ -7,6 +7,7 @@ import { type LogMismatch, LogMismatchError } from '../../actors/errors/errors.j
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
+import { sleep } from '../../actors/ports/timers.js'
 import { positionOf, type StoredLogMessage } from './log-message.js'
 import { type LogDeps, logState, messageAt } from './stream-reads.js'
 
@@ -39,7 +40,7 @@ export async function verifyPosition(
         expected,
         reason.found,
       )
-    await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+    await sleep(clock, limits.clusterRetryMs)
   }
 }
 

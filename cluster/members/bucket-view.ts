@@ -6,10 +6,12 @@
  *
  * Invariant: values may be out of date, but were all written by somebody. Decisions based on them must write conditionally.
  */
+
 import type { StreamInfo } from '@nats-io/jetstream'
 import type { KV, KvWatchEntry } from '@nats-io/kv'
 import type { NatsConnection, QueuedIterator } from '@nats-io/transport-node'
 import type { Clock } from '../../actors/ports/clock.js'
+import { repeat, within } from '../../actors/ports/timers.js'
 import { bucketInfo, openBucket } from './buckets.js'
 
 export interface BucketEntry<Value> {
@@ -60,7 +62,7 @@ export class BucketView<Value> {
   async open(): Promise<void> {
     void this.#deps.nc.closed().then(() => this.close())
     await this.#begin()
-    if (!this.#isClosed) this.#checkLater()
+    if (!this.#isClosed) this.#cancelCheck = repeat(this.#deps.clock, this.#deps.checkMs, () => this.check())
   }
 
   /**
@@ -115,14 +117,6 @@ export class BucketView<Value> {
     return this.#checking
   }
 
-  #checkLater(): void {
-    this.#cancelCheck = this.#deps.clock.after(this.#deps.checkMs, () => {
-      void this.check().then(() => {
-        if (!this.#isClosed) this.#checkLater()
-      })
-    })
-  }
-
   async #check(): Promise<void> {
     const { nc, bucket } = this.#deps
     const info = await bucketInfo(nc, bucket)
@@ -148,13 +142,8 @@ export class BucketView<Value> {
       return
     }
     this.#watch = watch
-    let cancel = (): void => undefined
     // If the bucket is emptied during the read, its end is never reported: the next check starts again.
-    const timeout = new Promise<void>(resolve => {
-      cancel = clock.after(checkMs, resolve)
-    })
-    await Promise.race([this.#follow(watch, streamInfo), timeout])
-    cancel()
+    await within(clock, checkMs, () => this.#follow(watch, streamInfo))
   }
 
   /** Reads the current values, then follows changes. Resolves once the current values were read. */

@@ -3,13 +3,15 @@
  * cluster derives it from the creation time of its log, so members agree on it also when the streams were created by a release without
  * identities. A recreated log gets it from the first member that brings a directory.
  */
+
 import { createHash } from 'node:crypto'
+import { required } from '../../actors/util/invariant.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { namesOf } from '../connection/names.js'
 import { streamInfo } from '../streams/check-streams.js'
-import { DEFAULT_SHARDS } from '../streams/setup.js'
 import { type ClusterLayout, shardsOf } from '../streams/stream-plans.js'
 import { ClusterNotes } from './buckets.js'
+import { exceedsDefaultShards } from './legacy-shards.js'
 import { isBeingRestored } from './reservations.js'
 
 /** What the servers hold of a cluster, before a member creates anything. */
@@ -22,7 +24,7 @@ export interface StoredCluster {
   readonly remains: readonly string[]
   readonly id: string | undefined
   readonly shards: number | undefined
-  /** While the stream of commands is missing: whether the others show more shards than the default. Undefined if they show none. */
+  /** While the stream of commands is missing: `exceedsDefaultShards`. */
   readonly exceedsDefault: boolean | undefined
   readonly isBeingRestored: boolean
 }
@@ -51,16 +53,11 @@ export async function readStoredCluster(
   const existing = others.filter((_, index) => later[index] !== undefined)
   const notes = existing.includes(shardsBucket) ? new ClusterNotes(connection, names) : undefined
   const note = await notes?.get<IdentityNote>(KEY)
-  const wasOwned = async (shard: number) => {
-    const last = { last_by_subj: names.commits(shard) }
-    if (log !== undefined && (await connection.jsm.streams.getMessage(names.journalStream, last)) !== null)
-      return true
-    return (await notes?.get(String(shard))) !== undefined
-  }
-  const [hasFirst, hasMore] =
-    commands === undefined ? await Promise.all([0, DEFAULT_SHARDS].map(wasOwned)) : []
   return {
-    exceedsDefault: hasFirst || hasMore ? hasMore : undefined,
+    exceedsDefault:
+      commands === undefined
+        ? await exceedsDefaultShards(connection, names, log !== undefined, notes)
+        : undefined,
     name: names.name,
     logStream: names.journalStream,
     log: log && { created: log.created, isUnused: log.state.last_seq === 0 },
@@ -95,7 +92,7 @@ export async function agreeOnStoreId(notes: ClusterNotes, proposed: string): Pro
   const note = await notes.update<IdentityNote>(STORE_KEY, known =>
     known === undefined ? { id: proposed } : undefined,
   )
-  return note!.id
+  return required(note, 'a proposed identity is stored').id
 }
 
 /** For a cluster that only earlier releases have run, the one that its members will agree on, if that is known. */

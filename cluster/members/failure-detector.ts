@@ -1,7 +1,7 @@
 /**
  * Which members are alive, and the removal of those that are not. A member is alive while its key is in the members bucket. If
  * a key's revision has not changed for `leaseMs` since it was first seen here, the key is removed on condition that it still has
- * that revision. So a death happens once, in one order foreveryone, and the member's next heartbeat is refused
+ * that revision. So a death happens once, in one order for everyone, and the member's next heartbeat is refused
  * (lease-renewal.ts).
  *
  * Invariant: a member that is cut off removes nobody. Silence counts only while this member's own heartbeats come back through
@@ -96,7 +96,7 @@ export class FailureDetector {
     return this.#view.entries.get(id) as BucketEntry<MemberRecord> | undefined
   }
 
-  /** Whether that session of the member is over foreveryone. Also false when this member cannot know yet. */
+  /** Whether that session of the member is over for everyone. Also false when this member cannot know yet. */
   isOver(id: string, session: string): boolean {
     if (this.get(id)?.session === session) return false
     return beganBy(session, this.#view.created, this.#view.lastRevision)

@@ -26,13 +26,13 @@ export interface HeartbeatTask {
 
 /** Operations for the thread. `say` sends a heartbeat with new contents at once; `end` removes the member's key and ends the thread. */
 export type HeartbeatOperation =
-  | { readonly kind: 'say'; readonly about: MemberInfo }
+  | { readonly kind: 'announce'; readonly about: MemberInfo }
   | { readonly kind: 'end' }
 
 export type HeartbeatEvent =
   | { readonly kind: 'session'; readonly session: MemberSession }
   | { readonly kind: 'lost'; readonly reason: string }
-  | { readonly kind: 'trouble'; readonly message: string }
+  | { readonly kind: 'warning'; readonly message: string }
   /** A heartbeat that was not acknowledged. */
   | { readonly kind: 'missed'; readonly message: string }
   | { readonly kind: 'ended' }
@@ -62,7 +62,7 @@ async function connected(): Promise<ClusterConnection> {
     try {
       return await connectCluster(task.cluster, `${about.id} heartbeat`, limits)
     } catch (error) {
-      post({ kind: 'trouble', message: messageOf(error) })
+      post({ kind: 'warning', message: messageOf(error) })
       if (isEnding) throw error
       await pause(NATS_RECONNECT_MS)
     }
@@ -115,12 +115,12 @@ async function run(): Promise<void> {
     const waitMs = isRenewed ? everyMs - (performance.now() - begun) : NATS_RECONNECT_MS
     await pause(Math.max(1, waitMs))
   }
-  await renewal?.end().catch((error: unknown) => post({ kind: 'trouble', message: messageOf(error) }))
+  await renewal?.end().catch((error: unknown) => post({ kind: 'warning', message: messageOf(error) }))
   await connection.close()
 }
 
 void run()
-  .catch((error: unknown) => post({ kind: 'trouble', message: messageOf(error) }))
+  .catch((error: unknown) => post({ kind: 'warning', message: messageOf(error) }))
   .then(() => {
     post({ kind: 'ended' })
     port.close()

@@ -91,7 +91,7 @@ export class Heartbeat {
   /** Sends a heartbeat with new contents at once. */
   announce(about: MemberInfo): void {
     this.#about = about
-    this.#post({ kind: 'say', about })
+    this.#post({ kind: 'announce', about })
   }
 
   /** Removes this member's key and ends the thread. After `withinMs` it is ended anyway; then the lease expires for others. */
@@ -114,7 +114,7 @@ export class Heartbeat {
 
   #receive(event: HeartbeatEvent): void {
     if (this.#isEnding) return
-    if (event.kind === 'trouble') this.#deps.onWarning(event.message)
+    if (event.kind === 'warning') this.#deps.onWarning(event.message)
     if (event.kind === 'missed') this.#miss(event.message)
     if (event.kind === 'lost') this.#lose(event.reason)
     if (event.kind === 'session') {

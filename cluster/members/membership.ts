@@ -13,6 +13,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { MemberSession } from '../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { within } from '../../actors/ports/timers.js'
 import { type ClusterConnection, StalledServer } from '../connection/connection.js'
 import type { ClusterOptions } from '../connection/connection-settings.js'
 import type { Names } from '../connection/names.js'
@@ -143,26 +144,19 @@ export class Membership {
 
   /** Gives its shards to other members. Resolves with whether all were taken before the timeout expired. */
   async drain(timeoutMs: number = this.#deps.limits.leaveMsMax): Promise<boolean> {
-    if (this.#state !== 'joined') return this.#ownedShards.held.size === 0
+    if (this.#state !== 'joined') return this.#ownedShards.epochs.size === 0
     this.#announce({ draining: true })
     this.#changed()
     const isAlone = (): boolean => !this.#failureDetector.members.some(one => one.isEligible)
-    return await this.#until(() => this.#ownedShards.held.size === 0 || isAlone(), timeoutMs).then(
-      () => this.#ownedShards.held.size === 0,
-    )
+    await this.#until(() => this.#ownedShards.epochs.size === 0 || isAlone(), timeoutMs)
+    return this.#ownedShards.epochs.size === 0
   }
 
   /** Drains, releases what nobody took, and leaves the cluster. The hosts of its shards must have stopped by then. */
   async leave(timeoutMs: number = this.#deps.limits.leaveMsMax): Promise<void> {
     if (this.#state === 'left') return
     await this.drain(timeoutMs)
-    await new Promise<void>(resolve => {
-      const cancel = this.#deps.clock.after(this.#deps.limits.leaseMs, resolve)
-      void this.#giveUpAll().then(() => {
-        cancel()
-        resolve()
-      })
-    })
+    await within(this.#deps.clock, this.#deps.limits.leaseMs, () => this.#giveUpAll())
     await this.#close()
   }
 
@@ -201,7 +195,7 @@ export class Membership {
 
   /** Whether this member owns the shard now, in that epoch. The shard's host asks this before anything is sent. */
   owns(shard: number, epoch: number): boolean {
-    return this.isValid() && this.#ownedShards.held.get(shard) === epoch
+    return this.isValid() && this.#ownedShards.epochs.get(shard) === epoch
   }
 
   /** All members that are alive, including this one. */
@@ -264,7 +258,7 @@ export class Membership {
     const assigned = Array.from({ length: this.#deps.shards }, (_, shard) => shard).filter(
       shard => own.has(shard) || this.#ownedShards.isReleasedToMe(shard),
     )
-    return assigned.filter(shard => !this.#ownedShards.held.has(shard) && this.#ownedShards.isFree(shard))
+    return assigned.filter(shard => !this.#ownedShards.epochs.has(shard) && this.#ownedShards.isFree(shard))
   }
 
   /**
@@ -294,7 +288,7 @@ export class Membership {
     return this.#heartbeat.lasts(session)
   }
 
-  /** Whether that session of a member has ended foreveryone. */
+  /** Whether that session of a member has ended for everyone. */
   isGone({ member, life: session }: MemberSession): boolean {
     return this.#failureDetector.isPast(member, session)
   }
@@ -325,8 +319,8 @@ export class Membership {
   }
 
   /** Owned shards with their epochs, whether or not the lease holds now. */
-  get held(): ReadonlyMap<number, number> {
-    return this.#ownedShards.held
+  get epochs(): ReadonlyMap<number, number> {
+    return this.#ownedShards.epochs
   }
 
   #assignment(): readonly ShardAssignment[] {
@@ -358,7 +352,7 @@ export class Membership {
   /** Failures are corrected later (shard-transfers.ts). */
   async #giveUpAll(): Promise<void> {
     const { onWarning } = this.#deps
-    const given = [...this.#ownedShards.held.keys()].map(shard => this.release(shard, { wasKilled: true }))
+    const given = [...this.#ownedShards.epochs.keys()].map(shard => this.release(shard, { wasKilled: true }))
     for (const one of await Promise.allSettled(given))
       if (one.status === 'rejected') onWarning?.(String(one.reason))
   }

@@ -1,5 +1,5 @@
 /**
- * The shards that this member owns. It claims a shard that is released, or whose owner's session is over foreveryone
+ * The shards that this member owns. It claims a shard that is released, or whose owner's session is over for everyone
  * (failure-detector.ts).
  *
  * Invariants: a shard claimed in one session is not owned in the next. A shard of a member that is alive is not claimed. The epoch
@@ -34,7 +34,7 @@ export type Released = Pick<ShardRecord, 'to' | 'isInOrder' | 'wasKilled'>
 
 export class OwnedShards {
   readonly #deps: OwnedShardsDeps
-  readonly #held = new Map<number, number>()
+  readonly #epochs = new Map<number, number>()
   readonly #highest = new Map<number, number>()
   readonly #writing = new Set<number>()
 
@@ -43,8 +43,8 @@ export class OwnedShards {
   }
 
   /** Epochs by shard, whether or not the lease holds now. */
-  get held(): ReadonlyMap<number, number> {
-    return this.#held
+  get epochs(): ReadonlyMap<number, number> {
+    return this.#epochs
   }
 
   /** Whether nobody owns the shard, as far as is known here, and it is not reserved for another member. */
@@ -57,7 +57,7 @@ export class OwnedShards {
     const age = clock.elapsed() - entry.observedMs
     if (owner === undefined)
       return to === undefined || to === me || !this.#mayTake(to) || age >= limits.leaseMs
-    if (owner === me && !this.#held.has(shard)) return true
+    if (owner === me && !this.#epochs.has(shard)) return true
     if (failureDetector.get(owner)?.session === session) return false
     // The owner's session belongs to a previous bucket: all that can be done is to wait until its lease has expired.
     return (
@@ -92,14 +92,14 @@ export class OwnedShards {
   async claim(shard: number, epochAbove: number): Promise<number | undefined> {
     const { me, table, clock } = this.#deps
     const session = this.#deps.session()
-    if (session === undefined || this.#held.has(shard) || !this.isFree(shard)) return undefined
+    if (session === undefined || this.#epochs.has(shard) || !this.isFree(shard)) return undefined
     const entry = table.get(shard)
     const epoch = Math.max(entry?.value.epoch ?? 0, this.#highest.get(shard) ?? 0, epochAbove) + 1
     const record: ShardRecord = { owner: me, life: session, epoch, since: clock.now() }
     if (!(await this.#write(shard, () => table.write(shard, record, entry)))) return undefined
     // The lease may have been lost during the write: then the claim belongs to a session that is over.
     if (this.#deps.session() !== session) return undefined
-    this.#held.set(shard, epoch)
+    this.#epochs.set(shard, epoch)
     this.#deps.onChange()
     return epoch
   }
@@ -109,9 +109,9 @@ export class OwnedShards {
    * @throws UnavailableError when no server replied; the entry is corrected as soon as one does.
    */
   async release(shard: number, how: Released): Promise<void> {
-    const epoch = this.#held.get(shard)
+    const epoch = this.#epochs.get(shard)
     if (epoch === undefined) return
-    this.#held.delete(shard)
+    this.#epochs.delete(shard)
     await this.#write(shard, () => this.giveUp(shard, epoch, how))
     this.#deps.onChange()
   }
@@ -131,7 +131,7 @@ export class OwnedShards {
 
   /** Forgets all owned shards, because the session in which they were claimed is over. */
   drop(): void {
-    this.#held.clear()
+    this.#epochs.clear()
   }
 
   isWriting(shard: number): boolean {
@@ -145,10 +145,10 @@ export class OwnedShards {
       const entry = table.get(shard)
       if (entry !== undefined)
         this.#highest.set(shard, Math.max(entry.value.epoch, this.#highest.get(shard) ?? 0))
-      const epoch = this.#held.get(shard)
+      const epoch = this.#epochs.get(shard)
       if (epoch === undefined) continue
       if (entry === undefined || entry.revision === 0) this.#writeAgain(shard, epoch)
-      else if (entry.value.owner !== me || entry.value.epoch !== epoch) this.#held.delete(shard)
+      else if (entry.value.owner !== me || entry.value.epoch !== epoch) this.#epochs.delete(shard)
     }
   }
 

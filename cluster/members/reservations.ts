@@ -26,7 +26,7 @@ export class Reservation {
   readonly #notes: ClusterNotes
   readonly #clock: Clock
   readonly #id = nuid.next()
-  #holdsMessages = false
+  #needsMessages = false
   #renewal: Promise<unknown> = Promise.resolve()
   #cancel = () => {}
 
@@ -45,8 +45,8 @@ export class Reservation {
   }
 
   /** Switches the purging of commands and messages off or on. The stream of commands is bounded, so it must not be off for long. */
-  holdMessages(holds: boolean): Promise<void> {
-    this.#holdsMessages = holds
+  needMessages(areNeeded: boolean): Promise<void> {
+    this.#needsMessages = areNeeded
     return this.#renew()
   }
 
@@ -76,13 +76,13 @@ export class Reservation {
         throw new UnavailableError(
           `another ${this.#work} of this cluster is running: wait until it ends, or ${EXPIRY_MS / 1000} s if it was killed`,
         )
-      return { id: this.#id, expiresAt: now + EXPIRY_MS, holdsMessages: this.#holdsMessages }
+      return { id: this.#id, expiresAt: now + EXPIRY_MS, holdsMessages: this.#needsMessages }
     })
   }
 }
 
 /** Whether a backup needs the commits in the log, the blobs, or the commands and messages that shards have read. Members ask before each purge. */
-export async function isHeldByBackup(
+export async function isNeededByBackup(
   what: 'commits' | 'blobs' | 'messages',
   { notes, clock }: { readonly notes: ClusterNotes; readonly clock: Clock },
 ): Promise<boolean> {

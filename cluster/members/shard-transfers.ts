@@ -47,7 +47,7 @@ export class ShardTransfers {
   /** What to drain and release now, and to whom. A move stays in the list until it is done or no longer wanted. */
   handOvers(): readonly HandOver[] {
     const { ownedShards, limits } = this.#deps
-    const asked = [...ownedShards.held.keys()].flatMap(shard => {
+    const asked = [...ownedShards.epochs.keys()].flatMap(shard => {
       const to = this.#askedBy(shard)
       return to === undefined ? [] : [{ shard, to }]
     })
@@ -119,7 +119,7 @@ export class ShardTransfers {
     for (let shard = 0; shard < table.shards && session !== undefined; shard++) {
       const record = table.get(shard)?.value
       if (record?.owner !== me || record.life !== session || assignments[shard]?.owner === me) continue
-      if (ownedShards.held.has(shard) || ownedShards.isWriting(shard)) continue
+      if (ownedShards.epochs.has(shard) || ownedShards.isWriting(shard)) continue
       // It is not known any more in which state the owner before had left it.
       await ownedShards.giveUp(shard, record.epoch, { wasKilled: true })
     }

@@ -136,7 +136,7 @@ export class ExpectedReply implements AwaitedReply, FeedListener {
  * One of several small replies that are sent to a client in one message, in order. A message costs the servers and both ends
  * more than a small reply does.
  */
-export interface BatchedReply {
+export interface GroupedReply {
   readonly token: string
   readonly body: Uint8Array
 }
@@ -144,12 +144,12 @@ export interface BatchedReply {
 /** Length fields of the token and of the body. */
 const LENGTH_BYTES = 1 + 4
 
-export function replyBytes({ token, body }: BatchedReply): number {
+export function replyBytes({ token, body }: GroupedReply): number {
   return LENGTH_BYTES + token.length + body.length
 }
 
 /** Tokens are ASCII, at most 255 characters. */
-export function packReplies(replies: readonly BatchedReply[]): Uint8Array {
+export function packReplies(replies: readonly GroupedReply[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(replies.reduce((sum, reply) => sum + replyBytes(reply), 0))
   let at = 0
   for (const { token, body } of replies) {

@@ -14,10 +14,10 @@ import { messageOf } from '../connection/message-of.js'
 import { type Denial, DeniedError } from '../connection/permissions.js'
 import {
   type AwaitedReply,
-  type BatchedReply,
   ExpectedReply,
   type Feed,
   type FeedListener,
+  type GroupedReply,
   PendingRequest,
   packReplies,
   replyBytes,
@@ -172,7 +172,7 @@ export class Requests {
     if (this.#repliesDenied !== undefined) throw new DeniedError(this.#repliesDenied)
     const { replyPrefix, clock } = this.#deps
     const slot = this.#freeSlots.pop() ?? this.#waiting.length
-    const token = `${BATCH_TOKEN}${slot}-${(++this.#token).toString(36)}`
+    const token = `${GROUP_TOKEN}${slot}-${(++this.#token).toString(36)}`
     const waiting = new PendingRequest(what, { replyPrefix, token, slot }, listener, this.#ended)
     if (timeoutMs !== undefined)
       waiting.cancelTimer = clock.after(timeoutMs, () =>
@@ -251,12 +251,12 @@ export class Requests {
   #receive(message: Msg): void {
     const { subject, data } = message
     const token = subject.slice(subject.lastIndexOf('.') + 1)
-    if (token === BATCH_TOKEN) return unpackReplies(data, (one, body) => this.#waitingFor(one)?.take(body))
+    if (token === GROUP_TOKEN) return unpackReplies(data, (one, body) => this.#waitingFor(one)?.take(body))
     const waiting = this.#waitingFor(token)
     if (waiting !== undefined) this.#take(waiting, message)
   }
 
-  #takeOwn({ token, body }: BatchedReply): void {
+  #takeOwn({ token, body }: GroupedReply): void {
     const { remoteReplyBytesMax: bytesMax } = this.#deps.limits
     const waiting = this.#waitingFor(token)
     if (body.length > bytesMax) waiting?.lose(new TooLargeError('', 'the reply', body.length, bytesMax))
@@ -265,7 +265,7 @@ export class Requests {
 
   /** Undefined when nobody waits for it any more. */
   #waitingFor(token: string): PendingRequest | undefined {
-    const waiting = this.#waiting[Number.parseInt(token.slice(BATCH_TOKEN.length), 10)]
+    const waiting = this.#waiting[Number.parseInt(token.slice(GROUP_TOKEN.length), 10)]
     return waiting?.token === token ? waiting : undefined
   }
 
@@ -306,8 +306,8 @@ function lost(what: string, error: unknown): UnavailableError {
 
 const PART = 'Perdure-Part'
 const PARTS = 'Perdure-Parts'
-/** First character of the tokens of clients that read batches; alone it is the token for a batch. */
-const BATCH_TOKEN = '+'
+/** First character of the tokens of clients that read groups; alone it is the token for a group. */
+const GROUP_TOKEN = '+'
 /** Bytes of a message that are left for its headers. */
 const HEADROOM_BYTES = 4_096
 /** Larger replies gain nothing from being sent together. */
@@ -316,28 +316,28 @@ const SMALL_BYTES_MAX = 16 * 1024
 /** Takes the replies that a process sends to itself. */
 interface OwnReplies {
   readonly prefix: string
-  take(reply: BatchedReply): void
+  take(reply: GroupedReply): void
 }
 
-interface ReplyBatch {
-  readonly replies: BatchedReply[]
+interface ReplyGroup {
+  readonly replies: GroupedReply[]
   bytes: number
 }
 
 /**
- * Sends replies. Small replies to one client in one turn are batched into one message, in order. Large ones are sent
+ * Sends replies. Small replies to one client in one turn are grouped into one message, in order. Large ones are sent
  * separately, in parts if necessary, and never overtake earlier ones.
  *
- * Only Perdure's own clients, recognized by their tokens, can read batches; others get each reply separately.
+ * Only Perdure's own clients, recognized by their tokens, can read groups; others get each reply separately.
  */
 class OutgoingReplies {
   readonly #nc: NatsConnection
   readonly #clock: Clock
   readonly #partBytes: number
   /** By subject without the token. */
-  readonly #batches = new Map<string, ReplyBatch>()
+  readonly #groups = new Map<string, ReplyGroup>()
   readonly #own: OwnReplies
-  #toOwn: BatchedReply[] = []
+  #toOwn: GroupedReply[] = []
   #isDue = false
 
   constructor(nc: NatsConnection, clock: Clock, own: OwnReplies) {
@@ -351,7 +351,7 @@ class OutgoingReplies {
   send(subject: string, body: Uint8Array): void {
     if (this.#nc.isClosed()) return
     const dot = subject.lastIndexOf('.')
-    if (subject[dot + 1] !== BATCH_TOKEN) return this.#sendAlone(subject, body)
+    if (subject[dot + 1] !== GROUP_TOKEN) return this.#sendAlone(subject, body)
     const to = subject.slice(0, dot)
     if (to === this.#own.prefix) {
       this.#toOwn.push({ token: subject.slice(dot + 1), body })
@@ -364,19 +364,19 @@ class OutgoingReplies {
     this.#gather(to, { token: subject.slice(dot + 1), body })
   }
 
-  #gather(to: string, reply: BatchedReply): void {
+  #gather(to: string, reply: GroupedReply): void {
     const bytes = replyBytes(reply)
-    let batch = this.#batches.get(to)
-    if (batch !== undefined && batch.bytes + bytes > this.#partBytes) {
+    let group = this.#groups.get(to)
+    if (group !== undefined && group.bytes + bytes > this.#partBytes) {
       this.#flush(to)
-      batch = undefined
+      group = undefined
     }
-    if (batch === undefined) {
-      batch = { replies: [], bytes: 0 }
-      this.#batches.set(to, batch)
+    if (group === undefined) {
+      group = { replies: [], bytes: 0 }
+      this.#groups.set(to, group)
     }
-    batch.replies.push(reply)
-    batch.bytes += bytes
+    group.replies.push(reply)
+    group.bytes += bytes
     this.#flushSoon()
   }
 
@@ -385,7 +385,7 @@ class OutgoingReplies {
     this.#isDue = true
     this.#clock.soon(() => {
       this.#isDue = false
-      for (const client of [...this.#batches.keys()]) this.#flush(client)
+      for (const client of [...this.#groups.keys()]) this.#flush(client)
       const own = this.#toOwn
       this.#toOwn = []
       for (const reply of own) this.#own.take(reply)
@@ -393,12 +393,12 @@ class OutgoingReplies {
   }
 
   #flush(to: string): void {
-    const batch = this.#batches.get(to)
-    this.#batches.delete(to)
-    if (batch === undefined || this.#nc.isClosed()) return
-    const [only] = batch.replies
-    if (batch.replies.length === 1) this.#nc.publish(`${to}.${only!.token}`, only!.body)
-    else this.#nc.publish(`${to}.${BATCH_TOKEN}`, packReplies(batch.replies))
+    const group = this.#groups.get(to)
+    this.#groups.delete(to)
+    if (group === undefined || this.#nc.isClosed()) return
+    const [only] = group.replies
+    if (only !== undefined && group.replies.length === 1) this.#nc.publish(`${to}.${only.token}`, only.body)
+    else this.#nc.publish(`${to}.${GROUP_TOKEN}`, packReplies(group.replies))
   }
 
   #sendAlone(subject: string, body: Uint8Array): void {

@@ -5,11 +5,13 @@
  * The service's processing times measure only how fast requests are accepted. How many are in progress is in the `data` of each
  * endpoint. Refused requests count as its errors.
  */
+
 import { type Service, ServiceErrorCodeHeader, ServiceErrorHeader, Svcm } from '@nats-io/services'
 import { headers, type Msg, type MsgHdrs } from '@nats-io/transport-node'
 import { OverloadedError, type PerdureError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { within } from '../../actors/ports/timers.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { HEADER } from '../wire/header.js'
@@ -137,12 +139,7 @@ export class PublicService {
   async close(): Promise<void> {
     const { clock, limits } = this.#deps
     await this.retire()
-    let cancel = () => {}
-    const timeout = new Promise<void>(resolve => {
-      cancel = clock.after(limits.stopMsMax, resolve)
-    })
-    await Promise.race([timeout, Promise.all(this.#inProgress)])
-    cancel()
+    await within(clock, limits.stopMsMax, () => Promise.all(this.#inProgress))
   }
 }
 

@@ -71,7 +71,7 @@ export function sizesWithin(capacity: AccountCapacity, shape: StreamShape): Stre
   return {
     ...sizes,
     journalBytesMax: share(1 / 2, journalBytes),
-    imageBytesMax: share(1 / 8, journalBytes),
+    checkpointBytesMax: share(1 / 8, journalBytes),
     ...bucketSize(capacity),
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Creates a cluster's missing streams and buckets, validates the existing ones, and determines the log's incarnation and the
- * servers' batch limit. Any number of members may do this at the same time. Existing streams are never changed: one with the
+ * servers' limit for atomic publishes. Any number of members may do this at the same time. Existing streams are never changed: one with the
  * wrong settings is refused.
  */
 
@@ -15,6 +15,7 @@ import { headers } from '@nats-io/transport-node'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import { limits as defaultLimits, type Limits } from '../../actors/limits/limits.js'
 import { defined } from '../../actors/util/defined.js'
+import { required } from '../../actors/util/invariant.js'
 import { type ClusterConnection, domainOf } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import { journalSubject, type Names, namesOf } from '../connection/names.js'
@@ -55,8 +56,6 @@ export interface ClusterShape extends Partial<StreamShape> {
 
 /** Each busy shard makes commits of its own, so more shards cost more for the same load; fewer spread unevenly over members. */
 export const DEFAULT_SHARDS = 16
-/** The default of releases before format 5. */
-export const FORMER_DEFAULT_SHARDS = 64
 
 const DEFAULTS: StreamShape = {
   shards: DEFAULT_SHARDS,
@@ -119,9 +118,12 @@ export async function prepareStreams(
       throw error
     return await prepareStreams(connection, clusterName, shape, limits)
   }
-  const [commands, journal, events] = [names.commandsStream, names.journalStream, names.eventsStream].map(
-    stream => infos.get(stream)!,
-  ) as [StreamInfo, StreamInfo, StreamInfo]
+  const info = (stream: string) => required(infos.get(stream), 'every stream has a plan')
+  const [commands, journal, events] = [
+    info(names.commandsStream),
+    info(names.journalStream),
+    info(names.eventsStream),
+  ]
   return {
     names,
     shards: wanted.shards,
@@ -140,8 +142,10 @@ export async function prepareStreams(
       sync: journal.config.persist_mode === 'async' ? 'asynchronous' : 'unknown',
     },
     // Clients do not write to the log, and have no permission for the request.
-    batchMessagesMax:
-      shape.mustExist === true ? DEFAULT_BATCH_MESSAGES : await batchMessagesMax(connection, names, limits),
+    publishMessagesMax:
+      shape.mustExist === true
+        ? DEFAULT_PUBLISH_MESSAGES
+        : await publishMessagesMax(connection, names, limits),
     warnings: [...accountWarnings, ...[...infos.values()].flatMap(info => warningsOf(info, shape, wanted))],
   }
 }
@@ -271,13 +275,13 @@ function warningsOf(info: StreamInfo, asked: ClusterShape, wanted: StreamShape):
 const PROBE_SEQUENCE = 1_000_000_000
 const TOO_LARGE_CODE = 10199
 /** Default limit of the servers. */
-const DEFAULT_BATCH_MESSAGES = 1_000
+const DEFAULT_PUBLISH_MESSAGES = 1_000
 
 /**
- * Finds out how many messages the servers accept in an atomic batch. Only their configuration says so, and the error for a larger
- * batch: so one message is sent with a very high number in a batch that does not exist. It is refused, and the error has the limit.
+ * Finds out how many messages the servers accept in an atomic publish. Only their configuration says so, and the error for a larger
+ * one: so one message is sent with a very high number in an atomic publish that does not exist. It is refused, and the error has the limit.
  */
-async function batchMessagesMax(
+async function publishMessagesMax(
   { nc }: ClusterConnection,
   names: Names,
   { clusterAckMs }: Pick<Limits, 'clusterAckMs'>,
@@ -290,9 +294,9 @@ async function batchMessagesMax(
     const reply = await nc.request(names.commit(0, 0), '', { headers: head, timeout: clusterAckMs })
     const { error } = reply.json<{ error?: { err_code: number; description: string } }>()
     const named = error?.err_code === TOO_LARGE_CODE ? /\d+/.exec(error.description)?.[0] : undefined
-    return named === undefined ? DEFAULT_BATCH_MESSAGES : Number(named)
+    return named === undefined ? DEFAULT_PUBLISH_MESSAGES : Number(named)
   } catch {
-    return DEFAULT_BATCH_MESSAGES
+    return DEFAULT_PUBLISH_MESSAGES
   }
 }
 
@@ -324,6 +328,7 @@ async function incarnationOf(
   const bucket = await new Kvm(connection.js).open(names.shardsBucket)
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     const entry = await bucket.get(KEY)
+    const revision = entry?.revision ?? 0
     const known = entry === null || entry.operation !== 'PUT' ? undefined : entry.json<LogIncarnation>()
     if (known?.created === journal.created) {
       const isCurrent = recreatedAbove === undefined || recreatedAbove < known.incarnation
@@ -336,7 +341,7 @@ async function incarnationOf(
     ) {
       // The same log with a new time of creation. Whether it has lost its end shows when journals are compared with it.
       const restored = { ...known, created: journal.created }
-      if (mustExist === true || (await wrote(bucket, restored, entry!.revision))) return known.incarnation
+      if (mustExist === true || (await wrote(bucket, restored, revision))) return known.incarnation
       continue
     }
     if (known !== undefined && recreatedAbove === undefined) throw recreatedError(names, known, journal)
@@ -347,7 +352,7 @@ async function incarnationOf(
       incarnation: known === undefined ? Math.max(last, above + 1) : Math.max(last, above) + 1,
       created: journal.created,
     }
-    if (await wrote(bucket, next, entry?.revision ?? 0)) return next.incarnation
+    if (await wrote(bucket, next, revision)) return next.incarnation
   }
   throw new UnavailableError(
     `bucket ${names.shardsBucket}: could not write key '${KEY}': it was changed concurrently in each of ${TRIES_MAX} attempts`,

@@ -2,7 +2,7 @@
  * The required settings of the cluster's streams and buckets, and the comparison with existing ones.
  *
  * Invariants: the log and the commands never lose messages by age or size, since a full stream refuses new ones; the log accepts
- * atomic batches. Settings that an operator may tune (bytes, ages, more replicas than requested) are not compared.
+ * atomic publishes. Settings that an operator may tune (bytes, ages, more replicas than requested) are not compared.
  */
 import { StorageType, type StreamConfig, type StreamInfo } from '@nats-io/jetstream'
 import { nanos } from '@nats-io/transport-node'
@@ -24,8 +24,8 @@ export interface ClusterLayout {
   readonly journalAgeMs: number
   readonly eventsCreated: string
   readonly durability: Durability
-  /** How many messages the servers accept in an atomic batch. */
-  readonly batchMessagesMax: number
+  /** How many messages the servers accept in an atomic publish. */
+  readonly publishMessagesMax: number
   /** Differences from the requested settings that are accepted, as messages for users. */
   readonly warnings: readonly string[]
 }
@@ -51,7 +51,7 @@ export interface StreamShape {
   readonly eventBytesMax: number
   /** Bytes of the log, of checkpoints and of a bucket, if the account requires bounds; absent: no bound. */
   readonly journalBytesMax?: number
-  readonly imageBytesMax?: number
+  readonly checkpointBytesMax?: number
   readonly bucketBytesMax?: number
 }
 
@@ -142,7 +142,7 @@ export function streamPlans(names: Names, shape: StreamShape): readonly StreamPl
         name: names.checkpointsStream,
         subjects: [`${names.name}.image.>`],
         discard: 'new',
-        max_bytes: shape.imageBytesMax ?? -1,
+        max_bytes: shape.checkpointBytesMax ?? -1,
         max_age: 0,
       },
       fixed: FIXED,

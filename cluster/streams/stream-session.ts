@@ -118,8 +118,8 @@ export class StreamSession {
   #send(wanted: number, bytes: number, pace: typeof RARE): void {
     const { connection, limits, stream } = this.#deps
     const interval = nanos(limits.clusterInboxHeartbeatMs)
-    const { max_batch: batchMax, max_bytes: bytesMax, max_expires: expiresMax } = this.#bounds
-    const messages = Math.min(wanted, batchMax || wanted)
+    const { max_batch: fetchMax, max_bytes: bytesMax, max_expires: expiresMax } = this.#bounds
+    const messages = Math.min(wanted, fetchMax || wanted)
     const expires = Math.min(pace.expires * interval, expiresMax || Number.POSITIVE_INFINITY)
     const request = {
       batch: messages,

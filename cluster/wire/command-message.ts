@@ -1,5 +1,5 @@
 /**
- * Encodes commands as NATS messages, singly or in batches; `read-command.ts` decodes them. Bodies are MessagePack in
+ * Encodes commands as NATS messages, singly or in groups; `read-command.ts` decodes them. Bodies are MessagePack in
  * Perdure's storage encoding, which preserves dates, maps and bytes. Other clients may send JSON.
  */
 
@@ -22,7 +22,7 @@ export interface WireMessage {
   readonly body: Uint8Array
 }
 
-/** A command encoded for a message of its own or a batch. */
+/** A command encoded for a message of its own or a group. */
 export interface EncodedCommand {
   readonly command: Command
   /** How often it was sent before. */
@@ -101,60 +101,60 @@ function messageId(target: Address, commandId: string, repeat: number): string {
   return repeat === 0 ? id : `${id}#${repeat}`
 }
 
-/** First character of the key in a batch's subject. */
-const BATCH_MARK = '+'
-const AT_KEY = `.${BATCH_MARK}`
+/** First character of the key in a group's subject. */
+const GROUP_MARK = '+'
+const AT_KEY = `.${GROUP_MARK}`
 
 export interface PackedCommand {
   /** Key of the actor's root, as in an address. */
   readonly key: string
   readonly fields: HeaderFields
-  /** A view of the batch's bytes. */
+  /** A view of the group's bytes. */
   readonly body: Uint8Array
 }
 
 /** Length fields of key, headers and body. */
 const LENGTH_BYTES = 4 + 4 + 4
 
-/** The address that batches for a type and shard are sent to. */
-export function commandBatchAddress(type: string, shard: number, shards: number): Address {
+/** The address that groups for a type and shard are sent to. */
+export function commandGroupAddress(type: string, shard: number, shards: number): Address {
   for (let number = 0; ; number++) {
-    const address = `${type}/${BATCH_MARK}${number}` as Address
+    const address = `${type}/${GROUP_MARK}${number}` as Address
     if (shardOf(address, shards) === shard) return address
   }
 }
 
-export interface CommandBatchSubject {
+export interface CommandGroupSubject {
   /** The beginning of the subjects of its commands, up to their keys. */
   readonly prefix: string
   /** As in an address. */
   readonly type: string
 }
 
-/** Undefined when it is not the subject of a batch. */
-export function commandBatchSubject(subject: string): CommandBatchSubject | undefined {
+/** Undefined when it is not the subject of a group. */
+export function commandGroupSubject(subject: string): CommandGroupSubject | undefined {
   const at = subject.indexOf(AT_KEY)
   if (at === -1) return undefined
   return { prefix: subject.slice(0, at + 1), type: subject.slice(subject.lastIndexOf('.', at - 1) + 1, at) }
 }
 
-export interface BatchedCommand {
+export interface GroupedCommand {
   readonly key: string
   readonly head: string
   readonly body: Uint8Array
 }
 
 /** @param root address of the actor's root. */
-export function batchedCommand(
+export function groupedCommand(
   root: Address,
   { headers, body }: WireMessage | EncodedCommand,
-): BatchedCommand {
+): GroupedCommand {
   let head = ''
   for (const [name, value] of headers) if (name !== HEADER.messageId) head += `${name}:${value}\n`
   return { key: root.slice(root.indexOf('/') + 1), head, body }
 }
 
-export function itemBytes({ key, head, body }: BatchedCommand): number {
+export function itemBytes({ key, head, body }: GroupedCommand): number {
   return LENGTH_BYTES + key.length + head.length + body.length
 }
 
@@ -169,7 +169,7 @@ export function itemBytes({ key, head, body }: BatchedCommand): number {
  *
  * Keys and headers are ASCII.
  */
-export function packCommands(items: readonly BatchedCommand[]): Uint8Array {
+export function packCommands(items: readonly GroupedCommand[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(items.reduce((sum, item) => sum + itemBytes(item), 0))
   let at = 0
   for (const { key, head, body } of items) {
@@ -184,7 +184,7 @@ export function packCommands(items: readonly BatchedCommand[]): Uint8Array {
   return bytes
 }
 
-/** Never throws; undefined for a malformed batch. */
+/** Never throws; undefined for a malformed group. */
 export function unpackCommands(given: Uint8Array): readonly PackedCommand[] | undefined {
   const bytes = Buffer.from(given.buffer, given.byteOffset, given.length)
   const commands: PackedCommand[] = []

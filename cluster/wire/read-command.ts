@@ -30,7 +30,7 @@ export interface StoredMessage {
   readonly subject: string
   /** Its sequence in the stream. */
   readonly sequence: number
-  /** Index of the command in a batch. */
+  /** Index of the command in a group. */
   readonly item?: number
   readonly fields: HeaderFields
   /** Set when the headers cannot be parsed: clients may send any bytes. */

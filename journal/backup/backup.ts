@@ -15,7 +15,7 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { BackedUp } from '../../actors/ports/journal.js'
 import { translated } from '../files/database.js'
 import { journalFiles, makeDirectory, OWNER_ONLY, syncDirectory } from '../files/directory.js'
-import { assertNotHeld } from '../files/lock.js'
+import { assertNotLocked } from '../files/lock.js'
 import { readByThread } from '../threads/reading-threads.js'
 import { inWorker } from '../threads/start-thread.js'
 import { readManifest, type Task } from './tasks.js'
@@ -49,7 +49,7 @@ export async function restoreJournal(
   options: CopyOptions = {},
 ): Promise<BackedUp> {
   readManifest(backup)
-  assertNotHeld(backup)
+  assertNotLocked(backup)
   return copy('restore', backup, directory, options)
 }
 
@@ -122,7 +122,7 @@ function assertFree(target: string): void {
     })
   const [found] = readdirSync(target)
   if (found !== undefined) {
-    assertNotHeld(target)
+    assertNotLocked(target)
     throw new SetupError(
       'DirectoryNotEmpty',
       `${target} is not empty: expected a new or empty directory, found '${found}' in it`,

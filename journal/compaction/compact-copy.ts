@@ -87,7 +87,7 @@ function nextRound(
   let bytes = 0
   for (const segment of segments) {
     bytes += segment.entries.length + segment.records.length
-    if (round.push(segment) >= limits.copyHeldCommitsMax || bytes >= BACKLOG_BYTES_MAX)
+    if (round.push(segment) >= limits.copyBufferCommitsMax || bytes >= BACKLOG_BYTES_MAX)
       return { round, isLast: false }
   }
   return { round, isLast: true }

@@ -12,7 +12,7 @@ import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, statfsSync } fro
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isJournalFull, SetupError, UnavailableError } from '../../actors/errors/errors.js'
-import type { AttributeIndexBatch, Compacted } from '../../actors/ports/journal.js'
+import type { AttributeIndexPage, Compacted } from '../../actors/ports/journal.js'
 import { type JournalFiles, journalFiles } from '../files/directory.js'
 import { compactionBytes, type FileSpace, megabytes } from '../files/file-space.js'
 import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
@@ -51,7 +51,7 @@ export class Compaction {
   #running: Promise<Compacted> | undefined
   #onCleaned: (() => void) | undefined
   /** Attributes backfilled during the copy. They are in no commit, so they are written to the new file afterwards. */
-  #attributes: AttributeIndexBatch[] | undefined
+  #attributes: AttributeIndexPage[] | undefined
   #retry: NodeJS.Timeout | undefined
   /** Descriptor of the journal's file. It stays open after a failed copy, since closing it would drop SQLite's locks. */
   #descriptor: number | undefined
@@ -84,7 +84,7 @@ export class Compaction {
     this.#onCleaned?.()
   }
 
-  noteAttributes(page: AttributeIndexBatch): void {
+  noteAttributes(page: AttributeIndexPage): void {
     this.#attributes?.push(page)
   }
 
@@ -191,7 +191,7 @@ export class Compaction {
 
   async #copy(upTo: number): Promise<void> {
     const { files, limits, writing } = this.#deps
-    const attributes: AttributeIndexBatch[] = []
+    const attributes: AttributeIndexPage[] = []
     this.#attributes = attributes
     await this.#clean(upTo)
     this.#assertSpace()

@@ -7,7 +7,7 @@ export interface JournalFiles {
   readonly directory: string
   readonly journal: string
   readonly highWater: string
-  readonly hold: string
+  readonly lock: string
   readonly election: string
   /** Names the process that holds the lock, for operators and error messages. */
   readonly holder: string
@@ -20,7 +20,7 @@ export function journalFiles(directory: string): JournalFiles {
     directory,
     journal: join(directory, 'journal.db'),
     highWater: join(directory, 'high-water'),
-    hold: join(directory, 'hold.db'),
+    lock: join(directory, 'hold.db'),
     election: join(directory, 'election.db'),
     holder: join(directory, 'holder.json'),
     commands: join(directory, 'restored-commands'),

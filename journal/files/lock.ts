@@ -40,7 +40,7 @@ export function lockJournals(directory: string, holder: Holder): DirectoryLock {
 /** @throws SetupError `DirectoryHeld` naming the holder. */
 export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLock {
   makeDirectory(files.directory)
-  const lock = tryLock(files.hold)
+  const lock = tryLock(files.lock)
   if (lock === undefined) throw holderError(files, STOP_IT)
   const wasKilled = existsSync(files.holder)
   try {
@@ -59,16 +59,16 @@ export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLoc
 }
 
 /** @throws SetupError `DirectoryHeld` if a runtime holds the lock. */
-export function assertNotHeld(directory: string): void {
-  const error = heldError(directory)
+export function assertNotLocked(directory: string): void {
+  const error = lockedError(directory)
   if (error !== undefined) throw error
 }
 
 /** The error `DirectoryHeld` that names the holder; undefined if the lock is free. */
-export function heldError(directory: string, advice = STOP_IT): SetupError | undefined {
+export function lockedError(directory: string, advice = STOP_IT): SetupError | undefined {
   const files = journalFiles(directory)
-  if (!existsSync(files.hold)) return undefined
-  const lock = tryLock(files.hold)
+  if (!existsSync(files.lock)) return undefined
+  const lock = tryLock(files.lock)
   lock?.close()
   return lock === undefined ? holderError(files, advice) : undefined
 }

@@ -36,7 +36,7 @@ import { KindRows } from '../sqlite/writer/kind-rows.js'
 import { PAGE_ENTRIES_MAX } from '../sqlite/writer/prepared-rows.js'
 import { SummaryRows } from '../sqlite/writer/summary-rows.js'
 import {
-  type BlobHoldRow,
+  type BlobReferenceRow,
   type JournalTotals,
   type RecordRow,
   type SourceActor,
@@ -167,10 +167,10 @@ export class JournalBuilder {
     insertLetter(this.#db, { ...letter, id })
     this.#summaries.addLetter({ ...letter, id })
     for (const hash of blobHashesIn(encode([command, error])))
-      this.addBlobHold({ address: command.target, hash, seq: 0 }, id)
+      this.addBlobReference({ address: command.target, hash, seq: 0 }, id)
   }
 
-  addBlobHold({ address, hash, seq }: BlobHoldRow, letter = ''): void {
+  addBlobReference({ address, hash, seq }: BlobReferenceRow, letter = ''): void {
     this.#db.run(
       'INSERT INTO blob_hold (address, letter, hash, seq) VALUES (?, ?, ?, ?)',
       address,
@@ -180,7 +180,7 @@ export class JournalBuilder {
     )
   }
 
-  /** It does not expire until a holder releases it: a restored command may be the first to name it, at any later start. */
+  /** It does not expire until a reference to it is removed: a restored command may be the first to name it, at any later start. */
   async addBlob(hash: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     let [number, size] = [0, 0]
     for await (const bytes of chunks) {

@@ -83,7 +83,7 @@ export interface SourceEntry {
   readonly events: readonly PublishedEvent[]
 }
 
-export interface BlobHoldRow {
+export interface BlobReferenceRow {
   readonly address: Address
   readonly hash: string
   readonly seq: number
@@ -209,12 +209,12 @@ export class JournalSource {
   }
 
   /** Without those of dead letters, which depend on their ids. */
-  blobHolds(): Iterable<BlobHoldRow> {
+  blobReferences(): Iterable<BlobReferenceRow> {
     return this.#db.iterate("SELECT address, hash, seq FROM blob_hold WHERE letter = ''")
   }
 
-  /** The hashes of the blobs that its actors and dead letters hold. */
-  heldBlobs(): Iterable<string> {
+  /** The hashes of the blobs that its actors and dead letters refer to. */
+  referencedBlobs(): Iterable<string> {
     return this.#hashes('FROM blob_hold WHERE')
   }
 

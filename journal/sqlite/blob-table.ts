@@ -1,6 +1,6 @@
 /**
- * The blobs of a journal: stores and reads their bytes in chunks, between which commits continue, and deletes those that nobody holds. In a
- * cluster the bytes are elsewhere, and only the holds are used.
+ * The blobs of a journal: stores and reads their bytes in chunks, between which commits continue, and deletes those that have no references. In a
+ * cluster the bytes are elsewhere, and only the references are used.
  *
  * Invariant: a blob is deleted only if no row, no commit in a memtable and no pending command names it, and it is not pinned. That is decided
  * on this thread, where a blob counts as absent from then on.
@@ -8,7 +8,7 @@
 import { blobHashesIn, chunksOf } from '../../actors/codec/blob.js'
 import { BlobNotFoundError } from '../../actors/errors/errors.js'
 import { type Address, rootOf } from '../../actors/model/address.js'
-import { type BlobHolds, BlobPins, type BlobStore } from '../../actors/ports/blobs.js'
+import { BlobPins, type BlobReferences, type BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Connection } from '../files/database.js'
 import type { MemTables } from './memtable/memtables.js'
@@ -33,13 +33,13 @@ export interface BlobTableDeps {
   onDeleted(): void
 }
 
-interface HoldRow {
+interface ReferenceRow {
   readonly address: Address
   readonly letter: string
   readonly hash: string
 }
 
-export class BlobTable implements BlobStore, BlobHolds {
+export class BlobTable implements BlobStore, BlobReferences {
   readonly #deps: BlobTableDeps
   readonly #pins = new BlobPins()
   readonly #writing = new Map<string, Promise<void>>()
@@ -108,35 +108,35 @@ export class BlobTable implements BlobStore, BlobHolds {
 
   pin(hash: string): () => void {
     return this.#pins.add(hash, () => {
-      if (!this.#isPaused && this.unheld([hash]).length > 0) this.collectSoon()
+      if (!this.#isPaused && this.unreferenced([hash]).length > 0) this.collectSoon()
     })
   }
 
-  heldBy(...roots: readonly Address[]): string[] {
+  referencedBy(...roots: readonly Address[]): string[] {
     const families = new Set(roots)
-    const rows = roots.flatMap(root => this.#holdRows(IN_FAMILY, { root }))
-    const recent = this.#recentHolds().filter(({ address }) => families.has(rootOf(address)))
+    const rows = roots.flatMap(root => this.#referenceRows(IN_FAMILY, { root }))
+    const recent = this.#recentReferences().filter(({ address }) => families.has(rootOf(address)))
     return [...new Set([...rows, ...recent].map(({ hash }) => hash))]
   }
 
-  unheld(hashes: readonly string[]): string[] {
+  unreferenced(hashes: readonly string[]): string[] {
     const pending = this.#deps.pending()
     const named = new Set([
-      ...this.#recentHolds().map(({ hash }) => hash),
+      ...this.#recentReferences().map(({ hash }) => hash),
       ...(pending ? blobHashesIn(pending) : []),
     ])
-    return hashes.filter(hash => !named.has(hash) && !this.#isHeldByRow(hash))
+    return hashes.filter(hash => !named.has(hash) && !this.#isReferencedByRow(hash))
   }
 
-  #recentHolds(): readonly HoldRow[] {
-    return this.#deps.read(({ memTables }) => memTables.blobHolds())
+  #recentReferences(): readonly ReferenceRow[] {
+    return this.#deps.read(({ memTables }) => memTables.blobReferences())
   }
 
-  #holdRows(condition: string, values: object, limit = Number.POSITIVE_INFINITY): HoldRow[] {
+  #referenceRows(condition: string, values: object, limit = Number.POSITIVE_INFINITY): ReferenceRow[] {
     return this.#deps.read(({ db, memTables }) => {
-      const rows: HoldRow[] = []
+      const rows: ReferenceRow[] = []
       const sql = `SELECT address, letter, hash FROM blob_hold WHERE ${condition}`
-      for (const row of db.iterate<HoldRow>(sql, values)) {
+      for (const row of db.iterate<ReferenceRow>(sql, values)) {
         const isReleased = memTables.isRemoved(row.address) || memTables.isLetterRemoved(row.letter)
         if (!isReleased && rows.push(row) >= limit) break
       }
@@ -144,8 +144,8 @@ export class BlobTable implements BlobStore, BlobHolds {
     })
   }
 
-  #isHeldByRow(hash: string): boolean {
-    return this.#holdRows('hash = @hash', { hash }, 1).length > 0
+  #isReferencedByRow(hash: string): boolean {
+    return this.#referenceRows('hash = @hash', { hash }, 1).length > 0
   }
 
   /** After a failure the candidates remain, for the next collection. */
@@ -153,7 +153,7 @@ export class BlobTable implements BlobStore, BlobHolds {
     this.#collect().catch(() => {})
   }
 
-  /** Deletes what nobody holds now, and nothing more until `resume`. */
+  /** Deletes what has no references now, and nothing more until `resume`. */
   async collectAndPause(): Promise<void> {
     await this.#collect()
     this.#isPaused = true
@@ -192,8 +192,8 @@ export class BlobTable implements BlobStore, BlobHolds {
       if (page.length === 0) break
       after = page.at(-1)!
       const hashes = page.map(({ hash }) => hash)
-      for (const hash of hashes.filter(one => this.#isHeldByRow(one))) await write({ op: 'keep', hash })
-      for (const hash of this.unheld(hashes)) await this.#delete(hash, write)
+      for (const hash of hashes.filter(one => this.#isReferencedByRow(one))) await write({ op: 'keep', hash })
+      for (const hash of this.unreferenced(hashes)) await this.#delete(hash, write)
     }
     const [next] = this.#rows<{ at: number | null }>(
       'SELECT min(expires_at) AS at FROM blob WHERE expires_at > ?',
@@ -210,7 +210,7 @@ export class BlobTable implements BlobStore, BlobHolds {
   async #delete(hash: string, write: NonNullable<BlobTableDeps['write']>): Promise<void> {
     const isDue =
       this.#rows('SELECT 1 FROM blob WHERE hash = ? AND expires_at <= ?', hash, this.#now).length > 0
-    if (!isDue || this.#isPaused || this.#pins.has(hash) || this.unheld([hash]).length === 0) return
+    if (!isDue || this.#isPaused || this.#pins.has(hash) || this.unreferenced([hash]).length === 0) return
     this.#deleting = hash
     try {
       await write({ op: 'delete', hash })

@@ -22,7 +22,7 @@ import type { StatesQuery, StateTotal, Suggested, SuggestionQuery } from '../../
 import type { Clock } from '../../actors/ports/clock.js'
 import type {
   ActorCount,
-  AttributeIndexBatch,
+  AttributeIndexPage,
   AttributeIndexProgress,
   BackedUp,
   CommitEvents,
@@ -207,7 +207,7 @@ export class SqliteJournal implements Journal {
     const prepared = this.#prepare(commit, at)
     copy.add(prepared.segment, prepared.metadata)
     this.#makeVisible(prepared)
-    if (this.#readers.memTables.statesBytes >= this.#opened.limits.unsettledStatesBytesMax) copy.write()
+    if (this.#readers.memTables.statesBytes >= this.#opened.limits.backlogStatesBytesMax) copy.write()
   }
 
   #prepare(commit: Commit, at: LogPosition | undefined): PreparedCommit {
@@ -330,7 +330,7 @@ export class SqliteJournal implements Journal {
     return this.#read(() => readAttributeProgress(this.#readers.db, type, version))
   }
 
-  indexAttributes(page: AttributeIndexBatch): void {
+  indexAttributes(page: AttributeIndexPage): void {
     this.#writer().runLater({ kind: 'attributes', page })
     this.#compaction?.noteAttributes(page)
   }

@@ -22,7 +22,6 @@ import type {
   ActorView,
   AskReply,
   BackupReply,
-  BatchOutcome,
   BeatReply,
   CallReply,
   CompactReply,
@@ -31,6 +30,7 @@ import type {
   EraseReply,
   ListedView,
   PublishedPage,
+  PublishOutcome,
   ReceiptReply,
   RetryReply,
   StartReply,
@@ -292,7 +292,7 @@ export class LiveApi implements Api {
     return { begun: attempts.length }
   }
 
-  async applyIf(request: Input<'applyIf'>): Promise<BatchOutcome> {
+  async applyIf(request: Input<'applyIf'>): Promise<PublishOutcome> {
     return appliedIf(() => this.#root(request.address), this.#deps.service, this.#retries, request)
   }
 

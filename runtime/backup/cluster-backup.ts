@@ -181,13 +181,13 @@ class ClusterBackup {
       since = clock.elapsed()
       await this.#eachShard('catching up with the log', shard => this.#follow(shard))
     }
-    await reservation.holdMessages(true)
+    await reservation.needMessages(true)
     const at = clock.now()
     const cut = await ClusterCut.make(this.#deps)
     const states = await this.#eachShard('reading the log', shard => this.#follow(shard, cut))
     const messages = await this.#saveUnread('messages', cut, states)
     const commands = await this.#saveUnread('commands', cut, states)
-    await reservation.holdMessages(false)
+    await reservation.needMessages(false)
     return { cut, at, states, messages, commands, blobs: await this.#saveBlobs() }
   }
 
@@ -208,7 +208,7 @@ class ClusterBackup {
       await this.#eachShard('saving the blobs of shards', async shard => {
         const journal = new JournalSource(shardDirectory(shard, this.#work), { holder, cacheKib: CACHE_KIB })
         try {
-          await save(journal.heldBlobs())
+          await save(journal.referencedBlobs())
           await save(blobHashesIn(encode(journal.pending)))
         } finally {
           journal.close()

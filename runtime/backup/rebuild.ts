@@ -245,7 +245,7 @@ export class Rebuild {
   async #copyBlobs(): Promise<void> {
     const { journals, blobs } = this.#contents
     for (const journal of journals)
-      for (const hold of journal.blobHolds()) this.#builderOf(hold.address).addBlobHold(hold)
+      for (const hold of journal.blobReferences()) this.#builderOf(hold.address).addBlobReference(hold)
     for (const hash of this.#contents.blobHashes()) {
       if ((await blobs.size(hash)) === undefined)
         throw new SetupError('JournalCorrupt', `the backup is damaged: blob ${hash} is missing`, { hash })

@@ -12,6 +12,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { Definition } from '../../actors/model/definition.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
+import { within } from '../../actors/ports/timers.js'
 import { type HandlerDeps, type Health, metricsOff } from '../api/http/handler.js'
 import { type About, LiveApi } from '../api/live-api.js'
 import { LocalClient } from '../client/local-client.js'
@@ -36,7 +37,6 @@ import { ensureStoreId } from '../shard/store-id.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { packageVersion } from '../util/package-version.js'
 import { StorageHealth } from '../util/storage-health.js'
-import { within } from '../util/within.js'
 
 export interface EmbeddedOptions {
   readonly actors: readonly Definition[]
@@ -130,7 +130,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       bindings: this.bindings,
       about: this.#options.about ?? { perdure: packageVersion(), path: '', pid: 0 },
       startedAt: this.#startedAt,
-      trouble: () => this.#storage.trouble,
+      trouble: () => this.#storage.problem,
       shard: () => this.#shard,
     })
     return this.#api
@@ -149,8 +149,8 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     if (this.#stopped !== undefined) return { unready: 'the runtime is stopping' }
     const why = this.#shard.host.refusal?.message
     if (why !== undefined) return { unhealthy: why }
-    const { trouble } = this.#storage
-    return trouble === undefined ? {} : { unready: trouble }
+    const { problem } = this.#storage
+    return problem === undefined ? {} : { unready: problem }
   }
 
   get shard(): Shard {

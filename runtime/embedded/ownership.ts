@@ -12,7 +12,7 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { Wakeup } from '../../actors/util/listeners.js'
-import { heldError, tryLockElection } from '../../journal/index.js'
+import { lockedError, tryLockElection } from '../../journal/index.js'
 import type { ControlApi } from '../api/control/control-api.js'
 import { isAway } from '../client/remote/reconnecting.js'
 import type { Runtime } from '../client/types.js'
@@ -128,7 +128,7 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
   #held(why: string): SetupError {
     const { path } = this.#deps
     return (
-      heldError(path, why) ??
+      lockedError(path, why) ??
       new SetupError('DirectoryHeld', `${path} is in use: ${why}`, { directory: path })
     )
   }
@@ -160,7 +160,7 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
 
   /** False if the directory is held. */
   async #open(isTried = false): Promise<boolean> {
-    if (heldError(this.#deps.path) !== undefined) return false
+    if (lockedError(this.#deps.path) !== undefined) return false
     try {
       this.owner = await this.#deps.open(process => this.#handOver(process), isTried)
       this.#standingBy = undefined
@@ -214,7 +214,7 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
   async #tryTakeOver(yieldMs = 0): Promise<'owner' | 'held' | 'busy'> {
     const { path, logger } = this.#deps
     try {
-      if (yieldMs > 0 && heldError(path) !== undefined) return 'held'
+      if (yieldMs > 0 && lockedError(path) !== undefined) return 'held'
       if (yieldMs > 0) await this.#pause(yieldMs)
       return this.#isStopped ? 'busy' : await this.#tryOwn()
     } catch (error) {

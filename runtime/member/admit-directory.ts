@@ -14,8 +14,8 @@ import {
   type ClusterLayout,
   ClusterNotes,
   DEFAULT_SHARDS,
-  FORMER_DEFAULT_SHARDS,
   identityFromLog,
+  inferShards,
   readStoredCluster,
   restoreIncomplete,
   type StoredCluster,
@@ -158,15 +158,10 @@ function assertIdentity(found: Found, id: string): void {
     throw anotherCluster(found, id)
 }
 
-/** A cluster of an earlier release that has lost its stream of commands keeps that release's default. Its directories name no number. */
 function defaultShardsFor(found: Found): number {
   const { file, stored, cluster, path } = found
   if ((cluster.shards ?? stored.shards ?? file?.shards) !== undefined) return DEFAULT_SHARDS
-  const copies = shardsIn(path)
-  const isFormer =
-    copies.some(shard => shard >= DEFAULT_SHARDS) ||
-    (stored.exceedsDefault ?? (copies.length > 0 && fitsShards(found, FORMER_DEFAULT_SHARDS)))
-  return isFormer ? FORMER_DEFAULT_SHARDS : DEFAULT_SHARDS
+  return inferShards(stored.exceedsDefault, shardsIn(path), shards => fitsShards(found, shards))
 }
 
 /** Another number of shards would look for actors in journals that do not hold them. */
@@ -228,12 +223,12 @@ async function sharesCommits(
       logPosition?.incarnation !== layout.incarnation
         ? 'earlier'
         : verifyPosition(deps, shard, logPosition).then(
-            () => 'held',
+            () => 'found',
             (error: unknown) => (error instanceof LogMismatchError ? error.kind : Promise.reject(error)),
           ),
     ),
   )
-  if (ends.includes('held')) return true
+  if (ends.includes('found')) return true
   for (const [index, { shard, position }] of copies.entries()) {
     const journal = openToRead(shard, found)
     try {

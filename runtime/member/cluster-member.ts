@@ -9,6 +9,7 @@
 import type { Api } from '../../actors/contract/contract.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { sleep } from '../../actors/ports/timers.js'
 import type {
   ClusterCommitLog,
   ClusterConnection,
@@ -42,7 +43,7 @@ import { purgeCommands } from './stream-maintenance.js'
 
 /** How long a stopping member waits for unreachable servers. After that its lease expires. */
 const STOP_DISCONNECTED_MS_MAX = 2_000
-/** Time for the owner of a shard to commit its current batch before it hands the shard over. */
+/** Time for the owner of a shard to write its open commit before it hands the shard over. */
 const HANDOVER_MS_MAX = 1_000
 
 export interface ClusterMemberDeps
@@ -64,7 +65,7 @@ export interface ClusterMemberDeps
   readonly membership: Membership
   readonly log: ClusterCommitLog
   readonly retention: CommandsRetention
-  isHeldByBackup(what: 'messages'): Promise<boolean>
+  isNeededByBackup(what: 'messages'): Promise<boolean>
   readonly repair: ShardRepair
   readonly coldStart: ColdStart
   readonly keeper: CheckpointKeeper
@@ -238,7 +239,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const isOrphan = membership.owner(number) === undefined
     if (shard?.isOwned) {
       // Owned again in a new epoch: it must restart.
-      if (membership.held.get(number) !== shard.epoch) return () => this.#drop(number)
+      if (membership.epochs.get(number) !== shard.epoch) return () => this.#drop(number)
       const to = wanted.leaving.get(number)
       return to === undefined ? undefined : () => this.#handOver(number, to)
     }
@@ -261,9 +262,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
         (error: unknown) => this.#failures.pauseAfter(number, error),
       )
       // A step that failed is repeated after a pause.
-      .then(pauseMs =>
-        pauseMs > 0 ? new Promise<void>(resolve => clock.after(pauseMs, resolve)) : undefined,
-      )
+      .then(pauseMs => (pauseMs > 0 ? sleep(clock, pauseMs) : undefined))
       .then(() => {
         if (this.#busy.get(number) === done) this.#busy.delete(number)
         this.#reconcile()
@@ -402,7 +401,8 @@ export class ClusterMember extends RemoteClient implements Runtime {
     this.counts.lost++
     this.#do(number, async () => {
       await this.#drop(number)
-      if (this.#deps.membership.held.has(number)) await this.#deps.membership.release(number).catch(() => {})
+      if (this.#deps.membership.epochs.has(number))
+        await this.#deps.membership.release(number).catch(() => {})
       throw error
     })
   }

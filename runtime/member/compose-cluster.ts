@@ -9,6 +9,7 @@ import type { Command } from '../../actors/model/command.js'
 import { DOWNGRADE_SCHEMAS } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal, LogPosition } from '../../actors/ports/journal.js'
+import { required } from '../../actors/util/invariant.js'
 import {
   CheckpointStore,
   ClusterClient,
@@ -21,7 +22,7 @@ import {
   commandsFromStart,
   connectCluster,
   followCommits,
-  isHeldByBackup,
+  isNeededByBackup,
   LogFloors,
   LostTails,
   logDenials,
@@ -75,7 +76,7 @@ import { checkCommand } from './shards/inbox.js'
 import type { ShardStreams } from './shards/member-shard.js'
 import { openShard, setAside } from './shards/shard-directory.js'
 import { refreshVersions, shareVersions } from './shared-versions.js'
-import { fitLimitsToBatch, watchStreams } from './stream-maintenance.js'
+import { fitLimitsToServers, watchStreams } from './stream-maintenance.js'
 
 export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'shards' | 'replicas'> {
   /** This member's name, unique in the cluster and valid as a NATS subject token. Default: made from the host name at the first start, and kept in the data directory. */
@@ -117,16 +118,16 @@ export interface MemberParts {
 }
 
 /**
- * Creates a member and joins the cluster. The data directory is held exclusively until the member has stopped.
+ * Creates a member and joins the cluster. The data directory is locked until the member has stopped.
  * @throws SetupError; UnavailableError when the cluster cannot be reached.
  */
 export async function createMember(given: MemberParts): Promise<ClusterMember> {
   assertForMember(given.limits)
   assertMode('member', given)
-  const hold = lockJournals(given.path, { ...given.holder, since: given.clock.now() })
+  const lock = lockJournals(given.path, { ...given.holder, since: given.clock.now() })
   // One thread writes the journals of all shards.
   const sharedThread = new JournalThread()
-  const release = () => hold.release(true)
+  const release = () => lock.release(true)
   try {
     return await compose({ ...given, sharedThread }, release)
   } catch (error) {
@@ -142,7 +143,10 @@ async function compose(
   const { cluster, limits, logger, holder } = parts
   // Activities of built-in actors are clients too, of the service that is made once the cluster is reached.
   const own: OwnService = {}
-  const client = (): OwnClient => ({ ...own.client!, bindings })
+  const client = (): OwnClient => ({
+    ...required(own.client, 'no activity runs before the member has a client'),
+    bindings,
+  })
   // During a deploy its handles meet actors of newer versions.
   const bindings = new Bindings(parts.actors, {
     ...parts,
@@ -157,7 +161,7 @@ async function compose(
     const { layout } = admitted
     for (const warning of layout.warnings)
       logger.warn({ warning }, 'the stream settings differ from those requested')
-    const within = fitLimitsToBatch(limits, layout)
+    const within = fitLimitsToServers(limits, layout)
     return await join(id, { ...parts, limits: within, bindings, own, connection, ...admitted }, release)
   }
   try {
@@ -219,7 +223,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     client,
     log,
     retention: new CommandsRetention({ connection, layout, limits }),
-    isHeldByBackup: what => isHeldByBackup(what, parts),
+    isNeededByBackup: what => isNeededByBackup(what, parts),
     service,
     api,
     about: parts.about,
@@ -417,7 +421,7 @@ function checkpointingOf(
     isFetched: shard => historyKeeper.isFetched(shard),
     floors,
     sent: new SentRetention(connection, layout),
-    isHeldByBackup: what => isHeldByBackup(what, parts),
+    isNeededByBackup: what => isNeededByBackup(what, parts),
     membership,
     clock,
   })
@@ -429,7 +433,7 @@ function checkpointingOf(
   const blobCollector = new BlobCollector({
     ...parts,
     shards,
-    isHeldByBackup: what => isHeldByBackup(what, parts),
+    isNeededByBackup: what => isNeededByBackup(what, parts),
   })
   const erasure = new ClusterErasure({
     ...parts,

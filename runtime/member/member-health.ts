@@ -25,7 +25,7 @@ export function memberHealth(member: WatchedMember, storage: StorageHealth): Hea
   if (isStopping) return { unready: 'the member is stopping' }
   if (!isConnected) return { unready: 'the member has no connection to NATS' }
   // Checked first, since it may be the reason why the lease is not renewed.
-  if (storage.trouble !== undefined) return { unready: storage.trouble }
+  if (storage.problem !== undefined) return { unready: storage.problem }
   const validity = membership.validity()
   if (!validity.valid) return { unready: validity.reason }
   const owned = new Set(shards.filter(shard => shard.isOwned).map(shard => shard.number))

@@ -134,8 +134,8 @@ async function writeShared(
   { one, history, sharedLength }: { one: Version; history: VersionHistory; sharedLength: number },
   { notes }: Pick<SharedVersionsDeps, 'notes'>,
 ): Promise<boolean> {
-  for (let index = sharedLength; index < history.length; index++) {
-    const packed = packOutline(history[index]!)
+  for (const [index, outline] of [...history.entries()].slice(sharedLength)) {
+    const packed = packOutline(outline)
     const stored = await notes.update<string>(keyOf(one, index), known =>
       known === undefined ? packed : undefined,
     )

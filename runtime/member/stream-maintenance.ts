@@ -1,6 +1,6 @@
 /**
  * A member's upkeep of the cluster's streams: it monitors that they exist and have space, purges committed commands, and
- * fits its commit limits to the servers' atomic batches.
+ * fits its commit limits to the servers' atomic publishes.
  */
 
 import { toErrorValue } from '../../actors/codec/codec.js'
@@ -8,6 +8,7 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { InboxPosition } from '../../actors/model/commit.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { repeat } from '../../actors/ports/timers.js'
 import { HEADER_RESERVE_BYTES } from '../../cluster/connection/connection-settings.js'
 import {
   accountUse,
@@ -34,36 +35,25 @@ interface WatchDeps {
 /** @returns a function that stops it. */
 export function watchStreams(deps: WatchDeps): () => void {
   const { connection, layout, clock, limits, storage, membership } = deps
-  let isOver = false
-  let cancel = () => {}
-  // Without a reply nothing changes: a lost connection is reported separately.
-  const check = async (location: StorageLocation, ask: Promise<string | undefined>) => {
-    const trouble = await ask.catch(() => 'unknown' as const)
-    if (isOver || trouble === 'unknown') return
-    if (trouble === undefined) storage.works(location)
-    else storage.fails(location, trouble)
-  }
   const accountProblem = async () => {
     const { bytes, bytesMax, isFull } = await accountUse(connection, layout.durability.replicas)
     // Heartbeats are the smallest messages that are stored. If even they fail, nothing can be stored.
     if (!isFull) return (membership.leaseStats.ageMs ?? 0) > 2 * limits.leaseMs ? CANNOT_STORE : undefined
     return `the NATS account is full: its streams hold ${bytes} of ${bytesMax} bytes`
   }
-  const now = async () => {
-    await Promise.all([
+  return repeat(clock, limits.streamsCheckMs, isStopped => {
+    // Without a reply nothing changes: a lost connection is reported separately.
+    const check = async (location: StorageLocation, ask: Promise<string | undefined>) => {
+      const problem = await ask.catch(() => 'unknown' as const)
+      if (isStopped() || problem === 'unknown') return
+      if (problem === undefined) storage.works(location)
+      else storage.fails(location, problem)
+    }
+    return Promise.all([
       check('streams', missingStreamsMessage(connection, layout)),
       check('cluster', accountProblem()),
     ])
-    if (!isOver) schedule()
-  }
-  const schedule = () => {
-    cancel = clock.after(limits.streamsCheckMs, () => void now())
-  }
-  schedule()
-  return () => {
-    isOver = true
-    cancel()
-  }
+  })
 }
 
 interface PurgeDeps {
@@ -71,7 +61,7 @@ interface PurgeDeps {
   readonly limits: Limits
   readonly logger: HostLogger
   readonly retention: CommandsRetention
-  isHeldByBackup(what: 'messages'): Promise<boolean>
+  isNeededByBackup(what: 'messages'): Promise<boolean>
 }
 
 /**
@@ -80,28 +70,17 @@ interface PurgeDeps {
  * @returns a function that stops it.
  */
 export function purgeCommands(
-  { clock, limits, logger, retention, isHeldByBackup }: PurgeDeps,
+  { clock, limits, logger, retention, isNeededByBackup }: PurgeDeps,
   shards: () => Iterable<MemberShard>,
 ): () => void {
-  let isOver = false
-  let cancel = () => {}
-  const schedule = () => {
-    cancel = clock.after(limits.commandsPurgeMs, () => void now())
-  }
-  const now = async () => {
+  return repeat(clock, limits.commandsPurgeMs, async () => {
     const positions = positionsOf(shards())
-    await isHeldByBackup('messages')
-      .then(isHeld => (isHeld ? undefined : retention.forget(positions)))
-      .catch((error: unknown) =>
-        logger.warn({ error: toErrorValue(error) }, 'could not purge committed commands'),
-      )
-    if (!isOver) schedule()
-  }
-  schedule()
-  return () => {
-    isOver = true
-    cancel()
-  }
+    try {
+      if (!(await isNeededByBackup('messages'))) await retention.forget(positions)
+    } catch (error) {
+      logger.warn({ error: toErrorValue(error) }, 'could not purge committed commands')
+    }
+  })
 }
 
 /** How far the shards owned here have committed their commands. */
@@ -114,39 +93,43 @@ function positionsOf(shards: Iterable<MemberShard>): Map<number, InboxPosition> 
   return positions
 }
 
-/** Share of a batch's messages for the commit itself; the rest is for what it sends and publishes. */
+/** Share of an atomic publish's messages for the commit itself; the rest is for what it sends and publishes. */
 const CHUNKS_SHARE = 0.09
 /** Share for one message to each shard. Large sends take further messages, at most twice as many as chunks. */
 const SHARDS_SHARE = 1 - 2 * CHUNKS_SHARE
 
 /**
- * Lowers the limits of a member so that each commit, with what it sends, fits one atomic batch of the log, which the
+ * Lowers the limits of a member so that each commit, with what it sends, fits one atomic publish of the log, which the
  * servers bound in messages and bytes.
  *
- * @throws SetupError `ServerUnfit` when the largest record would not fit a batch.
+ * @throws SetupError `ServerUnfit` when the largest record would not fit one.
  */
-export function fitLimitsToBatch(
+export function fitLimitsToServers(
   limits: Limits,
-  { batchMessagesMax, maxPayload, shards }: Pick<ClusterLayout, 'batchMessagesMax' | 'maxPayload' | 'shards'>,
+  {
+    publishMessagesMax,
+    maxPayload,
+    shards,
+  }: Pick<ClusterLayout, 'publishMessagesMax' | 'maxPayload' | 'shards'>,
 ): Limits {
-  const messages = Math.min(limits.clusterBatchMessagesMax, batchMessagesMax)
+  const messages = Math.min(limits.atomicPublishMessagesMax, publishMessagesMax)
   const chunkBytes = maxPayload - HEADER_RESERVE_BYTES
   const bytes = Math.min(limits.clusterCommitBytesMax, Math.floor(messages * CHUNKS_SHARE) * chunkBytes)
   const bytesMin = 2 * limits.recordBytesMax
-  if (batchMessagesMax < limits.clusterBatchMessagesMax && bytes < bytesMin) {
+  if (publishMessagesMax < limits.atomicPublishMessagesMax && bytes < bytesMin) {
     const expected = Math.ceil(bytesMin / chunkBytes / CHUNKS_SHARE)
     throw new SetupError(
       'ServerUnfit',
       `NATS: expected atomic batches of at least ${expected} messages (max_msgs of 'batch' in the limits of ` +
-        `JetStream), found ${batchMessagesMax}`,
-      { expected, found: batchMessagesMax },
+        `JetStream), found ${publishMessagesMax}`,
+      { expected, found: publishMessagesMax },
     )
   }
   // A third each for the steps before the last, for the last, and for the creation of an actor by it.
   const share = Math.floor(messages * 0.3)
   return {
     ...limits,
-    clusterBatchMessagesMax: messages,
+    atomicPublishMessagesMax: messages,
     clusterCommitBytesMax: bytes,
     commitMessagesMax: Math.min(limits.commitMessagesMax, share),
     stepEffectsMax:

@@ -15,6 +15,7 @@ import { typeOf } from '../../actors/model/address.js'
 import type { Services } from '../../actors/model/logic.js'
 import { A_DURATION, type Duration, toMs } from '../../actors/options/duration.js'
 import { OptionNames, warnOnce } from '../../actors/options/option-names.js'
+import { within } from '../../actors/ports/timers.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
 import type { AnyDefinition } from '../../machines/index.js'
 import type { Runtime } from '../client/types.js'
@@ -29,7 +30,6 @@ import { BATCH_TYPE } from '../features/batches/batch-workflow.js'
 import { SCHEDULE_TYPE } from '../features/schedules/schedule-actor.js'
 import { openDataDirectory } from '../shard/data-directory.js'
 import { type HostLogger, quietLogger } from '../util/default-logger.js'
-import { within } from '../util/within.js'
 import {
   type ActivityReplacements,
   activityNames,

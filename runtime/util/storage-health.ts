@@ -55,7 +55,7 @@ export class StorageHealth {
   }
 
   /** Undefined when there is no problem. */
-  get trouble(): string | undefined {
+  get problem(): string | undefined {
     return (
       [...this.#problems.values()].flatMap(known => [...known.values()].slice(0, 1)).join('; ') || undefined
     )

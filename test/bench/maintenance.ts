@@ -115,7 +115,7 @@ async function asksBeside(
 }
 
 async function fill(path: string, actors: number, expiring: number, isScattered: boolean): Promise<void> {
-  const limits = { walBytesMax: 256 * 2 ** 20, settleSliceEntriesMax: 8_192 }
+  const limits = { walBytesMax: 256 * 2 ** 20, materializeSliceEntriesMax: 8_192 }
   const journal = openJournal({
     path,
     limits,

@@ -136,7 +136,7 @@ describe('a damaged journal', () => {
 
     /** The files after a crash: entries 1 to 5 materialized, a persisted snapshot at 3, and commit 6 as a patch of the row. */
     async function makePatched(): Promise<void> {
-      const limits = { unsettledSegmentsMax: 5, walBytesMax: 1 }
+      const limits = { backlogSegmentsMax: 5, walBytesMax: 1 }
       const journal = openForTest(path, { limits })
       const maker = new CommitMaker()
       for (let seq = 1; seq <= 6; seq++)
@@ -164,7 +164,7 @@ describe('a damaged journal', () => {
     })
 
     it('rebuilds the state after a crash in the middle of a materialization', async () => {
-      const limits = { unsettledSegmentsMax: 4, settleSliceEntriesMax: 1 }
+      const limits = { backlogSegmentsMax: 4, materializeSliceEntriesMax: 1 }
       const journal = openForTest(path, { limits })
       const maker = new CommitMaker()
       const addresses = ['order/1', 'order/2']

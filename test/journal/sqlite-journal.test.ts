@@ -28,7 +28,7 @@ for (const [index, { name, writer }] of writers.entries()) {
   // Every commit materializes a slice of the previous one, so each query sees data in all stages at once.
   journalContract(`SqliteJournal, ${name}, materializing constantly`, {
     open: () =>
-      open({ ...writer(), limits: { unsettledSegmentsMax: 2, settleSliceEntriesMax: 1, walBytesMax: 1 } }),
+      open({ ...writer(), limits: { backlogSegmentsMax: 2, materializeSliceEntriesMax: 1, walBytesMax: 1 } }),
     dispose,
   })
 }

@@ -129,10 +129,10 @@ describe('a SQLite journal and the model in memory', () => {
           fc.array(step, { minLength: 1, maxLength: 25 }),
           fc.integer({ min: 1, max: 4 }),
           fc.boolean(),
-          async (steps, unsettledSegmentsMax, isCopy) => {
+          async (steps, backlogSegmentsMax, isCopy) => {
             const directory = temporaryDirectory()
             try {
-              const limits = { unsettledSegmentsMax, settleSliceEntriesMax: 2, walBytesMax: 100_000 }
+              const limits = { backlogSegmentsMax, materializeSliceEntriesMax: 2, walBytesMax: 100_000 }
               // Copying files while a thread writes does not simulate a crash. Other tests kill such a writer.
               const lived = hasThread ? steps.filter(step => step.kind !== 'crash') : steps
               await live(directory.path, lived, { ...writer, limits }, isCopy)

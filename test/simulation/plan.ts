@@ -66,7 +66,7 @@ function limitsFor(random: Random): Limits {
     dispatchQueueMax: random.pick([1, 10_000]),
     inboxCommandsMax: random.pick([2, 20_000]),
     digestEvery: random.pick([1, 16]),
-    unsettledSegmentsMax: random.pick([1, 3, 256]),
+    backlogSegmentsMax: random.pick([1, 3, 256]),
     walBytesMax: random.pick([64 * 1024, 256 * 1024, defaults.walBytesMax]),
     walPauseBytesMax: random.pick([0, 128 * 1024, defaults.walPauseBytesMax]),
     markSyncCommitsMax: random.pick([1, 3, 256]),

@@ -63,7 +63,7 @@ class RemovalSimulation {
       inboxCommandsMax: 1_000,
       retentionSweepMs: random.pick([30, 200]),
       retentionShareMax: random.pick([1, 256]),
-      settleSliceEntriesMax: random.pick([1, 128]),
+      materializeSliceEntriesMax: random.pick([1, 128]),
     }
     this.#random = random
     this.#plan = { ...plan, limits, settleFaults: { none: 6, inside: 3, after: 1 } }

@@ -96,13 +96,13 @@ export class ShardOwner {
 
   /** The shards it owns right now. */
   get owned(): number[] {
-    const { held } = this.membership
-    return [...held].filter(([shard, epoch]) => this.membership.owns(shard, epoch)).map(([shard]) => shard)
+    const { epochs } = this.membership
+    return [...epochs].filter(([shard, epoch]) => this.membership.owns(shard, epoch)).map(([shard]) => shard)
   }
 
   sample(): void {
     const atNs = process.hrtime.bigint()
-    const owned = [...this.membership.held].filter(([shard, epoch]) => this.membership.owns(shard, epoch))
+    const owned = [...this.membership.epochs].filter(([shard, epoch]) => this.membership.owns(shard, epoch))
     this.samples.push({ member: this.membership.id, atNs, owned })
   }
 
@@ -115,7 +115,7 @@ export class ShardOwner {
   #act(): void {
     const { membership } = this
     for (const shard of membership.claimable()) this.#once(shard, () => membership.claim(shard))
-    for (const shard of membership.wanted().own) if (!membership.held.has(shard)) membership.ready(shard)
+    for (const shard of membership.wanted().own) if (!membership.epochs.has(shard)) membership.ready(shard)
     for (const { shard, to } of membership.handOvers())
       this.#once(shard, async () => {
         await delay(this.#setting.drainMs ?? 0)

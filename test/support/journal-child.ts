@@ -13,7 +13,7 @@ const journal = openJournal({
   holder: { pid: process.pid, host: 'here', since: 0, program: 'journal-child' },
   ownThread: writer === 'thread',
   // Small limits, so that a kill also hits materialization and checkpoints.
-  limits: { unsettledSegmentsMax: 8, walBytesMax: 256 * 1024 },
+  limits: { backlogSegmentsMax: 8, walBytesMax: 256 * 1024 },
 })
 const say = (line: string) => writeSync(1, `${line}\n`)
 

@@ -39,7 +39,7 @@ import {
 import type {
   ActorCount,
   ActorTimes,
-  AttributeIndexBatch,
+  AttributeIndexPage,
   AttributeIndexProgress,
   CommitEvents,
   Compacted,
@@ -345,7 +345,7 @@ export class MemoryJournal implements Journal {
     return this.#attributes.get(JSON.stringify([type, version]))
   }
 
-  indexAttributes({ type, version, from, entered, actors }: AttributeIndexBatch): void {
+  indexAttributes({ type, version, from, entered, actors }: AttributeIndexPage): void {
     const found = this.attributeIndexProgress(type, version)
     if (found?.by !== from?.by || found?.to !== from?.to) return
     this.#attributes.set(JSON.stringify([type, version]), entered)

@@ -3,7 +3,7 @@
  * each actor in them. Only that record is materialized, which is cheaper than a row write per command. The writer and
  * the reading side build equal memtables from the same segments: one to materialize, the other to shadow outdated rows.
  *
- * Invariants: its size is bounded by the `unsettled…Max` limits. An actor in it is no older than its row. Dropping it
+ * Invariants: its size is bounded by the `backlog…Max` limits. An actor in it is no older than its row. Dropping it
  * loses nothing, since it can be rebuilt from the segments.
  */
 
@@ -181,9 +181,9 @@ export class MemTable {
       actor = undefined
     }
     if (record.status !== 'active' && record.at < this.endedSince) this.endedSince = record.at
-    // A split state is held also if it was written in full, since the next patch is made against that form.
-    const isHeld = isPatchedAt(segment.records, at) || isSplit(record)
-    const state = isHeld ? this.#stateOf(record, recordAt(segment.records, at), actor) : undefined
+    // A split state is kept also if it was written in full, since the next patch is made against that form.
+    const isKept = isPatchedAt(segment.records, at) || isSplit(record)
+    const state = isKept ? this.#stateOf(record, recordAt(segment.records, at), actor) : undefined
     const isNew = actor === undefined
     if (actor === undefined) {
       actor = new MemTableActor(this.segments, record, index, segment, at)
@@ -191,7 +191,7 @@ export class MemTable {
     } else {
       this.statesBytes -= actor.update(record, index, segment, at)
     }
-    if (state !== undefined) this.statesBytes += actor.holdState(state)
+    if (state !== undefined) this.statesBytes += actor.keepState(state)
     if (persistSnapshot) actor.keepSnapshot()
     return isNew
   }
@@ -238,7 +238,7 @@ export class MemTableActor implements RecordHead {
   #recordAt: number
   /** The full state and lists, if the record holds a patch or the state is split. */
   #state: StateAt | undefined
-  #heldBytes = 0
+  #stateBytes = 0
 
   constructor(
     segments: readonly PackedSegment[],
@@ -269,18 +269,18 @@ export class MemTableActor implements RecordHead {
     this.index = index
     this.#segment = segment
     this.#recordAt = at
-    const held = this.#heldBytes
+    const released = this.#stateBytes
     this.#state = undefined
-    this.#heldBytes = 0
-    return held
+    this.#stateBytes = 0
+    return released
   }
 
-  /** Returns the size of what it holds now. */
-  holdState(held: StateAt): number {
-    const items = hasChangedLists(this.storedBytes) ? itemCount(held.lists!()) : 0
-    this.#state = held
-    this.#heldBytes = held.state.length + items * ITEM_BYTES
-    return this.#heldBytes
+  /** Returns the size of what it keeps now. */
+  keepState(state: StateAt): number {
+    const items = hasChangedLists(this.storedBytes) ? itemCount(state.lists!()) : 0
+    this.#state = state
+    this.#stateBytes = state.state.length + items * ITEM_BYTES
+    return this.#stateBytes
   }
 
   addEntry(seq: number, segment: number, index: number): void {

@@ -13,7 +13,7 @@ import type { DueActor, JournalBacklog, StoredDeadLetter } from '../../../actors
 import { keptSnapshots } from '../../common/snapshots.js'
 import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
 import type { ActorTable } from '../tables/actor-table.js'
-import { type BlobHold, blobHoldsIn } from './blob-holds.js'
+import { type BlobReference, blobReferencesIn } from './blob-references.js'
 import {
   DueHeap,
   type EntryLocation,
@@ -199,13 +199,13 @@ export class MemTables {
     return new Set(this.#memTables.flatMap(memTable => [...memTable.settledLetters]))
   }
 
-  /** The holds that commits here have added and not released. */
-  blobHolds(): BlobHold[] {
-    const isReleased = ({ address, position, letter }: BlobHold) =>
+  /** The references to blobs that commits here have added and not released. */
+  blobReferences(): BlobReference[] {
+    const isReleased = ({ address, position, letter }: BlobReference) =>
       this.isLetterRemoved(letter) || this.#memTables.some(memTable => memTable.removes(address, position))
     return this.#memTables
-      .flatMap(({ segments }) => segments.flatMap(blobHoldsIn))
-      .filter(hold => !isReleased(hold))
+      .flatMap(({ segments }) => segments.flatMap(blobReferencesIn))
+      .filter(one => !isReleased(one))
   }
 
   newestSegment(): PackedSegment | undefined {

@@ -1,12 +1,12 @@
 /**
- * Writes the tables of blobs, within the caller's transaction: their bytes, and which actors hold them. Holds are derived from the bytes of
+ * Writes the tables of blobs, within the caller's transaction: their bytes, and which actors refer to them. References are derived from the bytes of
  * commits, so every copy of a journal has the same ones.
  *
- * Invariant: `expires_at` of a blob is NULL only while a row holds it, or a restored command has yet to name it. Other blobs are candidates for collection (blob-table.ts).
+ * Invariant: `expires_at` of a blob is NULL only while a row refers to it, or a restored command has yet to name it. Other blobs are candidates for collection (blob-table.ts).
  */
 import { blobHashesIn } from '../../../actors/codec/blob.js'
 import type { Connection } from '../../files/database.js'
-import { blobHoldsIn } from '../memtable/blob-holds.js'
+import { blobReferencesIn } from '../memtable/blob-references.js'
 import type { MemTable } from '../memtable/memtable.js'
 import { IN_FAMILY } from '../tables/actor-table.js'
 
@@ -14,7 +14,7 @@ export type BlobTask =
   | { readonly op: 'chunk'; readonly hash: string; readonly number: number; readonly bytes: Uint8Array }
   /** Before the first chunk without a size; after the last with it. */
   | { readonly op: 'put'; readonly hash: string; readonly size: number | null; readonly expiresAt: number }
-  /** No longer a candidate, if a row holds it. */
+  /** No longer a candidate, if a row refers to it. */
   | { readonly op: 'keep'; readonly hash: string }
   | { readonly op: 'delete'; readonly hash: string }
 
@@ -37,7 +37,7 @@ export function writeBlobReferences(db: Connection, memTable: MemTable): void {
     for (const root of memTable.removed.keys()) db.run(`DELETE FROM blob_hold WHERE ${IN_FAMILY}`, { root })
   const insert = `INSERT INTO blob_hold (address, letter, hash, seq) VALUES (@address, @letter, @hash, @seq)
     ON CONFLICT DO UPDATE SET seq = excluded.seq WHERE excluded.seq > seq`
-  for (const reference of memTable.segments.flatMap(blobHoldsIn))
+  for (const reference of memTable.segments.flatMap(blobReferencesIn))
     if (!memTable.removes(reference.address, reference.position)) db.run(insert, reference)
     else db.run('UPDATE blob SET expires_at = 0 WHERE hash = ?', reference.hash)
   if (memTable.bases.size === 0 || !hasReferences()) return

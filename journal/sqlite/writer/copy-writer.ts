@@ -51,12 +51,12 @@ export class CopyWriter extends ThreadWriter {
 
   /** Takes a commit that is durable in the log. If the disk is full, it is kept for a retry. */
   add(segment: PackedSegment, metadata: JournalMetadata): void {
-    const { copyHeldCommitsMax, copyHeldBytesMax, copyHeldMs } = this.#limits
+    const { copyBufferCommitsMax, copyBufferBytesMax, copyBufferMs } = this.#limits
     this.expect(segment.number)
     this.#isIdle = false
     const before = this.#buffer
     // Before adding: the caller has only the earlier commits in its memtable yet.
-    if (before && (before.segments.length >= copyHeldCommitsMax || before.bytes >= copyHeldBytesMax))
+    if (before && (before.segments.length >= copyBufferCommitsMax || before.bytes >= copyBufferBytesMax))
       this.write()
     // The first interval is shortened by a different amount for each journal, which staggers the writes of one process.
     const share = this.#sentAt === undefined ? (this.turn * GOLDEN_RATIO) % 1 || 1 : 1
@@ -64,7 +64,7 @@ export class CopyWriter extends ThreadWriter {
       segments: [],
       metadata,
       bytes: 0,
-      timer: this.#writeIn(copyHeldMs * share),
+      timer: this.#writeIn(copyBufferMs * share),
       isHastened: false,
     }
     this.#buffer.segments.push(segment)
@@ -89,7 +89,8 @@ export class CopyWriter extends ThreadWriter {
     const buffer = this.#buffer
     this.#isIdle = true
     if (buffer === undefined) return super.materialize()
-    const isRecent = this.#sentAt !== undefined && performance.now() - this.#sentAt < this.#limits.copyHeldMs
+    const isRecent =
+      this.#sentAt !== undefined && performance.now() - this.#sentAt < this.#limits.copyBufferMs
     if (buffer.isHastened || isRecent) return
     clearTimeout(buffer.timer)
     buffer.timer = this.#writeIn(IDLE_FLUSH_MS)
@@ -126,7 +127,7 @@ export class CopyWriter extends ThreadWriter {
   }
 }
 
-type LagLimits = Pick<JournalLimits, 'copyHeldCommitsMax' | 'copyHeldBytesMax'>
+type LagLimits = Pick<JournalLimits, 'copyBufferCommitsMax' | 'copyBufferBytesMax'>
 
 interface Behind {
   readonly number: number
@@ -157,9 +158,11 @@ export class CopyLag {
 
   /** The bound is twice the write buffer, so one buffer can fill while another is written. */
   get isLong(): boolean {
-    const { copyHeldCommitsMax, copyHeldBytesMax } = this.#limits
+    const { copyBufferCommitsMax, copyBufferBytesMax } = this.#limits
     return (
-      this.#isRefused || this.#behind.length >= 2 * copyHeldCommitsMax || this.#bytes >= 2 * copyHeldBytesMax
+      this.#isRefused ||
+      this.#behind.length >= 2 * copyBufferCommitsMax ||
+      this.#bytes >= 2 * copyBufferBytesMax
     )
   }
 

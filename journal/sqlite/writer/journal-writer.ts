@@ -5,7 +5,7 @@
 
 import type { MessagePort } from 'node:worker_threads'
 import type { Limits } from '../../../actors/limits/limits.js'
-import type { AttributeIndexBatch } from '../../../actors/ports/journal.js'
+import type { AttributeIndexPage } from '../../../actors/ports/journal.js'
 import type { JournalMetadata } from '../../common/commits.js'
 import type { Durability } from '../../files/database.js'
 import type { JournalFiles } from '../../files/directory.js'
@@ -18,16 +18,16 @@ import type { CopierTask } from './wal-copier.js'
 
 export type JournalLimits = Pick<
   Limits,
-  | 'unsettledSegmentsMax'
-  | 'unsettledSharedBytesMax'
-  | 'unsettledStatesBytesMax'
-  | 'settleSliceEntriesMax'
+  | 'backlogSegmentsMax'
+  | 'backlogSharedBytesMax'
+  | 'backlogStatesBytesMax'
+  | 'materializeSliceEntriesMax'
   | 'walBytesMax'
   | 'walPauseBytesMax'
   | 'markSyncCommitsMax'
-  | 'copyHeldCommitsMax'
-  | 'copyHeldBytesMax'
-  | 'copyHeldMs'
+  | 'copyBufferCommitsMax'
+  | 'copyBufferBytesMax'
+  | 'copyBufferMs'
   | 'compactFreeBytesMin'
   | 'compactInPlaceBytesMax'
   | 'blobUnusedMs'
@@ -57,7 +57,7 @@ export type Report =
 export type MaintenanceTask =
   /** Only writes the buffered commits, as happens before every task. */
   | { readonly kind: 'catch-up' }
-  | { readonly kind: 'attributes'; readonly page: AttributeIndexBatch }
+  | { readonly kind: 'attributes'; readonly page: AttributeIndexPage }
   | { readonly kind: 'blob'; readonly task: BlobTask }
   /** Compacts the file in place. The result is 0 when a reader kept the write-ahead log from being emptied. */
   | { readonly kind: 'vacuum'; readonly upTo: number }

@@ -7,12 +7,12 @@
 
 import { crc32 } from 'node:zlib'
 import type { Address } from '../../../actors/model/address.js'
-import type { AttributeIndexBatch } from '../../../actors/ports/journal.js'
+import type { AttributeIndexPage } from '../../../actors/ports/journal.js'
 import { required } from '../../../actors/util/invariant.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import type { Connection } from '../../files/database.js'
 import { type PackedSegment, pendingBytes } from '../../segment/segment.js'
-import { blobHoldsIn } from '../memtable/blob-holds.js'
+import { blobReferencesIn } from '../memtable/blob-references.js'
 import type { MemTable } from '../memtable/memtable.js'
 import { deleteLetter, insertLetter } from '../query/dead-letters.js'
 import { rowNumberOf } from '../tables/actor-table.js'
@@ -116,7 +116,7 @@ export class Materializer {
       const [kept, rows] = [some, Math.ceil(bytes / SEGMENT_BYTES_PER_ROW)]
       steps.push(() => {
         this.#segments.keepUpTo(segment.number)
-        for (const one of kept) blobHoldsIn(one)
+        for (const one of kept) blobReferencesIn(one)
         return { rows, isDone: true }
       })
       some = []
@@ -244,7 +244,7 @@ function chunksOf<Item>(items: readonly Item[], size: number): Item[][] {
  * Writes a page of backfilled attributes, within the caller's transaction. Returns the number of actors; 0 if the
  * previous page was not written.
  */
-export function backfillAttributes(db: Connection, page: AttributeIndexBatch): number {
+export function backfillAttributes(db: Connection, page: AttributeIndexPage): number {
   const { type, version, from, entered, actors } = page
   const found = readAttributeProgress(db, type, version)
   if (found?.by !== from?.by || found?.to !== from?.to) return 0

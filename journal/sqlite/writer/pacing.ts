@@ -28,7 +28,7 @@ const REMOVED_MAX = 16_384
 const PACE_FROM = 0.05
 const PACE_TO = 0.85
 
-/** The longest slice, in multiples of `settleSliceEntriesMax`. */
+/** The longest slice, in multiples of `materializeSliceEntriesMax`. */
 const SLICE_PARTS_MAX = 16
 /** Entries in a slice after the disk was full: a slice must fit in the WAL as a whole. */
 const SHORT_SLICE_ENTRIES = 32
@@ -83,7 +83,7 @@ export class Pacing {
 
   /** Prepares rows until a request waits, at most those of the longest slice. Returns whether more could be prepared. */
   prepareRows(): boolean {
-    const costMax = SLICE_PARTS_MAX * this.#limits.settleSliceEntriesMax
+    const costMax = SLICE_PARTS_MAX * this.#limits.materializeSliceEntriesMax
     while (this.#backlog.materialization?.prepare(costMax)) if (this.#isAwaited) return true
     return false
   }
@@ -95,7 +95,7 @@ export class Pacing {
   *sliceParts(): Generator<number> {
     if (this.isShortOfSpace) return yield SHORT_SLICE_ENTRIES
     for (let part = 0; part < SLICE_PARTS_MAX; part++) {
-      yield this.#limits.settleSliceEntriesMax
+      yield this.#limits.materializeSliceEntriesMax
       if ((this.#isAwaited || this.#demand.pauses?.isEnding === true) && !this.isBehind) return
     }
   }
@@ -114,11 +114,11 @@ export class Pacing {
     const limits = this.#limits
     const journals = this.#demand.journals?.() ?? 1
     return Math.max(
-      segments.length / limits.unsettledSegmentsMax,
+      segments.length / limits.backlogSegmentsMax,
       bytes / BACKLOG_BYTES_MAX,
       removed.size / REMOVED_MAX,
-      statesBytes / limits.unsettledStatesBytesMax,
-      journals > 1 ? ((bytes + statesBytes) * journals) / limits.unsettledSharedBytesMax : 0,
+      statesBytes / limits.backlogStatesBytesMax,
+      journals > 1 ? ((bytes + statesBytes) * journals) / limits.backlogSharedBytesMax : 0,
     )
   }
 }

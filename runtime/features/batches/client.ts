@@ -5,7 +5,7 @@
 import type { AnyActorLogic, EventFromLogic } from 'xstate'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
-import type { BatchOutcome } from '../../../actors/contract/views.js'
+import type { PublishOutcome } from '../../../actors/contract/views.js'
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, isBuiltIn, parentOf, typeOf } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
@@ -242,7 +242,7 @@ async function appliedUnchecked(
   api: OwnClient['api'],
   operation: BatchOperation,
   id: string,
-): Promise<BatchOutcome> {
+): Promise<PublishOutcome> {
   const { address, behavior, service } = to
   if ('send' in operation) {
     const { handled } = await service.submit(await messageCommand(to, operation.send, { id }))
@@ -255,7 +255,7 @@ async function appliedUnchecked(
 }
 
 function countedAs(
-  outcome: BatchOutcome,
+  outcome: PublishOutcome,
   address: Address,
   operation: BatchOperation,
   isRepeat: boolean,

@@ -113,7 +113,7 @@ export function viewsOf(member: ViewedMember, shards: number, storage: StorageHe
         one => one !== undefined,
       ),
     get trouble() {
-      return storage.trouble
+      return storage.problem
     },
     drain: () => member.drain(),
     digestOf: ({ shard, ...range }) => {
@@ -131,7 +131,7 @@ function localShard(member: ViewedMember, shard: number, storage: StorageHealth)
   const copy = member.shard(shard)
   const journal = copy?.journal
   if (error === undefined && journal === undefined) return undefined
-  const epoch = membership.held.get(shard)
+  const epoch = membership.epochs.get(shard)
   const at = journal?.logPosition
   const held = copy?.shard?.host.heldForCode.summary()
   const waiting = copy?.shard?.inbox.size

@@ -111,7 +111,7 @@ async function digestOf(
 }
 
 /** A checkpoint is reported as late when this many times its interval has passed. */
-const OVERDUE = 2 * limits.imagePatience
+const OVERDUE = 2 * limits.checkpointOverdueFactor
 
 /**
  * Checks the checkpoints of shards, how much of the log is kept because of them, and the copies of the histories before them.
@@ -168,7 +168,7 @@ function freshnessFinding(
 
 function isOverdue({ checkpoints }: CheckpointRow, position: number): boolean {
   const [newest] = checkpoints
-  const due = Math.max(limits.imageEntriesMin, limits.imageEntriesPerActor * (newest?.actors ?? 0))
+  const due = Math.max(limits.checkpointEntriesMin, limits.checkpointEntriesPerActor * (newest?.actors ?? 0))
   return position - (newest?.position ?? 0) > OVERDUE * due
 }
 

@@ -5,7 +5,9 @@
  * Invariants: a member follows a shard that is no longer assigned to it until the assigned members have its history, since a journal
  * that falls behind the log cannot be continued; nothing waits for a history that no member can send.
  */
+
 import { toErrorValue } from '../../../actors/codec/codec.js'
+import { sleep } from '../../../actors/ports/timers.js'
 import { onAbort } from '../../../actors/util/listeners.js'
 import type { ClusterClient, ClusterLayout, Membership } from '../../../cluster/index.js'
 import { shardsIn } from '../../shard/directory-mode.js'
@@ -51,6 +53,12 @@ interface CopyState {
   ownerPosition?: number
   /** While it is not assigned to this member. */
   handOver?: HandOver
+}
+
+/** The first and the last position of a journal's history. */
+interface Extent {
+  readonly historyFrom: number
+  readonly position: number
 }
 
 interface HandOver {
@@ -163,7 +171,7 @@ export class HistoryKeeper {
           lastCopies: left.filter(one => one.isLast).map(one => one.shard),
           fetched: left.filter(one => one.isFetched).map(one => one.shard),
         }
-      await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+      await sleep(clock, limits.clusterRetryMs)
     }
   }
 
@@ -223,7 +231,7 @@ export class HistoryKeeper {
         if (this.#member === undefined) return
         const pauseMs = this.#isRoundDue ? limits.clusterRetryMs : this.#pauseMs
         this.#isRoundDue = false
-        this.#pauseMs = Math.min(2 * pauseMs, isWaiting ? limits.shardRetryMs : limits.imageLookMs)
+        this.#pauseMs = Math.min(2 * pauseMs, isWaiting ? limits.shardRetryMs : limits.checkpointCheckMs)
         this.#cancel = clock.after(pauseMs, () => void this.#look())
         this.#member.onChange()
       })
@@ -245,12 +253,13 @@ export class HistoryKeeper {
     // Owned shards first: their histories are the ones that are read.
     const shards = this.#member.shards().toSorted((a, b) => Number(b.isOwned) - Number(a.isOwned))
     for (const shard of shards) {
-      if (shard.journal === undefined) continue
+      const { journal } = shard
+      if (journal === undefined) continue
       const state = this.#stateOf(shard)
       const isAssigned = this.#isAssigned(shard.number)
-      state.handOver = isAssigned ? undefined : this.#handOverOf(shard, replies)
+      state.handOver = isAssigned ? undefined : this.#handOverOf(shard, journal, replies)
       if (!isAssigned) this.#fetches.get(shard.number)?.aborting.abort()
-      else if (shard.journal.historyFrom > 1) this.#complete(shard, replies)
+      else if (journal.historyFrom > 1) this.#complete(shard, journal, replies)
     }
     this.#findNeeded(shards, replies)
     if (this.unready !== undefined) this.#missing = this.#findMissing(shards, replies)
@@ -264,8 +273,11 @@ export class HistoryKeeper {
     return membership.assignedTo(shard).includes(membership.id)
   }
 
-  #handOverOf(shard: MemberShard, replies: readonly MemberCopies[]): HandOver {
-    const { historyFrom, position: now } = shard.journal!
+  #handOverOf(
+    shard: MemberShard,
+    { historyFrom, position: now }: Extent,
+    replies: readonly MemberCopies[],
+  ): HandOver {
     const position = this.#stateOf(shard).handOver?.position ?? now
     const holders = copiesIn(replies, shard.number)
       .filter(copy => copy.historyFrom <= historyFrom && copy.position >= position)
@@ -291,10 +303,9 @@ export class HistoryKeeper {
   }
 
   /** Starts to fetch a longer history, if there is one. */
-  #complete(shard: MemberShard, replies: readonly MemberCopies[]): void {
+  #complete(shard: MemberShard, { historyFrom, position }: Extent, replies: readonly MemberCopies[]): void {
     const { clock, layout } = this.#deps
     const { number } = shard
-    const { historyFrom } = shard.journal!
     const state = this.#stateOf(shard)
     if (this.#fetches.has(number)) return
     const longer = copiesIn(replies, number).filter(
@@ -314,7 +325,7 @@ export class HistoryKeeper {
     state.hasNoSource = false
     if (this.#fetches.size >= FETCHES_AT_ONCE || clock.elapsed() < state.retryAt) return
     const aborting = new AbortController()
-    const done = this.#fetch(shard, source, aborting.signal).finally(() => {
+    const done = this.#fetch(shard, { historyFrom, position }, source, aborting.signal).finally(() => {
       this.#fetches.delete(number)
       if (this.#member !== undefined) this.#lookSoon()
     })
@@ -322,14 +333,18 @@ export class HistoryKeeper {
   }
 
   /** Never rejects. @param member undefined: from the log. */
-  async #fetch(shard: MemberShard, member: string | undefined, signal: AbortSignal): Promise<void> {
+  async #fetch(
+    shard: MemberShard,
+    own: Extent,
+    member: string | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { clock, limits, logger } = this.#deps
     const { number } = shard
-    const { position, historyFrom } = shard.journal!
     const state = this.#stateOf(shard)
     try {
       try {
-        await this.#journals.prepare(number, member, { position, historyFrom }, signal)
+        await this.#journals.prepare(number, member, own, signal)
         await this.#install(shard, signal)
       } finally {
         this.#journals.discard(number)

@@ -11,7 +11,11 @@ import { join } from 'node:path'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { LogMismatchError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { LogPosition } from '../../../actors/ports/journal.js'
-import { type CheckpointStore, ImageDamagedError, type StoredCheckpoint } from '../../../cluster/index.js'
+import {
+  CheckpointDamagedError,
+  type CheckpointStore,
+  type StoredCheckpoint,
+} from '../../../cluster/index.js'
 import type { CheckpointFiles } from '../../../journal/index.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { CLAIM_ATTEMPTS_MAX } from '../shards/member-shard.js'
@@ -60,7 +64,7 @@ export class ColdStart {
       if (historyFrom > 1)
         this.#deps.logger.warn(
           fields,
-          'a shard was restored from a checkpoint image: its earlier history will be fetched from a member that has it',
+          'a shard was restored from a checkpoint: its earlier history will be fetched from a member that has it',
         )
     } catch (error) {
       // The log may have everything. If not, reading it will show that, and `begin` is called again.
@@ -138,7 +142,7 @@ export class ColdStart {
     const unfinished = `${directory}.beginning`
     // Left by a process that was killed while loading.
     rmSync(unfinished, { recursive: true, force: true })
-    const packed = join(unfinished, 'image')
+    const packed = join(unfinished, 'checkpoint')
     const journal = join(unfinished, 'journal')
     mkdirSync(journal, { recursive: true, mode: 0o700 })
     try {
@@ -172,6 +176,6 @@ export class ColdStart {
 
 /** Whether the checkpoint is at fault, and not the disk or the connection. */
 function isCheckpointFault(error: unknown): boolean {
-  if (error instanceof ImageDamagedError || error instanceof LogMismatchError) return true
+  if (error instanceof CheckpointDamagedError || error instanceof LogMismatchError) return true
   return error instanceof SetupError && (error.code === 'JournalCorrupt' || error.code === 'JournalTooNew')
 }

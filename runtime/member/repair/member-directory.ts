@@ -40,7 +40,7 @@ export class MemberDirectory {
   #file: MemberFile
   #cluster: string | undefined
   /** Whether this process has seen every shard with an owner. */
-  #wereAllHeld = false
+  #wereAllOwned = false
 
   /** @param stored what the file holds now. @throws SetupError `DirectoryUnwritable` */
   constructor(path: string, file: MemberFile, stored: MemberFile | undefined) {
@@ -99,7 +99,7 @@ export class MemberDirectory {
 
   /** A recreated log to which no directory has brought an identity gets a new one once all its shards run. */
   async #learnIdentity({ notes, layout }: FollowDeps): Promise<void> {
-    this.#cluster = await agreeOnIdentity(notes, this.#wereAllHeld ? identityFromLog(layout) : undefined)
+    this.#cluster = await agreeOnIdentity(notes, this.#wereAllOwned ? identityFromLog(layout) : undefined)
   }
 
   /** The same object while nothing has changed. */
@@ -107,16 +107,16 @@ export class MemberDirectory {
     const { roster, shards } = this.#file
     const live = membership.directories()
     const isKnown = (members: Roster['members']) => sameKeys(members, roster?.members ?? {})
-    if (this.#wereAllHeld && isKnown(live)) return roster
+    if (this.#wereAllOwned && isKnown(live)) return roster
     const here = new Set(owned)
-    const isHeld = (_: unknown, shard: number) =>
+    const isOwned = (_: unknown, shard: number) =>
       here.has(shard) || (membership.owner(shard)?.member ?? membership.id) !== membership.id
-    if (membership.isValid() && Array.from({ length: shards }).every(isHeld)) {
-      this.#wereAllHeld = true
+    if (membership.isValid() && Array.from({ length: shards }).every(isOwned)) {
+      this.#wereAllOwned = true
       return { at: now, members: live }
     }
     if (roster === undefined) return undefined
-    // The time stays: members that this one never saw may have held shards since.
+    // The time stays: members that this one never saw may have owned shards since.
     const members = { ...roster.members, ...live }
     return isKnown(members) ? roster : { at: roster.at, members }
   }

@@ -18,6 +18,7 @@ import { CURRENT_FORMAT, schemaFormats } from '../../../actors/model/formats.js'
 import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal, LogPosition } from '../../../actors/ports/journal.js'
+import { repeat } from '../../../actors/ports/timers.js'
 import { CHECKPOINTS_KEPT } from '../../../cluster/checkpoints/checkpoint-store.js'
 import type {
   CheckpointStore,
@@ -46,7 +47,7 @@ export interface CheckpointKeeperDeps {
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
-  isHeldByBackup(what: 'commits' | 'messages'): Promise<boolean>
+  isNeededByBackup(what: 'commits' | 'messages'): Promise<boolean>
   /** Whether a member is fetching the shard's journal, which the log must then continue. */
   isFetched(shard: number): Promise<boolean>
   /** @throws LogMismatchError when the log does not hold that commit. */
@@ -80,7 +81,7 @@ export class CheckpointKeeper {
 
   start(shards: () => Iterable<KeptShard>): void {
     this.#shards = shards
-    this.#schedule()
+    this.#cancel = repeat(this.#deps.clock, this.#deps.limits.checkpointCheckMs, () => this.#checkAll())
     if (this.#deps.incarnation > 1) this.#scheduleFirst(this.#deps.limits.shardRetryMs)
   }
 
@@ -114,13 +115,6 @@ export class CheckpointKeeper {
     void this.#loggingFailure(shard.number, () => this.inTurn(() => this.#keep(shard)))
   }
 
-  #schedule(): void {
-    if (this.#stopped.signal.aborted) return
-    this.#cancel = this.#deps.clock.after(this.#deps.limits.imageLookMs, () => {
-      void this.#checkAll().then(() => this.#schedule())
-    })
-  }
-
   /** Other members wait for a shard's first checkpoint in a recreated log, so it is tried until it exists, with growing pauses. */
   #scheduleFirst(pauseMs: number): void {
     if (this.#stopped.signal.aborted) return
@@ -130,7 +124,7 @@ export class CheckpointKeeper {
       for (const shard of [...this.#shards()].filter(one => !this.#checkpointed.has(one.number)))
         await this.#loggingFailure(shard.number, async () => {
           if (shard.journal?.logPosition?.incarnation !== incarnation) return
-          nextMs = Math.min(2 * pauseMs, limits.imageLookMs)
+          nextMs = Math.min(2 * pauseMs, limits.checkpointCheckMs)
           await this.inTurn(() => this.#keep(shard))
         })
       this.#scheduleFirst(nextMs)
@@ -196,14 +190,14 @@ export class CheckpointKeeper {
     { position, bytes }: { readonly position: number; readonly bytes: number },
     newest: StoredCheckpoint | undefined,
   ): number {
-    const { imageEntriesMin, imageEntriesPerActor } = this.#deps.limits
+    const { checkpointEntriesMin, checkpointEntriesPerActor } = this.#deps.limits
     const before = this.#bytes.get(number)
     if (before === undefined || before.checkpoint !== newest?.id)
       this.#bytes.set(number, { checkpoint: newest?.id, bytes })
     const grown = bytes - (this.#bytes.get(number)?.bytes ?? 0)
     const entries = position - (newest?.position ?? 0)
     return Math.max(
-      entries / Math.max(imageEntriesMin, imageEntriesPerActor * (newest?.actors ?? 0)),
+      entries / Math.max(checkpointEntriesMin, checkpointEntriesPerActor * (newest?.actors ?? 0)),
       grown / Math.max(GROWTH_BYTES_MIN, newest?.journalBytes ?? 0),
     )
   }
@@ -212,7 +206,7 @@ export class CheckpointKeeper {
     const { membership, limits } = this.#deps
     // While the shard has no owner, this member may have to take it over, which is more urgent.
     if (!isOwned) return membership.owner(number) === undefined ? Number.POSITIVE_INFINITY : 1
-    return this.#isAlone() ? 1 : limits.imagePatience
+    return this.#isAlone() ? 1 : limits.checkpointOverdueFactor
   }
 
   /** Whether all members can read a checkpoint that is made now. */
@@ -260,7 +254,7 @@ export class CheckpointKeeper {
     const oldest = kept[CHECKPOINTS_KEPT - 1]
     if (oldest === undefined || (this.#floors.get(number) ?? 0) >= oldest.log.sequence) return
     if (!this.#isAlone() && kept.every(one => one.member === membership.id)) return
-    if ((await this.#deps.isHeldByBackup('commits')) || (await this.#deps.isFetched(number))) return
+    if ((await this.#deps.isNeededByBackup('commits')) || (await this.#deps.isFetched(number))) return
     for (const checkpoint of kept) await this.#deps.verify(number, checkpoint.log)
     const { log, position } = oldest
     if (await floors.raise(number, { log, position, at: clock.now(), member: membership.id }))
@@ -277,7 +271,7 @@ export class CheckpointKeeper {
       const position = journal?.taken().find(one => one.inbox === 'sends')
       if (position !== undefined && position.sequence > 0) positions.set(number, position)
     }
-    if (!(await this.#deps.isHeldByBackup('messages'))) await sent.purgeSent(positions, limits.logPurgeSpan)
+    if (!(await this.#deps.isNeededByBackup('messages'))) await sent.purgeSent(positions, limits.logPurgeSpan)
     // The events of all shards are purged by the owner of the first shard.
     if (hasFirst) await sent.purgeEvents(limits.logPurgeSpan)
   }

@@ -1,13 +1,14 @@
 /**
- * Collects the blobs of a cluster. All shards share one object store, and each knows only which blobs its own actors hold. The owner of a shard
+ * Collects the blobs of a cluster. All shards share one object store, and each knows only which blobs its own actors refer to. The owner of a shard
  * collects those of the actors and dead letters that it removes; the owner of the first shard sweeps the whole store from time to time.
  *
  * 1. The collector reads the revisions of the objects.
- * 2. `mark`: each shard drops the blobs that it holds or has pinned, and watches the others.
+ * 2. `mark`: each shard drops the blobs that it refers to or has pinned, and watches the others.
  * 3. `confirm`: each shard commits what is in its inboxes, and drops the blobs that a commit has named since `mark`. So a blob that was on its
  *    way from one shard to another is found.
  * 4. What is left is deleted, unless its revision has changed: a shard touches the blobs of each command from outside when it admits it.
  */
+
 import { blobHashesIn, storedHashOf } from '../../../actors/codec/blob.js'
 import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import {
@@ -23,6 +24,8 @@ import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import { BlobPins, type BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { CommitLog, Journal } from '../../../actors/ports/journal.js'
+import { repeat, sleep } from '../../../actors/ports/timers.js'
+import { required } from '../../../actors/util/invariant.js'
 import { BLOBS_VERB, type BlobBucket, type BlobObject, type ClusterClient } from '../../../cluster/index.js'
 import { errorIn } from '../../api/control/wire-reply.js'
 import { assertSize, blobsIn } from '../../engine/inbox/blobs.js'
@@ -43,15 +46,14 @@ export interface BlobCollectorDeps {
   readonly logger: HostLogger
   shards(): readonly { readonly number: number; readonly isOwned: boolean }[]
   mintId(): string
-  isHeldByBackup(what: 'blobs'): Promise<boolean>
+  isNeededByBackup(what: 'blobs'): Promise<boolean>
 }
 
 export class BlobCollector {
   readonly deps: BlobCollectorDeps
-  /** Blobs whose holders were removed, each with whether it is erased. They stay here after a failure. */
+  /** Blobs whose actors or dead letters were removed, each with whether it is erased. They stay here after a failure. */
   readonly #released = new Map<string, boolean>()
   #running: Promise<void> = Promise.resolve()
-  #cancelTimer: (() => void) | undefined
   #isStopped = false
 
   constructor(deps: BlobCollectorDeps) {
@@ -63,7 +65,7 @@ export class BlobCollector {
     this.flush().catch((error: unknown) => this.#warn(error))
   }
 
-  /** Resolves once the released blobs are deleted, or found to be held by others. @throws UnavailableError */
+  /** Resolves once the released blobs are deleted, or found to be referenced by others. @throws UnavailableError */
   flush(): Promise<void> {
     const next = () => this.#collectReleased()
     this.#running = this.#running.then(next, next)
@@ -72,25 +74,16 @@ export class BlobCollector {
 
   /** Sweeps from time to time, until the returned function is called. */
   start(): () => void {
-    this.#sweepLater()
-    return () => {
-      this.#isStopped = true
-      this.#cancelTimer?.()
-    }
-  }
-
-  #sweepLater(): void {
     const { clock, limits, shards } = this.deps
     const sweep = async () => {
       await this.flush()
       if (shards().some(({ number, isOwned }) => number === 0 && isOwned)) await this.#sweep()
     }
-    if (this.#isStopped) return
-    this.#cancelTimer = clock.after(limits.blobSweepMs, () => {
-      void sweep()
-        .catch((error: unknown) => this.#warn(error))
-        .then(() => this.#sweepLater())
-    })
+    const stop = repeat(clock, limits.blobSweepMs, () => sweep().catch((error: unknown) => this.#warn(error)))
+    return () => {
+      this.#isStopped = true
+      stop()
+    }
   }
 
   async #collectReleased(): Promise<void> {
@@ -129,11 +122,11 @@ export class BlobCollector {
     const marked = await this.#askAll({ step: 'mark', id, hashes })
     if (!hashes.some(marked)) return
     const confirmed = await this.#askAll({ step: 'confirm', id })
-    // What a backup holds back is left to a later sweep. An erasure does not wait.
-    const isHeld = await this.deps.isHeldByBackup('blobs')
+    // What a backup needs is left to a later sweep. An erasure does not wait.
+    const isNeeded = await this.deps.isNeededByBackup('blobs')
     for (const object of objects.filter(({ info }) => confirmed(info.name))) {
       const isErased = erased?.get(object.info.name) === true
-      if (isErased || !isHeld) await this.deps.client.blobs.delete(object, isErased)
+      if (isErased || !isNeeded) await this.deps.client.blobs.delete(object, isErased)
     }
   }
 
@@ -212,7 +205,7 @@ export class ShardBlobs implements BlobStore {
   #append(commit: Commit, log: CommitLog): Promise<void> {
     const { roots = [], isErasure = false } = commit.removals ?? {}
     const { journal } = this.#deps
-    const released = roots.length === 0 ? [] : journal.blobs.heldBy(...roots)
+    const released = roots.length === 0 ? [] : journal.blobs.referencedBy(...roots)
     for (const { id } of commit.settledLetters) released.push(...blobHashesIn(encode(journal.deadLetter(id))))
     return log.append(commit).then(() => {
       this.#unwatch(commit)
@@ -236,7 +229,9 @@ export class ShardBlobs implements BlobStore {
     const { clock, limits } = this.#deps.collector.deps
     const { id } = request
     if (request.step === 'mark') {
-      const hashes = this.#deps.journal.blobs.unheld(request.hashes).filter(hash => !this.#pins.has(hash))
+      const hashes = this.#deps.journal.blobs
+        .unreferenced(request.hashes)
+        .filter(hash => !this.#pins.has(hash))
       this.#watched.set(id, { hashes: new Set(hashes), until: clock.elapsed() + 4 * limits.remoteReplyMsMax })
       return hashes
     }
@@ -265,7 +260,7 @@ export class ShardBlobs implements BlobStore {
           throw new UnavailableError(
             `a shard did not commit its waiting commands within ${limits.remoteReplyMsMax} ms`,
           )
-        await new Promise<void>(resolve => clock.after(POLL_MS, resolve))
+        await sleep(clock, POLL_MS)
       }
     }
   }
@@ -279,7 +274,7 @@ export function checkBlobs(command: Command, bucket: BlobBucket, verdict: Verdic
   if (blobs.length === 0) return verdict
   const touched = new Map<string, Promise<number | undefined>>()
   const check = async (blob: Blob) => {
-    const hash = storedHashOf(blob)!
+    const hash = required(storedHashOf(blob), 'the blobs of a decoded command are stored')
     if (!touched.has(hash)) touched.set(hash, bucket.touch(hash))
     const size = await touched.get(hash)
     if (size === undefined) throw new BlobNotFoundError(hash)

@@ -3,7 +3,7 @@
  * sent to the new owner.
  *
  * At the move the operation `away` writes into each actor's record that the attempt runs on this member, in this session of it.
- * When the session is over foreveryone, the new owner submits the operation `gone`: the attempt counts as lost and is made again,
+ * When the session is over for everyone, the new owner submits the operation `gone`: the attempt counts as lost and is made again,
  * or ends as `OutcomeUnknown` if it runs `once`. `gone` takes the same way as results and so arrives after all of them. An
  * owner that had no time to write `away` leaves that to its successor. A member that stops aborts these attempts first, and
  * submits the operation `gone` itself for those without a result: they are due again as the same attempt.
@@ -15,10 +15,10 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command, MemberSession } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { sleep, within } from '../../../actors/ports/timers.js'
 import type { ActivityRunner } from '../../engine/dispatch/activity-runner.js'
 import { NO_GRACE } from '../../engine/dispatch/grace.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import { within } from '../../util/within.js'
 
 export interface DetachedAttemptsDeps {
   readonly clock: Clock
@@ -80,7 +80,7 @@ export class DetachedAttempts {
             { actor: command.target, error: toErrorValue(error) },
             'an activity result was dropped: other members declared this member dead and recorded its attempts as lost',
           )
-        await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+        await sleep(clock, limits.clusterRetryMs)
       }
     }
   }

@@ -12,6 +12,8 @@ import type { Command, MemberSession } from '../../../actors/model/command.js'
 import type { Commit, InboxPosition, LoggedCommit } from '../../../actors/model/commit.js'
 import type { Inbox } from '../../../actors/ports/inbox.js'
 import type { Journal, LogPosition } from '../../../actors/ports/journal.js'
+import { within } from '../../../actors/ports/timers.js'
+import { required } from '../../../actors/util/invariant.js'
 import type { LastRelease } from '../../../cluster/index.js'
 import { Followers } from '../../engine/dispatch/followers.js'
 import type { Grace } from '../../engine/dispatch/grace.js'
@@ -21,7 +23,6 @@ import type { Bindings } from '../../engine/step/bindings.js'
 import { admitDefinitions, copyHistories, type SharedHistories } from '../../engine/verify/versions.js'
 import { shardFeatures } from '../../features/built-in.js'
 import { type Shard, ShardService } from '../../shard/shard-service.js'
-import { within } from '../../util/within.js'
 import { type BlobCollector, ShardBlobs } from './cluster-blobs.js'
 import type { DetachedAttempts } from './detached-attempts.js'
 import { MemberInbox } from './inbox.js'
@@ -266,7 +267,11 @@ export class MemberShard {
     this.isReady = false
     const claimed = await this.#claim(epoch, end)
     if (claimed === undefined) return false
-    this.#begin(this.#journal!, { ...claimed, epoch, at: this.#deps.memberSession() }, left)
+    this.#begin(
+      required(this.#journal, 'a shard that is claimed has an open journal'),
+      { ...claimed, epoch, at: this.#deps.memberSession() },
+      left,
+    )
     return true
   }
 
@@ -311,7 +316,7 @@ export class MemberShard {
   async #claimOnce(epoch: number, end: LogEnd | undefined): Promise<Claimed | undefined> {
     const { streams, logger, histories } = this.#deps
     const bindings = this.#deps.bindings.copy()
-    const journal = this.#journal!
+    const journal = required(this.#journal, 'a shard that is claimed has an open journal')
     const inboxes = streams.inboxes(error => this.#lose(error))
     const taken = journal.taken()
     const recreated = await (this.isOfEarlierLog

@@ -11,6 +11,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Commit, InboxPosition, StatesBefore } from '../../../actors/model/commit.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { CommitLog, Journal, LogPosition } from '../../../actors/ports/journal.js'
+import { sleep } from '../../../actors/ports/timers.js'
 import type { StorageHealth } from '../../util/storage-health.js'
 
 /** The cluster's log, as the owner of one shard writes to it. */
@@ -79,7 +80,7 @@ export async function appendToReplica(
     } catch (error) {
       if (!isJournalFull(error) || isAbandoned?.()) throw error
       storage.fails('journal', error.message, shard)
-      await new Promise<void>(resolve => clock.after(limits.journalFullRetryMs, resolve))
+      await sleep(clock, limits.journalFullRetryMs)
     }
   }
 }

@@ -1,9 +1,11 @@
 /** Limits can be overridden, but only with valid, finite values. */
+
 import assert from 'node:assert/strict'
 import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { NEW_NAMES } from '../../../actors/limits/legacy-names.js'
 import { limits, limitsWith } from '../../../actors/limits/limits.js'
 import { createRuntime } from '../../../runtime/index.js'
 
@@ -18,6 +20,8 @@ test('given limits override their defaults and leave the others unchanged', () =
 
 test('a limit can be set by its former name', () => {
   assert.deepEqual(limitsWith({ batchCommandsMax: 7 }), { ...limits, commitCommandsMax: 7 })
+  assert.deepEqual(limitsWith({ imageLookMs: '2s' }), { ...limits, checkpointCheckMs: 2_000 })
+  for (const [former, name] of Object.entries(NEW_NAMES)) assert.equal(limitsWith({ [former]: 7 })[name], 7)
   assert.throws(() => limitsWith({ batchCommandsMax: 0 }), { message: /batchCommandsMax/ })
 })
 

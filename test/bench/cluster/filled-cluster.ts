@@ -36,7 +36,7 @@ import { round } from '../statistics.js'
 
 const TENTHS = 10
 /** Checkpoints are not throttled here. */
-const LIMITS: Limits = { ...usual, imageBytesPerSecond: Number.MAX_SAFE_INTEGER }
+const LIMITS: Limits = { ...usual, checkpointBytesPerSecond: Number.MAX_SAFE_INTEGER }
 
 interface Options extends Pick<BenchOptions, 'directory' | 'progress'> {
   readonly actors: number

@@ -2,8 +2,8 @@
 import { connect, headers } from '@nats-io/transport-node'
 import { shardOf } from '../../../cluster/connection/names.js'
 import {
-  type BatchedCommand,
-  commandBatchAddress,
+  commandGroupAddress,
+  type GroupedCommand,
   packCommands,
 } from '../../../cluster/wire/command-message.js'
 import { Latencies } from '../statistics.js'
@@ -16,10 +16,10 @@ const nc = await connect({ servers })
 const latencies = new Latencies()
 const subjects = Array.from(
   { length: shards },
-  (_, shard) => `perdure.cmd.${commandBatchAddress('order', shard, shards).replace('/', '.')}`,
+  (_, shard) => `perdure.cmd.${commandGroupAddress('order', shard, shards).replace('/', '.')}`,
 )
 /** Commands to send at the end of this event loop turn, by shard. */
-const due = new Map<number, BatchedCommand[]>()
+const due = new Map<number, GroupedCommand[]>()
 let parcels = 0
 /** For each order that awaits an answer: when its message was sent, and whether that was the start. */
 const underway = new Map<number, { sentAt: number; isStart: boolean }>()

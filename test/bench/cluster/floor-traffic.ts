@@ -2,7 +2,7 @@
  * The dummy traffic of the cluster bench's `--floor` baseline. It matches an order's messages in number and size, as a
  * server counted them in a real run (`/connz`, `/jsz`). Their payloads are never encoded or decoded.
  */
-import { type BatchedCommand, batchedCommand } from '../../../cluster/wire/command-message.js'
+import { type GroupedCommand, groupedCommand } from '../../../cluster/wire/command-message.js'
 import { commandsPerOrder } from '../order-machine.js'
 
 /** Client messages for each order: the start and DELIVERED. */
@@ -21,8 +21,8 @@ const ID = '00000000-0000-4000-8000-000000000000'
 export const ANSWERS = `perdure.r.${ID}`
 
 /** A command as it appears in a batch for its shard. */
-export function floorCommand(order: number): BatchedCommand {
-  return batchedCommand(`order/o-${order}`, {
+export function floorCommand(order: number): GroupedCommand {
+  return groupedCommand(`order/o-${order}`, {
     subject: '',
     headers: [
       ['Perdure-Command-Id', ID],

@@ -39,7 +39,7 @@ suite('Arrivals', () => {
           for (const number of some) assert.ok(checked.has(number), `${number} is not checked yet`)
           taken.push(...some)
         }
-        const held = () => taken.length + arrivals.held
+        const held = () => taken.length + arrivals.count
         for (const [number, wait] of waits.entries()) {
           if (wait === undefined) arrivals.push(delivery(number), undefined)
           else {
@@ -59,7 +59,7 @@ suite('Arrivals', () => {
         }
         while (arrivals.ready > 0) takeSome()
         assert.deepEqual(taken, [...waits.keys()])
-        assert.deepEqual([arrivals.held, arrivals.bytes], [0, 0])
+        assert.deepEqual([arrivals.count, arrivals.bytes], [0, 0])
       }),
       { numRuns: runs(500) },
     )
@@ -82,6 +82,6 @@ suite('Arrivals', () => {
     const arrivals = new Arrivals(() => assert.fail('nothing comes any more'))
     arrivals.end()
     arrivals.push(delivery(0), undefined)
-    assert.deepEqual([take(arrivals, 5), arrivals.ready, arrivals.held], [[], 0, 0])
+    assert.deepEqual([take(arrivals, 5), arrivals.ready, arrivals.count], [[], 0, 0])
   })
 })

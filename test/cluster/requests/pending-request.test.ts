@@ -15,7 +15,7 @@ function unpacked(bytes: Uint8Array): { token: string; body: number[] }[] {
   return taken
 }
 
-suite('a reply batch', () => {
+suite('a group of replies', () => {
   test('round-trips its replies in order, and has the predicted length', () => {
     fc.assert(
       fc.property(fc.array(answer, { maxLength: 30 }), answers => {

@@ -15,9 +15,9 @@ const TRANSFERS_BEFORE = isSoak ? 5_000 : isFull ? 150 : 60
 const SHARDS = isSoak ? [5, 32] : [5]
 /** Everything that may be purged is purged within moments, unless the backup holds it. */
 const PURGING = {
-  imageEntriesMin: 100,
-  imageEntriesPerActor: 1,
-  imageLookMs: 300,
+  checkpointEntriesMin: 100,
+  checkpointEntriesPerActor: 1,
+  checkpointCheckMs: 300,
   logPurgeSpan: 1,
   commandsPurgeMs: 50,
   commandsPurgeSpan: 1,

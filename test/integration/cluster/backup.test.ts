@@ -161,7 +161,7 @@ test('commands that a stopped cluster has acknowledged are validated and applied
 test('history that no copy has any more is reported, and the states are restored', async t => {
   const fixture = await BackupFixture.open(t, actors)
   const { url } = await serverFor(t)
-  const limits = { imageEntriesMin: 2, imageEntriesPerActor: 1, imageLookMs: 20 }
+  const limits = { checkpointEntriesMin: 2, checkpointEntriesPerActor: 1, checkpointCheckMs: 20 }
   const member = await fixture.start('a', { cluster: { servers: url, shards: 1 }, limits })
   const floors = new LogFloors(await connectionFor(t, url), { names: namesOf() })
   let balance = OPENING

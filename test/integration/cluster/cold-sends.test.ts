@@ -16,7 +16,7 @@ import { until } from '../../support/until.js'
 const SHARDS = 4
 const TILLS = 6
 const TALLIES = 5
-const LIMITS = { imageLookMs: 50, imageEntriesMin: 5, logPurgeSpan: 1, commandsPurgeMs: 100 }
+const LIMITS = { checkpointCheckMs: 50, checkpointEntriesMin: 5, logPurgeSpan: 1, commandsPurgeMs: 100 }
 const names = namesOf()
 const till = tillOf()
 
@@ -72,7 +72,7 @@ test('commands between shards are delivered once when members start from checkpo
     const raised = await Promise.all([0, 1, 2, 3].map(shard => floors.get(shard)))
     assert.ok(
       raised.some(one => one !== undefined),
-      'some shards could only begin with an image',
+      'some shards could only begin with a checkpoint',
     )
     assert.deepEqual(fixture.errors, [])
   } finally {

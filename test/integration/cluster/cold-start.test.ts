@@ -29,8 +29,8 @@ import { add, RepairFixture, totalOf } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
 
 const LIMITS: Partial<Limits> = {
-  imageLookMs: 50,
-  imageEntriesMin: 5,
+  checkpointCheckMs: 50,
+  checkpointEntriesMin: 5,
   logPurgeSpan: 1,
   commandsPurgeMs: 100,
 }
@@ -320,8 +320,8 @@ Fixture.test(
     const { owner: owning, standby } = assign([{ id: 'm1' }, { id: 'm2' }], 1)[SHARD]!
     assert.ok(owning !== undefined && standby !== undefined)
     // The owner makes checkpoints itself only after a delay. At first the standby is configured to make none.
-    const owner = await fixture.start(owning, { imagePatience: 3 })
-    await fixture.start(standby, { imageEntriesMin: 1_000_000 })
+    const owner = await fixture.start(owning, { checkpointOverdueFactor: 3 })
+    await fixture.start(standby, { checkpointEntriesMin: 1_000_000 })
     await until(async () => {
       await add(owner, 's-1', 5)
       return (await fixture.checkpoints.kept(SHARD)).length === 2 || undefined
@@ -330,7 +330,7 @@ Fixture.test(
     assert.equal(await fixture.floors.get(SHARD), undefined)
     await fixture.repair.stop(standby)
     await fixture.repair.stop(owning)
-    const again = await fixture.start(owning, { imagePatience: 1_000_000 })
+    const again = await fixture.start(owning, { checkpointOverdueFactor: 1_000_000 })
     await fixture.start(standby)
     const position = await until(() => again.shard(SHARD)?.journal?.position)
     // The floor can get there only through new checkpoints, and the owner now makes none.
@@ -343,7 +343,7 @@ Fixture.test(
   'a member that is killed while it makes a checkpoint cleans up at its next start',
   async fixture => {
     // So slow that the upload does not get beyond the first chunk.
-    await fixture.spawn('m1', { imageBytesPerSecond: 1, imageChunkBytes: 500 })
+    await fixture.spawn('m1', { checkpointBytesPerSecond: 1, checkpointChunkBytes: 500 })
     await fixture.send(12)
     const chunks = async () => {
       const info = await fixture.jsm.streams.info(names.checkpointsStream, {

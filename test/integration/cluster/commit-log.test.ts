@@ -226,7 +226,7 @@ async function publishedNumbers(member: LogMember) {
 }
 
 test('events that do not fit the batch of their commit follow it in order', async t => {
-  const limits = { clusterBatchMessagesMax: 10 }
+  const limits = { atomicPublishMessagesMax: 10 }
   const member = await memberFor(t, server.url, 'm1', { name: 'many-events', limits })
   const { numbers, commit } = commitWithEvents()
   const log = await claimed(member, 1)
@@ -239,7 +239,7 @@ test('events that do not fit the batch of their commit follow it in order', asyn
 
 for (const batches of [1, 2, 3])
   test(`the next owner publishes the events that are left after ${batches} of 4 batches`, async t => {
-    const options = { name: `left-${batches}`, limits: { clusterBatchMessagesMax: 10 } }
+    const options = { name: `left-${batches}`, limits: { atomicPublishMessagesMax: 10 } }
     const first = await memberFor(t, server.url, 'm1', options)
     const next = await memberFor(t, server.url, 'm2', options)
     let written = 0

@@ -19,9 +19,9 @@ import { until } from '../../support/until.js'
 const SHARDS = { shards: 2 }
 const LIMITS = {
   leaseMs: 10_000,
-  imageLookMs: 50,
-  imageEntriesMin: 5,
-  imageEntriesPerActor: 1,
+  checkpointCheckMs: 50,
+  checkpointEntriesMin: 5,
+  checkpointEntriesPerActor: 1,
   commandsPurgeMs: 50,
 }
 

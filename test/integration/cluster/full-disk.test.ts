@@ -10,7 +10,7 @@ import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { ended, until } from '../../support/until.js'
 
 const PAD = noise(50_000)
-const LIMITS = { copyHeldCommitsMax: 2, journalFullRetryMs: 20 }
+const LIMITS = { copyBufferCommitsMax: 2, journalFullRetryMs: 20 }
 const NO_ROOM = 'commits cannot be stored at present; they will be tried again'
 
 const adding = (member: ClusterMember, n: number) =>

@@ -45,7 +45,7 @@ async function purged(t: TestContext) {
   t.after(() => fixture.stopAll())
   const fixture = await RepairFixture.open(t, [strict, ticker])
   const floors = new LogFloors(await connectionFor(t, fixture.server.url), { names: namesOf() })
-  const member = await fixture.start(THIRD, {}, { ...LIMITS, imageLookMs: 50, imageEntriesMin: 5 })
+  const member = await fixture.start(THIRD, {}, { ...LIMITS, checkpointCheckMs: 50, checkpointEntriesMin: 5 })
   for (const key of ['old', 'erased']) await add(member, key, 3)
   const journal = member.shard(0)!.journal!
   // A checkpoint includes the entries that are not materialized.

@@ -177,7 +177,7 @@ test('a copy whose state differs from the committed state is set aside and rebui
 })
 
 test('a damaged copy is rebuilt from a checkpoint if the start of the log was purged', async t => {
-  const limits = { imageLookMs: 50, imageEntriesMin: 5, logPurgeSpan: 1, commandsPurgeMs: 100 }
+  const limits = { checkpointCheckMs: 50, checkpointEntriesMin: 5, logPurgeSpan: 1, commandsPurgeMs: 100 }
   const standing = await Standing.begin(t, limits)
   await standing.writeUntilFloor(t)
   await standing.change((record, checksum) => ({ record, checksum: checksum ^ 1 }))

@@ -94,7 +94,7 @@ test('after an accepted loss, members with a shorter journal or none join, and a
   await removeStreams(t, fixture.server.url)
 
   // No periodic checkpoint comes to help, and nothing is committed until the others have joined.
-  const limits = { logRemadeWaitMs: 1, imageLookMs: NEVER_MS }
+  const limits = { logRemadeWaitMs: 1, checkpointCheckMs: NEVER_MS }
   const continued = await fixture.start('m1', { acceptLogLoss: true }, limits)
   await until(() => continued.owned.length > 0 || undefined)
   for (const [leaving, id] of [
@@ -138,7 +138,7 @@ for (const restarts of [false, true])
 
     const obstacle = `${fixture.shard(continuing!)}.image.db`
     await mkdir(obstacle)
-    const limits = { logRemadeWaitMs: 1, imageLookMs: NEVER_MS }
+    const limits = { logRemadeWaitMs: 1, checkpointCheckMs: NEVER_MS }
     await fixture.start(continuing!, { acceptLogLoss: true }, limits)
     await until(() =>
       fixture.warnings.find(({ message }) => message.includes('could not create a checkpoint')),

@@ -34,7 +34,7 @@ const leaseElapsed = () => delay(limits.leaseMs + 10)
 
 const epochs = (owners: readonly ShardOwner[]): [string, number, number][] =>
   owners.flatMap(one =>
-    [...one.membership.held].map(([s, e]) => [one.membership.id, s, e] as [string, number, number]),
+    [...one.membership.epochs].map(([s, e]) => [one.membership.id, s, e] as [string, number, number]),
   )
 
 test('a server outage longer than a lease: leases lapse, then resume with the same shards', async t => {

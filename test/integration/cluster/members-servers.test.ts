@@ -22,7 +22,7 @@ test('no member loses a shard when the leader of the members or shards bucket is
     owners.every(one => one.owned.length === one.membership.wanted().own.size) &&
     owners.reduce((sum, one) => sum + one.owned.length, 0) === SHARDS
   await until('both own what they are meant to', isSettled)
-  const before = owners.map(one => [...one.membership.held].sort((a, b) => a[0] - b[0]))
+  const before = owners.map(one => [...one.membership.epochs].sort((a, b) => a[0] - b[0]))
 
   const jsm = await managerOf(await connectionTo(t, servers.urls))
   for (const bucket of ['KV_perdure_members', 'KV_perdure_shards']) {
@@ -45,7 +45,7 @@ test('no member loses a shard when the leader of the members or shards bucket is
     await servers.ready()
   }
   assert.deepEqual(
-    owners.map(one => [...one.membership.held].sort((a, b) => a[0] - b[0])),
+    owners.map(one => [...one.membership.epochs].sort((a, b) => a[0] - b[0])),
     before,
   )
   tenuresOf(owners.flatMap(one => one.samples))

@@ -6,10 +6,10 @@ import { ClusterClient } from '../../../cluster/client/cluster-client.js'
 import { OutgoingCommands } from '../../../cluster/client/outgoing-commands.js'
 import { Requests } from '../../../cluster/requests/requests.js'
 import {
-  batchedCommand,
-  commandBatchAddress,
+  commandGroupAddress,
   commandMessage,
   encodeCommand,
+  groupedCommand,
   packCommands,
 } from '../../../cluster/wire/command-message.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
@@ -116,10 +116,10 @@ test('a batch that the stream refused is resent on request', async t => {
 
 test('a batch with a command for another shard is refused entirely, as is a malformed batch', async t => {
   const fixture = await inboxFixture(t)
-  const subject = fixture.layout.names.command(commandBatchAddress('order', 0, fixture.layout.shards))
+  const subject = fixture.layout.names.command(commandGroupAddress('order', 0, fixture.layout.shards))
   const [here, elsewhere] = [eventsFor(0, 1)[0]!, eventsFor(1, 1)[0]!]
   const items = [here, elsewhere].map(one =>
-    batchedCommand(one.target, commandMessage(one, fixture.layout.names)),
+    groupedCommand(one.target, commandMessage(one, fixture.layout.names)),
   )
   await fixture.publish({ subject, headers: [], body: packCommands(items) })
   await fixture.publish({ subject, headers: [], body: Buffer.from('{}') })

@@ -58,7 +58,7 @@ async function memberOn(t: TestContext, cluster: ClusterSettings, errors: unknow
     path,
     control: false,
     queues: 'elsewhere',
-    limits: { ...testLimits, imageEntriesMin: 1 },
+    limits: { ...testLimits, checkpointEntriesMin: 1 },
     cluster: { shards: 2, ...cluster },
     logger: { warn() {}, error: (_: unknown, message: string) => void errors.push(message) },
   }).catch(error => {

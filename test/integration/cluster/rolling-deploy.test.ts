@@ -75,7 +75,7 @@ async function sideBySide(deploy: Awaited<ReturnType<typeof deployments>>) {
 /** Runs orders on member `a` until the log lacks the first ones, so that an empty disk starts from checkpoints. Returns their versions by key. */
 async function ordersBeforePurge(t: TestContext, deploy: Awaited<ReturnType<typeof deployments>>) {
   const member = await deploy('a', OLD, {
-    own: { imageEntriesMin: 5, imageEntriesPerActor: 1, imageLookMs: 50 },
+    own: { checkpointEntriesMin: 5, checkpointEntriesPerActor: 1, checkpointCheckMs: 50 },
   })
   const floors = new LogFloors(await connectionFor(t, deploy.url), { names: namesOf() })
   const sent = new Map<string, string>()

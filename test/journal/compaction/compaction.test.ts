@@ -15,7 +15,7 @@ import { until } from '../../support/until.js'
 
 const BY_COPY = {
   ownThread: true,
-  limits: { compactInPlaceBytesMax: 1, unsettledSegmentsMax: 4, copyHeldCommitsMax: 8 },
+  limits: { compactInPlaceBytesMax: 1, backlogSegmentsMax: 4, copyBufferCommitsMax: 8 },
 }
 const ROOTS = Array.from({ length: 200 }, (_, n) => `order/${n}`)
 

@@ -98,7 +98,7 @@ test('a replica, its tables and its files after a crash have the same record aft
   const property = fc.asyncProperty(steps, async steps => {
     const path = directoryFor(t)
     const [job, owner, writer] = [new Job(), new MemoryJournal(), commitForm.writer()]
-    const replica = openForTest(join(path, 'replica'), { limits: { unsettledSegmentsMax: 7 } })
+    const replica = openForTest(join(path, 'replica'), { limits: { backlogSegmentsMax: 7 } })
     let bytes = 0
     for (const changes of steps) {
       const commit = job.commit(lists => changes.reduce((changed, change) => change(changed), lists))
@@ -123,7 +123,7 @@ test('a replica, its tables and its files after a crash have the same record aft
 test('changes of a damaged row fall back to the snapshot', async t => {
   const path = directoryFor(t)
   const job = new Job()
-  const journal = openForTest(join(path, 'data'), { limits: { unsettledSegmentsMax: 5, walBytesMax: 1 } })
+  const journal = openForTest(join(path, 'data'), { limits: { backlogSegmentsMax: 5, walBytesMax: 1 } })
   for (let seq = 1; seq <= 6; seq++) await journal.append(job.commit(finish(0, `output ${seq}.`), seq === 3))
   assert.ok(journal.backlog().bytes < 500, `${journal.backlog().bytes} bytes of a commit`)
   copyJournal(join(path, 'data'), join(path, 'copy'))

@@ -28,7 +28,7 @@ let maker: CommitMaker
 
 beforeEach(() => {
   ;({ path, remove, model, maker } = journalFixture())
-  journal = openForTest(path, { ownThread: true, limits: { settleSliceEntriesMax: 1 } })
+  journal = openForTest(path, { ownThread: true, limits: { materializeSliceEntriesMax: 1 } })
 })
 afterEach(() => {
   journal.close()
@@ -149,7 +149,7 @@ describe('a writer thread', () => {
 
   it('bounds the unmaterialized commits, however fast commits arrive', async () => {
     journal.close()
-    const limits = { unsettledSegmentsMax: 4, settleSliceEntriesMax: 1 }
+    const limits = { backlogSegmentsMax: 4, materializeSliceEntriesMax: 1 }
     journal = openForTest(path, { ownThread: true, limits })
     for (let at = 0; at < 60; at++) {
       await commit([{ address: `order/${at}` }, { address: `order/${at % 7}` }])
@@ -245,7 +245,7 @@ describe('a writer thread', () => {
 describe('a thread that writes several journals', () => {
   const shared = new JournalThread()
   const openedBeside = (name: string) =>
-    openForTest(join(path, name), { sharedThread: shared, limits: { unsettledSegmentsMax: 4 } })
+    openForTest(join(path, name), { sharedThread: shared, limits: { backlogSegmentsMax: 4 } })
 
   it('writes each journal correctly, whatever the others are doing', async () => {
     const sides = ['a', 'b', 'c'].map(name => ({
@@ -276,9 +276,9 @@ describe('a thread that writes several journals', () => {
 
   slowTest('shares one limit on unmaterialized bytes among all its journals', async () => {
     const [bytes, commits] = [5_000, 20]
-    const unsettledSharedBytesMax = 40_000
+    const backlogSharedBytesMax = 40_000
     const sides = ['a', 'b', 'c', 'd'].map(name => ({
-      journal: openForTest(join(path, name), { sharedThread: shared, limits: { unsettledSharedBytesMax } }),
+      journal: openForTest(join(path, name), { sharedThread: shared, limits: { backlogSharedBytesMax } }),
       maker: new CommitMaker(),
     }))
     const event = { type: 'GO', text: 'x'.repeat(bytes) }
@@ -287,10 +287,10 @@ describe('a thread that writes several journals', () => {
     for (let round = 0; round < commits; round++) await Promise.all(sides.map(append))
     const held = sides.reduce((sum, side) => sum + side.journal.backlog().bytes, 0)
     // Each journal has an active memtable and one being materialized, and each may exceed its limit by a commit.
-    assert.ok(held <= 2 * (unsettledSharedBytesMax + sides.length * 2 * bytes), `${held} bytes`)
+    assert.ok(held <= 2 * (backlogSharedBytesMax + sides.length * 2 * bytes), `${held} bytes`)
     for (const { journal } of sides.slice(1)) journal.close()
     for (let round = 0; round < commits; round++) await append(sides[0]!)
-    assert.ok(sides[0]!.journal.backlog().bytes > unsettledSharedBytesMax, 'alone it shares with nobody')
+    assert.ok(sides[0]!.journal.backlog().bytes > backlogSharedBytesMax, 'alone it shares with nobody')
     sides[0]!.journal.close()
   })
 

@@ -26,7 +26,7 @@ function itemsScanned(work: () => void): number {
 /** The most items scanned to look up a dead letter, in a journal that was given `letters` and has settled some. */
 async function scannedToFind(letters: number): Promise<number> {
   const directory = temporaryDirectory()
-  const journal = openForTest(directory.path, { limits: { unsettledSegmentsMax: 6 } })
+  const journal = openForTest(directory.path, { limits: { backlogSegmentsMax: 6 } })
   try {
     const maker = new CommitMaker()
     const actors = Array.from({ length: 12 }, (_, index) => ({ address: `order/${index}` }))

@@ -50,7 +50,7 @@ test('ids are found alike before and after removals, materializations and crashe
     const [maker, model] = [new CommitMaker(), new MemoryJournal()]
     const options = {
       durability: 'normal',
-      limits: { unsettledSegmentsMax: 4, settleSliceEntriesMax: 1 },
+      limits: { backlogSegmentsMax: 4, materializeSliceEntriesMax: 1 },
     } as const
     let path = join(root, `${copies++}`)
     let journal = openForTest(path, options)

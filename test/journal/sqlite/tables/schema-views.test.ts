@@ -84,7 +84,7 @@ it('the views show histories as JSON and current states, while the journal is op
 })
 
 it('the history view of a journal that is never idle lags by a bounded number of commits', async () => {
-  const journal = openForTest(directory.path, { limits: { unsettledSegmentsMax: 10 } })
+  const journal = openForTest(directory.path, { limits: { backlogSegmentsMax: 10 } })
   const maker = new CommitMaker()
   const shell = new Database(join(directory.path, 'journal.db'), { readonly: true })
   const shown = shell.prepare(`SELECT count(*) FROM history WHERE address = 'order/1'`).pluck()

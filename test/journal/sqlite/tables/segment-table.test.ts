@@ -44,7 +44,7 @@ test('a lone command writes at most 16 KB, though its record repeats the ids of 
 
 test('records that are stored as patches are read after a crash at any commit', async t => {
   const path = directory(t)
-  const journal = openForTest(join(path, 'data'), { limits: { unsettledSegmentsMax: 6 } })
+  const journal = openForTest(join(path, 'data'), { limits: { backlogSegmentsMax: 6 } })
   const maker = new CommitMaker()
   let patches = 0
   for (let n = 1; n <= 20; n++) {

@@ -53,13 +53,13 @@ function materialized(t: TestContext, isAwaited: boolean) {
 
 test('a waiting commit ends a slice early, and longer slices write less than half the bytes', t => {
   const [short, long] = [materialized(t, true), materialized(t, false)]
-  assert.ok(short.most <= limits.settleSliceEntriesMax, `${short.most} actors`)
+  assert.ok(short.most <= limits.materializeSliceEntriesMax, `${short.most} actors`)
   assert.ok(long.bytes < short.bytes / 2, `${long.bytes} and ${short.bytes} bytes`)
 })
 
 test('while commits are expected, rows are written right after one and not in the pauses', t => {
   const pauses = { expectsCommit: true, isEnding: true }
-  const { writer, commit, rows } = opened(t, { pauses, limits: { ...limits, unsettledSegmentsMax: 16 } })
+  const { writer, commit, rows } = opened(t, { pauses, limits: { ...limits, backlogSegmentsMax: 16 } })
   for (let commits = 0; commits < 19; commits++) {
     commit(40)
     const before = rows()
@@ -74,7 +74,7 @@ test('while commits are expected, rows are written right after one and not in th
 
 test('a materialization that commits have begun ends without further commits', async t => {
   const { path, remove } = temporaryDirectory()
-  const journal = openForTest(path, { ownThread: true, limits: { unsettledSegmentsMax: 16 } })
+  const journal = openForTest(path, { ownThread: true, limits: { backlogSegmentsMax: 16 } })
   t.after(() => {
     journal.close()
     remove()

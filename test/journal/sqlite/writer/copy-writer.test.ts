@@ -62,7 +62,7 @@ function onDisk<T>(look: (reader: SqliteJournal) => T): T {
 
 describe('commits that are durable in the log', () => {
   it('are visible to every query before they are written', async () => {
-    open({ limits: { copyHeldMs: FOREVER_MS } })
+    open({ limits: { copyBufferMs: FOREVER_MS } })
     await commitSome(COMMITS)
     assert.equal(
       onDisk(reader => reader.position),
@@ -77,14 +77,14 @@ describe('commits that are durable in the log', () => {
   })
 
   it('are written soon, even if no further commit follows', async () => {
-    open({ limits: { copyHeldMs: 20 } })
+    open({ limits: { copyBufferMs: 20 } })
     await commitSome(COMMITS)
     while (onDisk(reader => reader.position) < COMMITS) await new Promise(resolve => setTimeout(resolve, 5))
     assertSameAsModel(journal, model, ADDRESSES)
   })
 
   it('are materialized when a flush writes them while the journal is idle', async () => {
-    open({ limits: { copyHeldMs: FOREVER_MS } })
+    open({ limits: { copyBufferMs: FOREVER_MS } })
     await commitSome(2)
     journal.materialize()
     journal.flush()
@@ -93,7 +93,7 @@ describe('commits that are durable in the log', () => {
   })
 
   it('are materialized when written, with earlier ones, and leave no segment records', async () => {
-    open({ limits: { copyHeldMs: FOREVER_MS } })
+    open({ limits: { copyBufferMs: FOREVER_MS } })
     await commitSome(2)
     // A flush writes these without materializing them.
     journal.flush()
@@ -103,7 +103,7 @@ describe('commits that are durable in the log', () => {
     )
     await commitSome(COMMITS)
     journal.close()
-    open({ limits: { copyHeldMs: 20 } })
+    open({ limits: { copyBufferMs: 20 } })
     await commitSome(2)
     while (journal.backlog().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
     assert.deepEqual(
@@ -118,7 +118,7 @@ describe('commits that are durable in the log', () => {
   })
 
   it('update the right rows for any number of new and existing actors', async () => {
-    open({ limits: { copyHeldMs: 1 } })
+    open({ limits: { copyBufferMs: 1 } })
     const many = Array.from({ length: 2 * GROUP_ROWS_MAX + 3 }, (_, at) => `order/${at}`)
     for (const addresses of [many.slice(7, 40), many.toReversed()]) {
       await commit(addresses.map(address => ({ address, index: { value: address } })))
@@ -128,7 +128,7 @@ describe('commits that are durable in the log', () => {
   })
 
   it('are written before their states exceed the memory limit', async () => {
-    open({ limits: { copyHeldMs: FOREVER_MS, unsettledStatesBytesMax: 100_000 } })
+    open({ limits: { copyBufferMs: FOREVER_MS, backlogStatesBytesMax: 100_000 } })
     const state = Buffer.alloc(60_000, 'state')
     for (let at = 0; at < 2 * ADDRESSES.length; at++) {
       state[0] = at
@@ -139,7 +139,7 @@ describe('commits that are durable in the log', () => {
   })
 
   it('are written on close and on materialize()', async () => {
-    open({ limits: { copyHeldMs: FOREVER_MS } })
+    open({ limits: { copyBufferMs: FOREVER_MS } })
     await commitSome(4)
     journal.materialize()
     while (journal.backlog().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
@@ -152,7 +152,7 @@ describe('commits that are durable in the log', () => {
   })
 
   it('wait when too many are unwritten', async () => {
-    open({ limits: { copyHeldMs: FOREVER_MS, copyHeldCommitsMax: 2 } })
+    open({ limits: { copyBufferMs: FOREVER_MS, copyBufferCommitsMax: 2 } })
     const seen: number[] = []
     for (let at = 0; at < COMMITS; at++) {
       await commitSome(1)
@@ -163,7 +163,7 @@ describe('commits that are durable in the log', () => {
   })
 
   it('are materialized in slices while more arrive', async () => {
-    open({ limits: { unsettledSegmentsMax: 4, settleSliceEntriesMax: 1, copyHeldCommitsMax: 3 } })
+    open({ limits: { backlogSegmentsMax: 4, materializeSliceEntriesMax: 1, copyBufferCommitsMax: 3 } })
     for (let round = 0; round < 10; round++) {
       await commitSome(COMMITS)
       assertSameAsModel(journal, model, ADDRESSES)
@@ -176,7 +176,7 @@ describe('commits that are durable in the log', () => {
 
 describe('a copy whose process dies', () => {
   it('reopens at a commit boundary of the log, and continues from there', async () => {
-    open({ limits: { copyHeldMs: FOREVER_MS, copyHeldCommitsMax: 4 } })
+    open({ limits: { copyBufferMs: FOREVER_MS, copyBufferCommitsMax: 4 } })
     await commitSome(COMMITS)
     const crashed = temporaryDirectory()
     copyJournal(path, crashed.path)
@@ -199,7 +199,7 @@ describe('a copy whose process dies', () => {
 
 describe('a copy without disk space', () => {
   it('keeps its accepted commits readable, and accepts no more than its lag limit', async () => {
-    open({ bytesMax: 600_000, limits: { copyHeldMs: FOREVER_MS, copyHeldCommitsMax: 2 } })
+    open({ bytesMax: 600_000, limits: { copyBufferMs: FOREVER_MS, copyBufferCommitsMax: 2 } })
     const isFull = { code: 'JournalFull' }
     const event = { type: 'GO', text: noise(400_000) }
     let known = 0
@@ -216,7 +216,7 @@ describe('a copy without disk space', () => {
   })
 
   it('continues once there is space', async () => {
-    const lag = new CopyLag({ copyHeldCommitsMax: 1, copyHeldBytesMax: 1_000 })
+    const lag = new CopyLag({ copyBufferCommitsMax: 1, copyBufferBytesMax: 1_000 })
     const bytes = Buffer.alloc(10)
     lag.sent({ number: 1, first: 1, last: 1, at: 0, entries: bytes, records: bytes })
     assert.equal(lag.isLong, false)
@@ -229,7 +229,7 @@ describe('a copy without disk space', () => {
   })
 
   it('reports any other error that prevents writing', () => {
-    const lag = new CopyLag({ copyHeldCommitsMax: 1, copyHeldBytesMax: 1_000 })
+    const lag = new CopyLag({ copyBufferCommitsMax: 1, copyBufferBytesMax: 1_000 })
     const why = new Error('the disk is gone')
     assert.equal(lag.refused(why), undefined, 'nothing was behind')
     lag.sent({ number: 1, first: 1, last: 1, at: 0, entries: Buffer.alloc(1), records: Buffer.alloc(1) })

@@ -6,10 +6,10 @@ import { addressOf, rootOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import { namesOf, shardOf } from '../../../cluster/connection/names.js'
 import {
-  batchedCommand,
-  commandBatchAddress,
-  commandBatchSubject,
+  commandGroupAddress,
+  commandGroupSubject,
   commandMessage,
+  groupedCommand,
   itemBytes,
   packCommands,
   unpackCommands,
@@ -23,7 +23,7 @@ const deps = { name: 'perdure', identity: 'stream-1', limits }
 const replyTo = 'perdure.r.client.+1-1'
 
 function itemOf(command: Command) {
-  return batchedCommand(rootOf(command.target), commandMessage(command, names, { replyTo }))
+  return groupedCommand(rootOf(command.target), commandMessage(command, names, { replyTo }))
 }
 
 suite('a command batch', () => {
@@ -83,10 +83,10 @@ suite('a command batch', () => {
   test('has a key that hashes to its shard, and a subject that no command has', () => {
     for (const shards of [1, 4, 64])
       for (let shard = 0; shard < shards; shard++)
-        assert.equal(shardOf(commandBatchAddress('order', shard, shards), shards), shard)
-    const subject = names.command(commandBatchAddress('order', 7, 64)).replace('.cmd.', '.shard.7.')
-    assert.deepEqual(commandBatchSubject(subject), { prefix: 'perdure.shard.7.order.', type: 'order' })
-    assert.equal(commandBatchSubject(names.command(addressOf('+', '+1'))), undefined)
-    assert.equal(commandBatchSubject('perdure.shard.7.order.o-1'), undefined)
+        assert.equal(shardOf(commandGroupAddress('order', shard, shards), shards), shard)
+    const subject = names.command(commandGroupAddress('order', 7, 64)).replace('.cmd.', '.shard.7.')
+    assert.deepEqual(commandGroupSubject(subject), { prefix: 'perdure.shard.7.order.', type: 'order' })
+    assert.equal(commandGroupSubject(names.command(addressOf('+', '+1'))), undefined)
+    assert.equal(commandGroupSubject('perdure.shard.7.order.o-1'), undefined)
   })
 })

@@ -14,28 +14,28 @@ import {
   tailOf,
 } from '../../segment/segment.js'
 
-export interface BlobHold {
+export interface BlobReference {
   readonly address: Address
   readonly hash: string
   /** Id of the dead letter that names the blob; empty for an entry or record. */
   readonly letter: string
-  /** The entry with which the actor names it, and its position. A dead letter has none, and holds the blob until it is removed itself. */
+  /** The entry with which the actor names it, and its position. A dead letter has none, and refers to the blob until it is removed itself. */
   readonly seq: number
   readonly position: number
 }
 
-const found = new WeakMap<PackedSegment, readonly BlobHold[]>()
+const found = new WeakMap<PackedSegment, readonly BlobReference[]>()
 
-export function blobHoldsIn(segment: PackedSegment): readonly BlobHold[] {
-  let holds = found.get(segment)
-  if (holds === undefined) {
-    holds = [...inEntries(segment), ...inRecords(segment)]
-    found.set(segment, holds)
+export function blobReferencesIn(segment: PackedSegment): readonly BlobReference[] {
+  let references = found.get(segment)
+  if (references === undefined) {
+    references = [...inEntries(segment), ...inRecords(segment)]
+    found.set(segment, references)
   }
-  return holds
+  return references
 }
 
-function* inEntries({ entries, first, number }: PackedSegment): Generator<BlobHold> {
+function* inEntries({ entries, first, number }: PackedSegment): Generator<BlobReference> {
   if (blobHashesIn(entries).length === 0) return
   for (let index = 0; index < entryCount(entries); index++) {
     const bytes = entryBytesAt(entries, index)
@@ -50,7 +50,7 @@ function* inEntries({ entries, first, number }: PackedSegment): Generator<BlobHo
 }
 
 /** A record is a fold of its entries, so it is searched only if it comes without them, as in a restore. */
-function* inRecords({ entries, records }: PackedSegment): Generator<BlobHold> {
+function* inRecords({ entries, records }: PackedSegment): Generator<BlobReference> {
   if (blobHashesIn(records).length === 0) return
   const heads = Array.from({ length: entryCount(entries) }, (_, index) =>
     entryHead(entryBytesAt(entries, index)),

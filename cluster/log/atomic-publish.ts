@@ -1,5 +1,5 @@
 /**
- * Publishes messages to the log as one atomic batch: all are written or none. A single message needs no batch.
+ * Publishes messages to the log as one atomic publish (in NATS's terms, an atomic batch): all are written or none. A single message is published plainly.
  *
  * All messages are published without waiting in between; the server replies once, to the last.
  */
@@ -21,7 +21,7 @@ export interface ExpectingMessage {
   readonly follows: number | undefined
 }
 
-export type BatchOutcome =
+export type PublishOutcome =
   /** Written next to each other; `first` is the sequence of the first. */
   | { readonly kind: 'stored'; readonly first: number }
   /** The condition of one of them did not hold; none was written. */
@@ -41,7 +41,7 @@ interface PublishReply {
 
 /** Error codes for a condition that does not hold. */
 const REFUSED_CODES: readonly number[] = [10071, 10164]
-/** Error codes for what the server never accepts: too large, batches not allowed, unknown header, sealed stream. */
+/** Error codes for what the server never accepts: too large, atomic publishes not allowed, unknown header, sealed stream. */
 const IMPOSSIBLE_CODES: readonly number[] = [10054, 10097, 10109, 10174, 10177, 10199]
 
 export interface PublishDeps {
@@ -50,19 +50,19 @@ export interface PublishDeps {
   readonly limits: Pick<Limits, 'clusterAckMs'>
 }
 
-export async function publishBatch(
+export async function publishAtomically(
   { connection, requests, limits }: PublishDeps,
   messages: readonly ExpectingMessage[],
-): Promise<BatchOutcome> {
+): Promise<PublishOutcome> {
   if (!connection.isConnected) return { kind: 'unknown', why: 'there is no connection' }
-  const batch = messages.length === 1 ? undefined : nuid.next()
+  const id = messages.length === 1 ? undefined : nuid.next()
   let ack: AwaitedReply | undefined
   try {
     ack = requests.expect('the log', limits.clusterAckMs)
     for (const [index, { message, follows }] of messages.entries()) {
       const isLast = index === messages.length - 1
       const fields = [
-        ...(batch === undefined ? [] : batchFields(batch, index + 1, isLast)),
+        ...(id === undefined ? [] : atomicFields(id, index + 1, isLast)),
         ...(follows === undefined ? [] : [[HEADER.expected, `${follows}`] as const]),
         ...message.headers,
       ]
@@ -78,9 +78,9 @@ export async function publishBatch(
   }
 }
 
-function batchFields(batch: string, sequence: number, isLast: boolean): [string, string][] {
+function atomicFields(id: string, sequence: number, isLast: boolean): [string, string][] {
   const fields: [string, string][] = [
-    ['Nats-Batch-Id', batch],
+    ['Nats-Batch-Id', id],
     ['Nats-Batch-Sequence', `${sequence}`],
   ]
   if (isLast) fields.push(['Nats-Batch-Commit', '1'])
@@ -92,7 +92,7 @@ function replyIn(body: Uint8Array): PublishReply {
   return JSON.parse(Buffer.from(body.buffer, body.byteOffset, body.length).toString())
 }
 
-function outcomeOf(reply: PublishReply, count: number): BatchOutcome {
+function outcomeOf(reply: PublishReply, count: number): PublishOutcome {
   const { error, seq } = reply
   if (error !== undefined) {
     const why = `${error.description} (${error.err_code})`

@@ -1,0 +1,41 @@
+/** Pauses, timeouts and repeated work on a `Clock`. */
+import type { Clock } from './clock.js'
+
+export function sleep(clock: Pick<Clock, 'after'>, ms: number): Promise<void> {
+  return new Promise(resolve => clock.after(ms, resolve))
+}
+
+/** Runs `work` again and again, each time after a pause of `ms`. It must not reject. Returns a function that stops this. */
+export function repeat(
+  clock: Pick<Clock, 'after'>,
+  ms: number,
+  work: (isStopped: () => boolean) => Promise<unknown>,
+): () => void {
+  let isStopped = false
+  const run = async () => {
+    await work(() => isStopped)
+    if (!isStopped) cancel = clock.after(ms, run)
+  }
+  let cancel = clock.after(ms, run)
+  return () => {
+    isStopped = true
+    cancel()
+  }
+}
+
+/** Resolves with whether `work` finished in time. A timeout does not cancel it. */
+export async function within(
+  clock: Pick<Clock, 'after'>,
+  ms: number,
+  work: () => Promise<unknown>,
+): Promise<boolean> {
+  let cancel = () => {}
+  const timeout = new Promise<boolean>(resolve => {
+    cancel = clock.after(ms, () => resolve(false))
+  })
+  try {
+    return await Promise.race([work().then(() => true), timeout])
+  } finally {
+    cancel()
+  }
+}

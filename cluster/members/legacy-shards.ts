@@ -1,0 +1,42 @@
+/**
+ * Releases before format 5 had another default number of shards, and their directories name no number. A cluster of
+ * theirs that has lost its stream of commands, which records the number, must keep that default.
+ */
+import type { ClusterConnection } from '../connection/connection.js'
+import type { Names } from '../connection/names.js'
+import { DEFAULT_SHARDS } from '../streams/setup.js'
+import type { ClusterNotes } from './buckets.js'
+
+const FORMER_DEFAULT_SHARDS = 64
+
+/** Whether the log and the shards bucket, if they exist, show more shards than the default. Undefined if they show none. */
+export async function exceedsDefaultShards(
+  { jsm }: ClusterConnection,
+  names: Names,
+  hasLog: boolean,
+  notes: ClusterNotes | undefined,
+): Promise<boolean | undefined> {
+  const wasOwned = async (shard: number) => {
+    const last = { last_by_subj: names.commits(shard) }
+    if (hasLog && (await jsm.streams.getMessage(names.journalStream, last)) !== null) return true
+    return (await notes?.get(String(shard))) !== undefined
+  }
+  const [hasFirst, hasMore] = await Promise.all([0, DEFAULT_SHARDS].map(wasOwned))
+  return hasFirst || hasMore ? hasMore : undefined
+}
+
+/**
+ * For a cluster whose number of shards is recorded nowhere.
+ * @param copies the shards in the member's directory.
+ * @param fits whether their actors belong to them with that number of shards.
+ */
+export function inferShards(
+  exceedsDefault: boolean | undefined,
+  copies: readonly number[],
+  fits: (shards: number) => boolean,
+): number {
+  const isFormer =
+    copies.some(shard => shard >= DEFAULT_SHARDS) ||
+    (exceedsDefault ?? (copies.length > 0 && fits(FORMER_DEFAULT_SHARDS)))
+  return isFormer ? FORMER_DEFAULT_SHARDS : DEFAULT_SHARDS
+}
