@@ -3,24 +3,17 @@
  * restored after a restart, and endless loops. Child machines are checked too.
  */
 import type { AnyActorLogic } from 'xstate'
-import * as codec from '../../actors/codec/codec.js'
+import { encode } from '../../actors/codec/codec.js'
 import { childAddress } from '../../actors/model/address.js'
 import { mayListenFor } from '../common/reserved-events.js'
 import { isMachine, kindOf } from '../invoke/logic-kind.js'
 import { sourceTag } from '../invoke/source-tag.js'
 import { inertMachine } from '../statechart/interpreter/inert-machine.js'
 import { sourceOf } from '../statechart/interpreter/sources.js'
+import { alwaysOf, getProperAncestors, isAtomic, nameOf } from '../statechart/interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from '../statechart/interpreter/types.js'
 import { machineLogic } from '../statechart/machine-logic.js'
-import {
-  actionsOf,
-  guardsOf,
-  isBuiltin,
-  locationOf,
-  nameOf,
-  statesOf,
-  type TransitionPart,
-} from './machine-parts.js'
+import { actionsOf, guardsOf, isBuiltin, locationOf, statesOf } from './machine-parts.js'
 import { Problems } from './problems.js'
 
 /** @throws SetupError `InvalidDefinition` with all problems, each with its machine and state. */
@@ -38,7 +31,9 @@ function checkOnce(machine: AnyStateMachine, visited: Set<AnyStateMachine>): voi
   checkChildren(machine, logics, problems)
   checkEvents(machine, problems)
   checkAlways(machine, problems)
-  checkContext(machine, problems)
+  const { context } = machine.config
+  if (context !== undefined && typeof context !== 'function')
+    problems.attempt('context', () => encode(context))
   problems.assertNone()
   for (const logic of logics.values()) if (isMachine(logic)) checkOnce(logic, visited)
 }
@@ -56,16 +51,6 @@ function checkSources(
     } catch (error) {
       problems.add('', (error as Error).message.replace(`machine '${machine.id}': `, ''))
     }
-  }
-}
-
-function checkContext(machine: AnyStateMachine, problems: Problems): void {
-  const { context } = machine.config
-  if (context === undefined || typeof context === 'function') return
-  try {
-    codec.encode(context)
-  } catch (error) {
-    problems.add('context', (error as Error).message)
   }
 }
 
@@ -106,7 +91,7 @@ function hasMisplacedWildcard(type: string): boolean {
  */
 function checkAlways(machine: AnyStateMachine, problems: Problems): void {
   const checked = new Set<AnyStateNode>()
-  for (const leaf of statesOf(machine).filter(isLeaf)) {
+  for (const leaf of statesOf(machine).filter(isAtomic)) {
     const path: AnyStateNode[] = []
     let at: AnyStateNode | undefined = leaf
     while (at !== undefined && !checked.has(at)) {
@@ -126,7 +111,7 @@ function next(leaf: AnyStateNode): AnyStateNode | undefined {
   // A final state at the top level ends the machine.
   if (leaf.type === 'final' && leaf.parent === leaf.machine.root) return undefined
   for (let node: AnyStateNode | undefined = leaf; node !== undefined; node = node.parent) {
-    const [first] = (node.always ?? []) as unknown as readonly TransitionPart[]
+    const [first] = alwaysOf(node)
     if (first === undefined) continue
     if (first.guard !== undefined) return undefined
     if (first.target === undefined) return first.actions.some(changesState) ? leaf : undefined
@@ -138,13 +123,9 @@ function next(leaf: AnyStateNode): AnyStateNode | undefined {
 
 /** The single innermost state that is entered with a state; undefined when there are several or it depends on history. */
 function entered(node: AnyStateNode): AnyStateNode | undefined {
-  if (isLeaf(node)) return node
+  if (isAtomic(node)) return node
   const [initial] = node.type === 'compound' ? (node.initial.target as readonly AnyStateNode[]) : []
   return initial === undefined ? undefined : entered(initial)
-}
-
-function isLeaf(node: AnyStateNode): boolean {
-  return node.type === 'atomic' || node.type === 'final'
 }
 
 function changesState(action: unknown): boolean {
@@ -200,11 +181,7 @@ function checkInvocation(
   logics: ReadonlyMap<string, AnyActorLogic>,
   problems: Problems,
 ): void {
-  try {
-    childAddress('type/key', id)
-  } catch (error) {
-    problems.add(locationOf(node), `invokes under the id '${id}': ${(error as Error).message}`)
-  }
+  problems.attempt(`${locationOf(node)}: invokes under the id '${id}'`, () => childAddress('type/key', id))
   if (systemId !== undefined)
     problems.add(locationOf(node), `invokes with systemId '${String(systemId)}': ${NO_SYSTEM}`)
   const logic = logics.get(src)
@@ -243,14 +220,9 @@ function isTask(logic: AnyActorLogic): boolean {
 
 /** Whether both states can be active at the same time. */
 function mayCoexist(one: AnyStateNode, other: AnyStateNode): boolean {
-  const above = new Set(ancestryOf(one))
-  const ancestor = ancestryOf(other).find(node => above.has(node))
+  const above = new Set([one, ...getProperAncestors(one)])
+  const ancestor = [other, ...getProperAncestors(other)].find(node => above.has(node))
   return ancestor === one || ancestor === other || ancestor?.type === 'parallel'
-}
-
-/** The state and its ancestors, innermost first. */
-function ancestryOf(node: AnyStateNode): AnyStateNode[] {
-  return node.parent === undefined ? [node] : [node, ...ancestryOf(node.parent)]
 }
 
 /**

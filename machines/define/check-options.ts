@@ -13,35 +13,14 @@ import { isReservedType } from '../common/reserved-events.js'
 import { isMachine } from '../invoke/logic-kind.js'
 import { Problems } from './problems.js'
 
-interface Options {
-  readonly machine?: unknown
-  readonly store?: unknown
-  readonly version?: unknown
-  readonly previous?: unknown
-  readonly migrate?: unknown
-  readonly reopen?: unknown
-  readonly create?: unknown
-  readonly selectors?: unknown
-  readonly accepts?: unknown
-  readonly attributes?: unknown
-  readonly schemas?: unknown
-  readonly input?: unknown
-  readonly events?: unknown
-  readonly replies?: unknown
-  readonly unhandled?: unknown
-  readonly changedInput?: unknown
-  readonly cancelEvent?: unknown
-  readonly snapshotEvery?: unknown
-  readonly retainMs?: unknown
-  readonly rememberIdsMs?: unknown
-  readonly keep?: unknown
-  readonly executor?: unknown
-}
+/** Users may pass anything. */
+type Options = Readonly<Record<string, unknown>>
 
 const VERSION = /^[\x21-\x7e]{1,64}$/
 
 /** @throws SetupError `InvalidDefinition` for invalid options. */
-export function checkOptions(type: string, options: Options, kind?: 'workflow'): void {
+export function checkOptions(type: string, given: object, kind?: 'workflow'): void {
+  const options = given as Options
   const problems = new Problems(`definition '${type}'`)
   checkType(type, problems)
   if (kind === undefined && (options.machine === undefined) === (options.store === undefined))
@@ -108,11 +87,7 @@ function checkKeep(keep: unknown, problems: Problems): void {
 function checkType(type: string, problems: Problems): void {
   if (type === '' || type === '(machine)')
     return problems.add('type', 'expected a name: give the machine an id, or the definition a type')
-  try {
-    addressOf(type, 'key')
-  } catch (error) {
-    problems.add('type', (error as Error).message)
-  }
+  problems.attempt('type', () => addressOf(type, 'key'))
 }
 
 function checkPrevious(type: string, { previous, version }: Options, problems: Problems): void {

@@ -20,8 +20,7 @@ import type {
   InputFrom,
   SnapshotFrom,
 } from 'xstate'
-import * as codec from '../../actors/codec/codec.js'
-import { normalize } from '../../actors/codec/codec.js'
+import { encode, normalize } from '../../actors/codec/codec.js'
 import { digest } from '../../actors/codec/digest.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { DeclaredAttributes } from '../../actors/model/attributes.js'
@@ -569,7 +568,7 @@ function checkStore(type: string, store: unknown): void {
     problems.add('', 'expected createStore(…), or a config { context, on }')
   else {
     checkTransitions(parts.on as Record<string, unknown>, problems)
-    if (typeof parts.context !== 'function') checkContext(parts.context, problems)
+    if (typeof parts.context !== 'function') problems.attempt('context', () => encode(parts.context))
   }
   problems.assertNone()
 }
@@ -578,7 +577,8 @@ function checkStoreInstance(store: Parts, problems: Problems): void {
   const types = Object.keys(store.trigger ?? {})
   if (types.length === 0) problems.add('', 'declares no event types, so unknown events could not be detected')
   for (const each of types) checkType(each, problems)
-  checkContext(store.getInitialSnapshot?.().context, problems)
+  const context = store.getInitialSnapshot?.().context
+  problems.attempt('context', () => encode(context))
 }
 
 function checkTransitions(on: Record<string, unknown>, problems: Problems): void {
@@ -593,12 +593,4 @@ function checkType(type: string, problems: Problems): void {
   if (isReservedType(type)) problems.add(`on '${type}'`, 'the type is reserved: it cannot be sent')
   if (type.split('.').includes('*'))
     problems.add(`on '${type}'`, 'matches no event: a store has no wildcards, so name each event type')
-}
-
-function checkContext(context: unknown, problems: Problems): void {
-  try {
-    codec.encode(context)
-  } catch (error) {
-    problems.add('context', (error as Error).message)
-  }
 }

@@ -39,7 +39,7 @@ import { integer } from '../invoke/activity-policy.js'
 import { isMachine } from '../invoke/logic-kind.js'
 import { eachChildStructure, eachStructure } from '../invoke/source-structure.js'
 import { sourceStructure, sourceTag, tagged, withStructure } from '../invoke/source-tag.js'
-import { rememberMachine } from '../statechart/machine-of.js'
+import { wrapLogic } from '../statechart/machine-of.js'
 
 export interface EachOptions {
   /** How many items are processed at once. Default: 16. */
@@ -240,9 +240,7 @@ export function eachInWorkflow(actor: AnyActorLogic, source: Source): Source {
   const item = plainItem && eachInWorkflow(structure.child as AnyActorLogic, plainItem)
   if (item?.kind !== 'child') return source
   const resumable = withResumption(source.logic, item)
-  const logic = isCancellable(item) ? withCleanUp(resumable) : resumable
-  rememberMachine(logic, actor as AnyStateMachine)
-  return { ...source, logic }
+  return { ...source, logic: isCancellable(item) ? withCleanUp(resumable) : resumable }
 }
 
 /** Lets a retry resume the items that have failed, as many at once as the `each` allows. */
@@ -251,21 +249,14 @@ function withResumption(logic: ActorLogic, item: Source): ActorLogic {
     const next = logic.step(state, stimulus, context)
     return next.effects.some(isResumed) ? { ...next, effects: next.effects.map(asResumed) } : next
   }
-  return {
-    initial: (input, context) => logic.initial(input, context),
+  return wrapLogic(logic, {
     step,
-    status: state => logic.status(state),
-    encode: state => logic.encode(state),
-    decode: bytes => logic.decode(bytes),
-    snapshot: state => logic.snapshot(state),
-    canonical: (state, formats) => logic.canonical(state, formats),
     source: src => (src === 'item' ? item : logic.source(src)),
-    sourceNames: logic.sourceNames,
     items: {
       failed: state => failedIn(logic.snapshot(state).context as Context).map(String),
       resumeFailed: (state, context) => step(state, { type: 'event', event: { type: RESUME } }, context),
     },
-  }
+  })
 }
 
 function isResumed(effect: Effect): effect is Extract<Effect, { type: 'spawn' }> {
@@ -287,8 +278,7 @@ function failedIn({ results }: Context): number[] {
 function withCleanUp(logic: ActorLogic): ActorLogic {
   const contextOf = (state: unknown) => logic.snapshot(state).context as Context | undefined
   const isCancelled = (state: unknown) => contextOf(state)?.isCancelled === true
-  return {
-    ...logic,
+  return wrapLogic(logic, {
     isCancelled,
     cancel(state, context) {
       if (isCancelled(state)) return { state, effects: [], handled: false }
@@ -313,7 +303,7 @@ function withCleanUp(logic: ActorLogic): ActorLogic {
         ? logic.step(state, { type: 'fatal', error: toErrorValue(failure.reason) }, context)
         : step
     },
-  }
+  })
 }
 
 function ended({ results, ended }: Context, { actorId }: Ended, result: PromiseSettledResult<unknown>) {

@@ -1,13 +1,13 @@
 /**
  * Lists the states, transitions, actions and guards of a machine, each with its location for error messages.
  */
+import {
+  alwaysOf,
+  nameOf,
+  type ResolvedTransition,
+  transitionsOn,
+} from '../statechart/interpreter/state-tree.js'
 import { type AnyStateMachine, type AnyStateNode, statesById } from '../statechart/interpreter/types.js'
-
-export interface TransitionPart {
-  readonly target: readonly AnyStateNode[] | undefined
-  readonly actions: readonly unknown[]
-  readonly guard: unknown
-}
 
 /** An action made by XState: a function with its configuration as properties. */
 export interface BuiltinAction {
@@ -32,10 +32,8 @@ export function locationOf(node: AnyStateNode): string {
   return `state '${node.id}'`
 }
 
-function transitionsOf(node: AnyStateNode): readonly Located<TransitionPart>[] {
-  const ofEvents = [...(node.transitions as Map<string, readonly TransitionPart[]>)]
-  const eventless = (node.always ?? []) as unknown as readonly TransitionPart[]
-  return [...ofEvents, ['always', eventless] as const].flatMap(([on, parts]) =>
+function transitionsOf(node: AnyStateNode): readonly Located<ResolvedTransition>[] {
+  return [...transitionsOn(node), ['always', alwaysOf(node)] as const].flatMap(([on, parts]) =>
     parts.map(part => ({ location: `${locationOf(node)} on '${on}'`, part })),
   )
 }
@@ -62,13 +60,6 @@ export function guardsOf(machine: AnyStateMachine): readonly Located<unknown>[] 
       .filter(({ part }) => part.guard !== undefined)
       .map(({ location, part }) => ({ location, part: part.guard })),
   )
-}
-
-/** The name by which an action or a guard refers to its implementation; undefined for an inline one. */
-export function nameOf(part: unknown): string | undefined {
-  if (typeof part === 'string') return part
-  if (typeof part === 'object' && part !== null) return (part as { type: string }).type
-  return undefined
 }
 
 export function isBuiltin(action: unknown): action is BuiltinAction {

@@ -18,6 +18,15 @@ export class Problems {
     if (!this.#found.includes(text)) this.#found.push(text)
   }
 
+  /** Adds what `check` throws. */
+  attempt(location: string, check: () => unknown): void {
+    try {
+      check()
+    } catch (error) {
+      this.add(location, (error as Error).message)
+    }
+  }
+
   /** @throws SetupError `InvalidDefinition` listing all problems. */
   assertNone(): void {
     if (this.#found.length === 0) return

@@ -7,7 +7,15 @@ import type { ActorLogic } from '../../actors/model/logic.js'
 import { isUnsupportedAction } from './compiled/actions.js'
 import { CompiledLogic } from './compiled/compiled-logic.js'
 import { isUnsupportedGuard } from './compiled/guards.js'
-import { historyDefault, initialTarget, isHistory, regionsOf } from './compiled/state-tree.js'
+import {
+  alwaysOf,
+  historyDefault,
+  initialTarget,
+  isHistory,
+  regionsOf,
+  transitionsOn,
+  withDescendants,
+} from './interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from './interpreter/types.js'
 import { ReferenceLogic } from './interpreter/xstate-logic.js'
 import { rememberMachine } from './machine-of.js'
@@ -55,11 +63,6 @@ export function referenceLogic(machine: AnyStateMachine): ActorLogic {
   return logic
 }
 
-interface TransitionParts {
-  readonly actions: readonly unknown[]
-  readonly guard: unknown
-}
-
 /** Why a machine cannot be compiled, with the location; undefined when it can. */
 function whyNotCompilable(machine: AnyStateMachine): string | undefined {
   const nodes = withDescendants(machine.root)
@@ -84,8 +87,7 @@ function whyStateNotCompilable(node: AnyStateNode): string | undefined {
     return 'has a key that is empty or starts with #'
   if (isHistory(node) && !hasDefault(node)) return 'is a history state whose default target does not exist'
   if (isHistory(node) && entersItself(node, new Set())) return 'is a history state that leads to itself'
-  const on = [...(node.transitions as unknown as Map<string, readonly TransitionParts[]>).values()].flat()
-  const transitions = [...on, ...((node.always ?? []) as unknown as readonly TransitionParts[])]
+  const transitions = [...transitionsOn(node).flatMap(([, ofEvent]) => ofEvent), ...alwaysOf(node)]
   const initial = node.initial.actions as readonly unknown[]
   const actions = [...node.entry, ...node.exit, ...initial, ...transitions.flatMap(({ actions }) => actions)]
   if (actions.some(isUnsupportedAction)) return 'has a built-in action that the compiler does not support'
@@ -117,8 +119,4 @@ function hasDefault(node: AnyStateNode): boolean {
   } catch {
     return false
   }
-}
-
-function withDescendants(node: AnyStateNode): AnyStateNode[] {
-  return [node, ...Object.values(node.states as Record<string, AnyStateNode>).flatMap(withDescendants)]
 }

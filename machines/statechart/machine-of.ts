@@ -32,3 +32,30 @@ export function drawnKindOf(logic: ActorLogic): DrawnKind | undefined {
 export function machineOf(logic: ActorLogic): AnyStateMachine | undefined {
   return (logic as Marked)[madeOf]
 }
+
+/** A logic that differs from another in these members, and is drawn as the same machine. The engine copies its values. */
+export function wrapLogic(logic: ActorLogic, members: Partial<ActorLogic>): ActorLogic {
+  const wrapper: ActorLogic = {
+    initial: (input, context) => logic.initial(input, context),
+    step: (state, stimulus, context) => logic.step(state, stimulus, context),
+    status: state => logic.status(state),
+    encode: state => logic.encode(state),
+    decode: bytes => logic.decode(bytes),
+    snapshot: state => logic.snapshot(state),
+    canonical: (state, formats) => logic.canonical(state, formats),
+    source: src => logic.source(src),
+    sourceNames: logic.sourceNames,
+    items: logic.items,
+    reader: logic.reader,
+    calls: logic.calls,
+    cancel: logic.cancel?.bind(logic),
+    isCancelled: logic.isCancelled?.bind(logic),
+    refusal: logic.refusal?.bind(logic),
+    isCleaningUp: logic.isCleaningUp?.bind(logic),
+    replayProblem: logic.replayProblem?.bind(logic),
+    ...members,
+  }
+  const machine = machineOf(logic)
+  if (machine !== undefined) rememberMachine(wrapper, machine)
+  return wrapper
+}

@@ -5,7 +5,7 @@ import { refuseOption } from '../../actors/contract/queues.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
 import type { ActivityCall, ActorLogic, Source } from '../../actors/model/logic.js'
-import { machineOf, rememberMachine } from '../../machines/statechart/machine-of.js'
+import { wrapLogic } from '../../machines/statechart/machine-of.js'
 import { activitiesOf, behaviorsOf, expectedOneOf } from '../engine/step/activity-names.js'
 
 /** Keyed by the activity's name in its machine or workflow. */
@@ -53,28 +53,7 @@ function replacedIn(original: Behavior, activities: ActivityReplacements): Behav
 }
 
 function logicWith(logic: ActorLogic, activities: ActivityReplacements): ActorLogic {
-  const replaced: ActorLogic = {
-    initial: (input, context) => logic.initial(input, context),
-    step: (state, stimulus, context) => logic.step(state, stimulus, context),
-    status: state => logic.status(state),
-    encode: state => logic.encode(state),
-    decode: bytes => logic.decode(bytes),
-    snapshot: state => logic.snapshot(state),
-    canonical: (state, formats) => logic.canonical(state, formats),
-    source: src => sourceWith(logic.source(src), activities[src], activities),
-    sourceNames: logic.sourceNames,
-    items: logic.items,
-    reader: logic.reader,
-    calls: logic.calls,
-    cancel: logic.cancel?.bind(logic),
-    isCancelled: logic.isCancelled?.bind(logic),
-    refusal: logic.refusal?.bind(logic),
-    isCleaningUp: logic.isCleaningUp?.bind(logic),
-    replayProblem: logic.replayProblem?.bind(logic),
-  }
-  const machine = machineOf(logic)
-  if (machine !== undefined) rememberMachine(replaced, machine)
-  return replaced
+  return wrapLogic(logic, { source: src => sourceWith(logic.source(src), activities[src], activities) })
 }
 
 function sourceWith(

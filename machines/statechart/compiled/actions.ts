@@ -5,10 +5,11 @@
 
 import { assign, cancel, emit, enqueueActions, log, raise, sendTo, spawnChild, stopChild } from 'xstate'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import { nameOf } from '../interpreter/state-tree.js'
 import { childIn } from '../interpreter/stored-children.js'
 import type { AnyStateMachine, ListedAction } from '../interpreter/types.js'
 import { assignOp, type SpawnChild, spawnChildOp, stopChildOp } from './child-actions.js'
-import { compileGuard } from './guards.js'
+import { compileGuard, paramsOf } from './guards.js'
 import type { ActionArgs, DeferredSend, Op, RunningStep } from './running-step.js'
 
 /** An action made by XState: a function with its configuration as properties. */
@@ -26,10 +27,7 @@ const known = new Map<unknown, Compiler>([
   [resolveOf(log()), (_, { value, label }) => logOp(value, label)],
   [resolveOf(spawnChild('')), (machine, action) => spawnChildOp(machine, action as never)],
   [resolveOf(stopChild('')), (_, { actorRef }) => stopChildOp(actorRef!)],
-  [
-    resolveOf(enqueueActions(() => {})),
-    (machine, { collect }) => enqueueActionsOp(machine, collect!, action => compileAction(machine, action)),
-  ],
+  [resolveOf(enqueueActions(() => {})), (machine, { collect }) => enqueueActionsOp(machine, collect!)],
 ])
 
 function resolveOf(action: unknown): unknown {
@@ -48,18 +46,6 @@ export function compileAction(machine: AnyStateMachine, action: unknown): Op {
   const op = implemented(machine, action, implementation)
   const params = paramsOf(action)
   return params === undefined ? op : step => op(step, params(step))
-}
-
-function nameOf(action: unknown): string | undefined {
-  if (typeof action === 'function') return undefined
-  return typeof action === 'string' ? action : (action as { type: string }).type
-}
-
-function paramsOf(action: unknown): ((step: RunningStep) => unknown) | undefined {
-  if (typeof action !== 'object' || action === null || !('params' in action)) return undefined
-  const { params } = action
-  if (typeof params !== 'function') return () => params
-  return ({ context, event }) => params({ context, event })
 }
 
 function implemented(machine: AnyStateMachine, action: unknown, implementation: unknown): Op {
@@ -85,7 +71,7 @@ type Delayed = Pick<Raise, 'id' | 'delay'>
 /**
  * `enqueueActions`: the enqueued actions run in its place.
  */
-function enqueueActionsOp(machine: AnyStateMachine, collect: Collect, compile: (action: unknown) => Op): Op {
+function enqueueActionsOp(machine: AnyStateMachine, collect: Collect): Op {
   return (step, params) => {
     const { context, event, self, system, configuration } = step
     const ops: Op[] = []
@@ -93,7 +79,7 @@ function enqueueActionsOp(machine: AnyStateMachine, collect: Collect, compile: (
       {
         context,
         event,
-        enqueue: enqueuer(machine, ops, compile),
+        enqueue: enqueuer(machine, ops),
         check: (guard: unknown) => compileGuard(machine, guard)({ context, event, configuration }),
         self,
         system,
@@ -104,9 +90,9 @@ function enqueueActionsOp(machine: AnyStateMachine, collect: Collect, compile: (
   }
 }
 
-function enqueuer(machine: AnyStateMachine, ops: Op[], compile: (action: unknown) => Op) {
+function enqueuer(machine: AnyStateMachine, ops: Op[]) {
   const add = (op: Op) => void ops.push(op)
-  const enqueue = (action: unknown) => add(step => compile(action)(step))
+  const enqueue = (action: unknown) => add(step => compileAction(machine, action)(step))
   return Object.assign(enqueue, {
     assign: (assignment: never) => add(assignOp(machine, assignment)),
     cancel: (sendId: unknown) => add(cancelOp(sendId)),

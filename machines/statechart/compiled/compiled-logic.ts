@@ -7,30 +7,12 @@
  */
 
 import type { ActorEvent } from '../../../actors/model/command.js'
-import type { FormatGate } from '../../../actors/model/formats.js'
-import type {
-  ActorLogic,
-  ActorSnapshot,
-  Source,
-  Step,
-  StepContext,
-  Stimulus,
-} from '../../../actors/model/logic.js'
+import type { Step, StepContext } from '../../../actors/model/logic.js'
+import { required } from '../../../actors/util/invariant.js'
 import { setOwn } from '../../../actors/util/objects.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import { closeWindow, openWindow } from '../../common/deterministic-window.js'
-import { isReservedType } from '../../common/reserved-events.js'
-import { effectsOf } from '../interpreter/effects.js'
-import { inertMachine } from '../interpreter/inert-machine.js'
-import { SelfReference } from '../interpreter/references.js'
-import { sourcesOf } from '../interpreter/sources.js'
-import {
-  type Release,
-  resolveSpawnedChildren,
-  spawnEpochs,
-  unchanged,
-} from '../interpreter/spawned-children.js'
-import { stimulusEvent } from '../interpreter/stimulus-event.js'
+import { Executor } from '../interpreter/executor.js'
 import {
   childrenObject,
   ManyChildren,
@@ -38,8 +20,6 @@ import {
   setManyChildren,
 } from '../interpreter/stored-children.js'
 import {
-  canonicalSnapshot,
-  encodeSnapshot,
   historyNodes,
   readStored,
   restoring,
@@ -47,155 +27,186 @@ import {
   splitSnapshot,
   storedNodes,
 } from '../interpreter/stored-state.js'
-import { StepSystem } from '../interpreter/system.js'
-import type { AnyStateMachine, OpenSnapshot } from '../interpreter/types.js'
-import { assignOp } from './child-actions.js'
+import type { AnyStateMachine } from '../interpreter/types.js'
+import { assignOp, stopChildOp } from './child-actions.js'
 import { CompiledMachine } from './compiled-machine.js'
+import type { Configuration, MicrostepPlan } from './configuration.js'
 import { configurationOf, MachineState } from './machine-state.js'
-import { Macrostep } from './macrostep.js'
-import { type Op, RunningStep } from './running-step.js'
+import { merged, type Op, RunningStep } from './running-step.js'
+import { none, selectEventlessTransitions, unhandled } from './select-transitions.js'
+import type { Transition } from './transition.js'
 
-const none: readonly never[] = []
-const noChildren = {}
-
-type Blank = Pick<OpenSnapshot, 'context' | 'children'> & Pick<MachineState, 'historyValue'>
-
-export class CompiledLogic implements ActorLogic<MachineState> {
-  readonly #compiled: CompiledMachine
-  readonly #sources: ReadonlyMap<string, Source>
-  readonly #system: StepSystem
+export class CompiledLogic extends Executor<MachineState> {
+  readonly #compiled = new CompiledMachine(this.machine)
   /** Makes an actor's initial context. */
-  readonly #makeContext: Op | undefined
-  readonly #isTask = (src: string): boolean => (this.#sources.get(src)?.kind ?? 'child') !== 'child'
-
-  /** @throws SetupError `InvalidDefinition` for invoked or spawned logic without a durable form. */
-  constructor(original: AnyStateMachine, logicOf: (machine: AnyStateMachine) => ActorLogic) {
-    const { machine, logics } = inertMachine(original)
-    this.#compiled = new CompiledMachine(machine)
-    this.#sources = sourcesOf(machine.id, logics, logicOf)
-    this.#system = new StepSystem(machine.id)
-    this.#makeContext = contextOp(machine)
-  }
+  readonly #makeContext = contextOp(this.machine)
 
   initial(input: unknown, context: StepContext): Step<MachineState> {
-    const event = { type: 'xstate.init', input }
-    const blank: Blank = { context: {}, children: {}, historyValue: {} }
-    return this.#step(undefined, event, context, blank, this.#compiled.before, taken => {
-      this.#makeContext?.(taken.step)
-      taken.initialMacrostep()
-    })
+    return this.transition(undefined, { type: 'xstate.init', input }, context)
   }
 
-  step(state: MachineState, stimulus: Stimulus, context: StepContext): Step<MachineState> {
-    const ignored = stimulus.type === 'event' && isReservedType(stimulus.event.type)
-    if (state.status !== 'active' || ignored) return { state, effects: none, handled: false }
-    return this.#step(state, stimulusEvent(stimulus), context, state, configurationOf(state), macrostep)
-  }
-
-  status(state: MachineState): OpenSnapshot['status'] {
-    return state.status
-  }
-
-  encode(state: MachineState): Uint8Array {
-    return encodeSnapshot(state)
-  }
-
-  decode(bytes: Uint8Array): MachineState {
-    const { value, context, rest } = readStored(bytes)
-    const { machine } = this.#compiled
-    const historyValue = restoring(machine, value, () => historyNodes(machine, rest.history))
-    const configuration = this.#compiled.configurationAt(value, () =>
-      restoring(machine, value, () => storedNodes(machine, value)),
-    )
-    const parts = {
-      status: 'active',
-      context,
-      historyValue,
-      output: undefined,
-      error: undefined,
-    } as const
-    return revive(new MachineState(this.#compiled, configuration, parts, {}), context, rest)
-  }
-
-  snapshot(state: MachineState): ActorSnapshot {
-    return state as ActorSnapshot
-  }
-
-  get sourceNames(): readonly string[] {
-    return [...this.#sources.keys()]
-  }
-
-  source(src: string): Source | undefined {
-    return this.#sources.get(src)
-  }
-
-  canonical(state: MachineState, formats?: FormatGate): unknown {
-    return canonicalSnapshot(state, formats)
-  }
-
-  #step(
+  /** @param before undefined for the first step of an actor */
+  protected transition(
     before: MachineState | undefined,
     event: ActorEvent,
     context: StepContext,
-    from: Blank,
-    configuration: ReturnType<typeof configurationOf>,
-    run: (taken: Macrostep) => void,
   ): Step<MachineState> {
-    const system = this.#system
-    const self = new SelfReference(context, system)
-    const step = new RunningStep(event, self, system, from, configuration)
-    const taken = new Macrostep(this.#compiled, step, configuration)
-    system.begin(context, self, before)
+    const { system } = this
+    const compiled = this.#compiled
+    const configuration = before === undefined ? compiled.before : configurationOf(before)
+    const from = before ?? { context: {}, children: {}, historyValue: {} }
+    const running = new RunningStep(event, system.begin(context, before), from, configuration)
+    const taken = new Macrostep(compiled, running, configuration)
     const window = openWindow(context, context.self)
     try {
-      run(taken)
+      if (before === undefined) taken.enter(this.#makeContext)
+      else taken.processEvent()
     } finally {
       closeWindow(window)
       system.end()
     }
-    return this.#toStep(before, taken, context)
+    const next =
+      before === undefined || taken.changed
+        ? new MachineState(
+            compiled,
+            compiled.normalized(taken.configuration),
+            running,
+            childrenToResolve(running),
+          )
+        : before
+    const step = this.stepTo(next, before, context)
+    step.isUntouched = system.recorded.length === 0 && !taken.isExposed
+    if (next === before) return step
+    if (next.status === 'active') completeChildren(next, before, running)
+    step.encoded = splitSnapshot(next)
+    return step
   }
 
-  /** Converts the result of the step to a new state and its effects. */
-  #toStep(before: MachineState | undefined, taken: Macrostep, context: StepContext): Step<MachineState> {
-    const system = this.#system
-    const { self } = context
-    const epochs = spawnEpochs(system.recorded, context, this.#isTask)
-    let state = before
-    let release: Release = unchanged
-    if (before === undefined || taken.changed) {
-      const configuration = this.#compiled.configurations.normalized(taken.configuration)
-      const { step } = taken
-      state = new MachineState(this.#compiled, configuration, step, childrenToResolve(step))
-      release = resolveSpawnedChildren(system.recorded, before, state, self, epochs?.instanceOf)
-      if (state.status === 'active') completeChildren(state, before, step)
-    }
-    const next = state as MachineState
-    const handled = system.handled || (next !== before && next.status === 'error')
-    const encoded = next === before ? undefined : splitSnapshot(next)
-    if (system.recorded.length === 0)
-      return { state: next, effects: none, handled, isUntouched: !taken.isExposed, encoded }
-    const children = before === undefined ? noChildren : (manyChildrenOf(before)?.byId ?? before.children)
-    const machineId = this.#compiled.machine.id
-    const effects = effectsOf({
-      machineId,
-      self,
-      system,
-      before,
-      children,
-      epochs,
-      isTask: this.#isTask,
-      release,
-    })
-    return { state: next, effects, handled, encoded, logs: system.logs }
+  decode(bytes: Uint8Array): MachineState {
+    const { value, context, rest } = readStored(bytes)
+    const { machine } = this
+    const historyValue = restoring(machine, value, () => historyNodes(machine, rest.history))
+    const configuration = this.#compiled.configurationAt(value, () =>
+      restoring(machine, value, () => storedNodes(machine, value)),
+    )
+    const parts = { status: 'active', context, historyValue, output: undefined, error: undefined } as const
+    return revive(new MachineState(this.#compiled, configuration, parts, {}), context, rest)
   }
+}
+
+/** The transitions of an event, then eventless transitions and raised events until none is left. */
+class Macrostep {
+  configuration: Configuration
+  readonly step: RunningStep
+  readonly #machine: CompiledMachine
+  /** Whether the step made a new state object, even if it is equal. */
+  changed = false
+  /** Whether user code may have received the state. */
+  isExposed = false
+
+  constructor(machine: CompiledMachine, step: RunningStep, configuration: Configuration) {
+    this.#machine = machine
+    this.step = step
+    this.configuration = configuration
+  }
+
+  /** Enters the initial states and runs the transitions that follow. */
+  enter(makeContext: Op | undefined): void {
+    makeContext?.(this.step)
+    this.#take(this.#machine.initialPlan())
+    this.#runToCompletion()
+  }
+
+  processEvent(): void {
+    const { step } = this
+    const { type } = step.event
+    if (type === 'xstate.stop') return this.#end('stopped')
+    if (type !== 'xstate.init') {
+      const enabled = this.#selectTransitions()
+      if (enabled.length === 0 && type.startsWith('xstate.error.actor')) {
+        step.error = step.event.error
+        return this.#end('error')
+      }
+      this.#microstep(enabled)
+    }
+    this.#runToCompletion()
+  }
+
+  #runToCompletion(): void {
+    const { step } = this
+    let eventless = true
+    for (let iteration = 1; step.status === 'active'; iteration++) {
+      if (iteration > this.#machine.iterationsMax) throwInfiniteLoop(this.#machine.iterationsMax)
+      const enabled = eventless ? this.#selectEventlessTransitions() : none
+      if (enabled.length > 0) {
+        eventless = this.#microstep(enabled)
+        continue
+      }
+      if (step.internalQueue.length === 0) return
+      step.event = step.internalQueue.shift() as ActorEvent
+      eventless = true
+      this.#microstep(this.#selectTransitions())
+    }
+    this.#stopChildren()
+  }
+
+  #selectTransitions(): readonly Transition[] {
+    const enabled = this.#machine.selectTransitions(this.configuration, this.step)
+    if (enabled !== unhandled) this.isExposed = true
+    return enabled
+  }
+
+  #selectEventlessTransitions(): readonly Transition[] {
+    const { eventless } = this.configuration
+    if (eventless.length === 0) return none
+    this.isExposed = true
+    return selectEventlessTransitions(eventless, this.step)
+  }
+
+  /** Returns whether there is a new state. */
+  #microstep(enabled: readonly Transition[]): boolean {
+    if (enabled.length === 0) return false
+    return this.#take(this.#machine.planFor(this.configuration, enabled, this.step.historyValue))
+  }
+
+  #take(plan: MicrostepPlan): boolean {
+    const { step } = this
+    step.changed = plan.next !== undefined
+    for (const op of plan.ops) op(step)
+    if (plan.recorded !== undefined) step.historyValue = merged(step.historyValue, plan.recorded)
+    if (plan.next !== undefined) {
+      this.configuration = plan.next
+      step.configuration = plan.next
+    }
+    if (plan.hasEffect) step.system.handled = true
+    if (step.changed) this.changed = true
+    return step.changed
+  }
+
+  #end(status: 'stopped' | 'error'): void {
+    this.#stopChildren()
+    this.step.status = status
+    this.changed = true
+  }
+
+  #stopChildren(): void {
+    for (const child of Object.values(childrenObject(this.step.children)))
+      stopChildOp(child as never)(this.step)
+  }
+}
+
+/** XState's message. */
+function throwInfiniteLoop(iterationsMax: number): never {
+  throw new Error(
+    `Infinite loop detected: the machine has processed more than ${iterationsMax} microsteps without reaching a stable state. This usually happens when there's a cycle of transitions (e.g., eventless transitions or raised events causing state A -> B -> C -> A).`,
+  )
 }
 
 /** The children of a step as an object; of `ManyChildren`, only those that it has added. */
 function childrenToResolve({ children, changedIds }: RunningStep): Record<string, unknown> {
   if (!(children instanceof VersionedMap)) return children
   const added = {}
-  for (const id of changedIds ?? none) if (children.has(id)) setOwn(added, id, children.get(id))
+  for (const id of changedIds ?? []) if (children.has(id)) setOwn(added, id, children.get(id))
   return added
 }
 
@@ -206,15 +217,11 @@ function completeChildren(state: MachineState, before: MachineState | undefined,
   if (children instanceof VersionedMap) {
     let byId = children
     for (const id in state.children) byId = byId.with(id, state.children[id])
-    const earlier = manyChildrenOf(before!)!
+    const earlier = required(before && manyChildrenOf(before), 'many children come from the state before')
     many = changedIds === undefined ? earlier : earlier.changedTo(byId, changedIds)
     if (many === undefined) state.children = childrenObject(byId)
   } else if (children !== before?.children) many = ManyChildren.of(children)
   if (many !== undefined) setManyChildren(state, many)
-}
-
-function macrostep(taken: Macrostep): void {
-  taken.macrostep()
 }
 
 /** XState makes an initial context in the same way as an `assign`. */

@@ -3,9 +3,11 @@
  */
 import { limits } from '../../../actors/limits/limits.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
+import { assertLegalConfiguration } from '../interpreter/configuration.js'
+import { type HistoryValue, initialStates, withDescendants } from '../interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
 import { type CompiledStates, compileStates } from './compiled-states.js'
-import { type Configuration, Configurations, type MicrostepPlan } from './configuration.js'
+import { Configuration, type MicrostepPlan } from './configuration.js'
 import type { GuardScope } from './guards.js'
 import { initialMicrostep, microstep, type Planner } from './microstep-plan.js'
 import {
@@ -16,20 +18,19 @@ import {
   selectTransitions,
   unhandled,
 } from './select-transitions.js'
-import { childrenOf, type HistoryValue, initialStates } from './state-tree.js'
 import type { Transition } from './transition.js'
 
 export class CompiledMachine implements Planner {
   readonly machine: AnyStateMachine
   readonly root: AnyStateNode
   readonly states: CompiledStates
-  readonly configurations: Configurations
   /** The configuration before an actor has entered any state. */
   readonly before: Configuration
   readonly iterationsMax: number
   /** Event types that some state handles by name. */
   readonly #named: ReadonlySet<string>
   readonly #wildcards: readonly string[]
+  readonly #byNodes = new BoundedMap<string, Configuration>(limits.configurationsMax)
   readonly #byValue = new BoundedMap<string, Configuration>(limits.configurationsMax)
   #initialPlan: MicrostepPlan | undefined
 
@@ -38,8 +39,7 @@ export class CompiledMachine implements Planner {
     this.root = machine.root
     const nodes = withDescendants(machine.root)
     this.states = compileStates(machine, nodes)
-    this.configurations = new Configurations(this.root, active => eventlessOf(this.states, active))
-    this.before = this.configurations.of([this.root])
+    this.before = this.configurationOf([this.root])
     this.iterationsMax = machine.options.maxIterations ?? Number.POSITIVE_INFINITY
     this.#named = new Set([...this.states.values()].flatMap(({ on }) => [...on.keys()]))
     this.#wildcards = [...this.#named].filter(descriptor => descriptor.endsWith('*'))
@@ -50,7 +50,28 @@ export class CompiledMachine implements Planner {
     return this.#initialPlan
   }
 
-  configurationOf = (nodes: readonly AnyStateNode[]): Configuration => this.configurations.of(nodes)
+  /** The configuration of these states, in this order. */
+  configurationOf = (nodes: readonly AnyStateNode[]): Configuration => {
+    const key = nodes.map(node => node.order).join()
+    const known = this.#byNodes.get(key)
+    return (
+      known ?? this.#byNodes.keep(key, new Configuration(this.root, nodes, eventlessOf(this.states, nodes)))
+    )
+  }
+
+  /**
+   * The configuration of the same states in document order.
+   * @throws Error when they are not a legal configuration.
+   */
+  normalized(configuration: Configuration): Configuration {
+    if (configuration.normalized === undefined) {
+      const inOrder = configuration.nodes.toSorted((one, other) => one.order - other.order)
+      assertLegalConfiguration(this.root, inOrder)
+      configuration.normalized = this.configurationOf(inOrder)
+      configuration.normalized.normalized = configuration.normalized
+    }
+    return configuration.normalized
+  }
 
   selectTransitions(configuration: Configuration, scope: GuardScope): readonly Transition[] {
     const { selectors } = configuration
@@ -90,7 +111,7 @@ export class CompiledMachine implements Planner {
     const key = JSON.stringify(value)
     const known = this.#byValue.get(key)
     if (known !== undefined) return known
-    return this.#byValue.keep(key, this.configurations.normalized(this.configurations.of(nodesOf())))
+    return this.#byValue.keep(key, this.normalized(this.configurationOf(nodesOf())))
   }
 }
 
@@ -101,8 +122,4 @@ function planKey(enabled: readonly Transition[], history: HistoryValue): string 
     ([id, nodes]) => `${id}=${nodes.map(node => node.order).join()}`,
   )
   return `${numbers} ${recalled.join()}`
-}
-
-function withDescendants(node: AnyStateNode): AnyStateNode[] {
-  return [node, ...childrenOf(node).flatMap(withDescendants)]
 }

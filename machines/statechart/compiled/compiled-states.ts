@@ -1,12 +1,19 @@
 /**
  * The states of a machine, with all parts that contain user code compiled to functions.
  */
+
+import {
+  alwaysOf,
+  isHistory,
+  nameOf,
+  type ResolvedTransition,
+  transitionsOn,
+} from '../interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
 import { compileAction } from './actions.js'
 import { type SpawnChild, spawnChildOp, stopChildOp } from './child-actions.js'
-import { compileGuard, guardName } from './guards.js'
+import { compileGuard } from './guards.js'
 import type { Op } from './running-step.js'
-import { isHistory } from './state-tree.js'
 import type { Transition } from './transition.js'
 
 export interface CompiledState {
@@ -26,15 +33,6 @@ export interface CompiledState {
 
 export type CompiledStates = ReadonlyMap<AnyStateNode, CompiledState>
 
-/** A transition as XState has resolved it. */
-interface Resolved {
-  readonly source: AnyStateNode
-  readonly target: readonly AnyStateNode[] | undefined
-  readonly reenter: boolean
-  readonly actions: readonly unknown[]
-  readonly guard: unknown
-}
-
 interface Invocation extends SpawnChild {
   readonly id: string
   readonly onSnapshot?: unknown
@@ -43,7 +41,7 @@ interface Invocation extends SpawnChild {
 export function compileStates(machine: AnyStateMachine, nodes: readonly AnyStateNode[]): CompiledStates {
   const always = nodes.some(entersByHistory)
   let count = 0
-  const transition = ({ source, target, reenter, actions, guard }: Resolved): Transition => {
+  const transition = ({ source, target, reenter, actions, guard }: ResolvedTransition): Transition => {
     const alone: Transition[] = []
     const compiled: Transition = {
       number: count++,
@@ -51,7 +49,7 @@ export function compileStates(machine: AnyStateMachine, nodes: readonly AnyState
       target,
       reenter,
       guard: guard === undefined ? undefined : compileGuard(machine, guard),
-      guardName: guardName(guard),
+      guardName: nameOf(guard),
       ops: actions.map(action => compileAction(machine, action)),
       hasEffect: target !== undefined || actions.length > 0,
       usesHistory: always || (target?.some(isHistory) ?? false),
@@ -66,17 +64,16 @@ export function compileStates(machine: AnyStateMachine, nodes: readonly AnyState
 function compileState(
   machine: AnyStateMachine,
   node: AnyStateNode,
-  transition: (resolved: Resolved) => Transition,
+  transition: (resolved: ResolvedTransition) => Transition,
 ): CompiledState {
   const ops = (actions: readonly unknown[]) => actions.map(action => compileAction(machine, action))
   const invocations = node.invoke as unknown as readonly Invocation[]
   const invokes = invocations.map(invocation =>
     spawnChildOp(machine, { ...invocation, syncSnapshot: Boolean(invocation.onSnapshot) }),
   )
-  const on = node.transitions as unknown as ReadonlyMap<string, readonly Resolved[]>
   return {
-    on: new Map([...on].map(([descriptor, resolved]) => [descriptor, resolved.map(transition)])),
-    always: ((node.always ?? []) as unknown as readonly Resolved[]).map(transition),
+    on: new Map(transitionsOn(node).map(([descriptor, resolved]) => [descriptor, resolved.map(transition)])),
+    always: alwaysOf(node).map(transition),
     entry: [...ops(node.entry), ...invokes],
     invoked: invocations.map(({ id }) => id),
     initial: ops(node.initial.actions as readonly unknown[]),

@@ -5,13 +5,11 @@
  * Within a macrostep, the states are in the order in which they became active, since XState takes simultaneous transitions
  * in that order. Between macrosteps they are in document order; only this normalized form is stored.
  */
-import { limits } from '../../../actors/limits/limits.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
-import { assertLegalConfiguration } from '../interpreter/configuration.js'
+import type { ActiveStates, HistoryValue } from '../interpreter/state-tree.js'
 import type { AnyStateNode } from '../interpreter/types.js'
 import type { Op } from './running-step.js'
 import { type Selector, type StateValue, stateValueOf } from './select-transitions.js'
-import type { ActiveStates, HistoryValue } from './state-tree.js'
 import type { Transition } from './transition.js'
 
 /** Microstep plans cached for one configuration. */
@@ -49,46 +47,5 @@ export class Configuration implements ActiveStates {
     this.value = stateValueOf(root, nodes)
     this.tags = new Set(nodes.flatMap(node => node.tags as string[]))
     this.eventless = eventless
-  }
-}
-
-/** The configurations of one machine. */
-export class Configurations {
-  readonly #root: AnyStateNode
-  readonly #eventlessOf: (nodes: readonly AnyStateNode[]) => readonly (readonly Transition[])[]
-  readonly #known = new BoundedMap<string, Configuration>(limits.configurationsMax)
-
-  constructor(
-    root: AnyStateNode,
-    eventlessOf: (nodes: readonly AnyStateNode[]) => readonly (readonly Transition[])[],
-  ) {
-    this.#root = root
-    this.#eventlessOf = eventlessOf
-  }
-
-  /** The configuration of these states, in this order. */
-  of(nodes: readonly AnyStateNode[]): Configuration {
-    const key = nodes.map(node => node.order).join()
-    return (
-      this.#known.get(key) ??
-      this.#known.keep(key, new Configuration(this.#root, nodes, this.#eventlessOf(nodes)))
-    )
-  }
-
-  /**
-   * The configuration of the same states in document order.
-   * @throws Error when they are not a legal configuration.
-   */
-  normalized(configuration: Configuration): Configuration {
-    configuration.normalized ??= this.#normalize(configuration)
-    return configuration.normalized
-  }
-
-  #normalize({ nodes }: Configuration): Configuration {
-    const inOrder = [...nodes].sort((one, other) => one.order - other.order)
-    assertLegalConfiguration(this.#root, inOrder)
-    const normalized = this.of(inOrder)
-    normalized.normalized = normalized
-    return normalized
   }
 }

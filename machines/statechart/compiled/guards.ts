@@ -4,8 +4,8 @@
  */
 import { and, matchesState, not, or, type StateValue, stateIn } from 'xstate'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import { type ActiveStates, nameOf } from '../interpreter/state-tree.js'
 import type { AnyStateMachine } from '../interpreter/types.js'
-import type { ActiveStates } from './state-tree.js'
 
 /** The data that a guard may use. */
 export interface GuardScope {
@@ -29,11 +29,11 @@ interface BuiltinGuard {
   readonly stateValue: unknown
 }
 
-const [first] = [() => true]
+const first = () => true
 const known = new Map<unknown, (machine: AnyStateMachine, builtin: BuiltinGuard) => Guard>([
-  [checkOf(and([first!])), allOf],
-  [checkOf(or([first!])), anyOf],
-  [checkOf(not(first!)), noneOf],
+  [checkOf(and([first])), allOf],
+  [checkOf(or([first])), anyOf],
+  [checkOf(not(first)), noneOf],
   [checkOf(stateIn('a')), inState],
 ])
 
@@ -48,7 +48,7 @@ export function isUnsupportedGuard(guard: unknown): boolean {
 
 export function compileGuard(machine: AnyStateMachine, guard: unknown): Guard {
   if (typeof guard === 'function') return implemented(machine, guard as UserGuard, undefined)
-  const name = guardName(guard) as string
+  const name = nameOf(guard) as string
   let found: Guard | undefined
   // Looked up when it is called, since named guards may refer to each other.
   return scope => {
@@ -57,17 +57,13 @@ export function compileGuard(machine: AnyStateMachine, guard: unknown): Guard {
   }
 }
 
-export function guardName(guard: unknown): string | undefined {
-  if (typeof guard === 'string') return guard
-  return typeof guard === 'object' && guard !== null ? (guard as { type: string }).type : undefined
-}
+type Params = ((scope: GuardScope) => unknown) | undefined
 
-type Params = ((given: { context: unknown; event: ActorEvent }) => unknown) | undefined
-
-function paramsOf(guard: unknown): Params {
-  if (typeof guard !== 'object' || guard === null || !('params' in guard)) return undefined
-  const { params } = guard
-  return typeof params === 'function' ? (params as Params) : () => params
+/** Computes the `params` that the machine gives to a guard or an action where it names it. */
+export function paramsOf(part: unknown): Params {
+  if (typeof part !== 'object' || part === null || !('params' in part)) return undefined
+  const { params } = part
+  return typeof params === 'function' ? ({ context, event }) => params({ context, event }) : () => params
 }
 
 function named(machine: AnyStateMachine, name: string, params: Params): Guard {
@@ -84,12 +80,11 @@ function named(machine: AnyStateMachine, name: string, params: Params): Guard {
 function implemented(machine: AnyStateMachine, guard: UserGuard, params: Params): Guard {
   const builtin = 'check' in guard ? known.get(guard.check) : undefined
   if (builtin === undefined)
-    return ({ context, event }) =>
-      guard({ context, event }, params === undefined ? undefined : params({ context, event }))
+    return scope => guard({ context: scope.context, event: scope.event }, params?.(scope))
   const check = builtin(machine, guard as unknown as BuiltinGuard)
   if (params === undefined) return check
   return scope => {
-    params({ context: scope.context, event: scope.event })
+    params(scope)
     return check(scope)
   }
 }

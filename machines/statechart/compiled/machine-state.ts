@@ -4,10 +4,10 @@
  */
 import { type AnyStateMachine, matchesState, type StateValue } from 'xstate'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import type { HistoryValue } from '../interpreter/state-tree.js'
 import { type AnyStateNode, home, type OpenSnapshot } from '../interpreter/types.js'
 import type { CompiledMachine } from './compiled-machine.js'
 import type { Configuration } from './configuration.js'
-import type { HistoryValue } from './state-tree.js'
 
 const active: unique symbol = Symbol('perdure.configuration')
 const compiled: unique symbol = Symbol('perdure.machine')

@@ -4,11 +4,7 @@
  *
  * The procedures of SCXML's algorithm keep their names, but `reenter` has XState's meaning.
  */
-import { childIn } from '../interpreter/stored-children.js'
-import type { AnyStateNode } from '../interpreter/types.js'
-import type { CompiledStates } from './compiled-states.js'
-import type { Configuration, MicrostepPlan } from './configuration.js'
-import type { Op, RunningStep } from './running-step.js'
+
 import {
   childrenOf,
   defaultsToInitial,
@@ -22,7 +18,12 @@ import {
   isHistory,
   isInFinalState,
   regionsOf,
-} from './state-tree.js'
+} from '../interpreter/state-tree.js'
+import { childIn } from '../interpreter/stored-children.js'
+import type { AnyStateNode } from '../interpreter/types.js'
+import type { CompiledStates } from './compiled-states.js'
+import type { Configuration, MicrostepPlan } from './configuration.js'
+import type { Op, RunningStep } from './running-step.js'
 import { getEffectiveTargetStates, type Transition, type TransitionEdge } from './transition.js'
 
 /** The input for planning: the states of a machine, and its configurations. */

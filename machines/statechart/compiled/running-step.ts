@@ -6,11 +6,10 @@
 import type { ActorEvent } from '../../../actors/model/command.js'
 import { setOwn } from '../../../actors/util/objects.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
-import type { SelfReference } from '../interpreter/references.js'
+import type { ActiveStates, HistoryValue } from '../interpreter/state-tree.js'
 import { type AnyChildren, manyChildrenOf } from '../interpreter/stored-children.js'
-import { type StepSystem, sendToSpawned } from '../interpreter/system.js'
+import { type SelfReference, type StepSystem, sendToSpawned } from '../interpreter/system.js'
 import type { OpenSnapshot, SpawnedActor } from '../interpreter/types.js'
-import type { ActiveStates, HistoryValue } from './state-tree.js'
 
 /** One operation of a plan. `params` are those that the machine gives to an action where it names it. */
 export type Op = (step: RunningStep, params?: unknown) => void
@@ -57,7 +56,6 @@ export class RunningStep {
   constructor(
     event: ActorEvent,
     self: SelfReference,
-    system: StepSystem,
     from: Pick<OpenSnapshot, 'context' | 'children'> & { readonly historyValue: HistoryValue },
     configuration: ActiveStates,
   ) {
@@ -67,7 +65,7 @@ export class RunningStep {
     this.historyValue = from.historyValue
     this.configuration = configuration
     this.self = self
-    this.system = system
+    this.system = self.system
   }
 
   args(): ActionArgs {

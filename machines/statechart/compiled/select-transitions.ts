@@ -5,10 +5,11 @@
  * For each configuration and event type, a program is computed once: the states with candidate transitions, and these in
  * order. Running it only evaluates guards.
  */
+
+import { getProperAncestors, initialStates, isAtomic, regionsOf } from '../interpreter/state-tree.js'
 import type { AnyStateNode } from '../interpreter/types.js'
 import type { CompiledStates } from './compiled-states.js'
 import type { GuardScope } from './guards.js'
-import { getProperAncestors, initialStates, isAtomic, regionsOf } from './state-tree.js'
 import type { Transition } from './transition.js'
 
 /** A state that has candidates, or a descendant with candidates. Transitions of descendants take precedence. */

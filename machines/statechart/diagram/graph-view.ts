@@ -2,6 +2,7 @@
  * Converts a machine to a graph as plain data, with its states and the resolved targets of its transitions. Diagrams are
  * drawn from it.
  */
+import { alwaysOf, childrenOf, type ResolvedTransition, transitionsOn } from '../interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
 import { listOf, namedAction, namedGuard } from './names.js'
 
@@ -38,7 +39,7 @@ export function graphView(machine: AnyStateMachine): GraphState {
 }
 
 function stateOf(node: AnyStateNode): GraphState {
-  const children = Object.values(node.states as Record<string, AnyStateNode>)
+  const children = childrenOf(node)
   const { entry, exit } = node.config
   return {
     id: node.id,
@@ -66,23 +67,16 @@ function sourceName(invoke: { readonly id: string; readonly src: unknown }): str
   return typeof src === 'string' && !src.startsWith('xstate.invoke.') ? src : id
 }
 
-interface Definition {
-  readonly target: readonly AnyStateNode[] | undefined
-  readonly guard: unknown
-  readonly actions: readonly unknown[]
-  readonly delay?: number | string
-}
-
 function transitionsOf(node: AnyStateNode): readonly GraphTransition[] {
-  const byEvent = [...(node.transitions as Map<string, readonly Definition[]>)]
-  const always = (node.always ?? []) as unknown as readonly Definition[]
   return [
-    ...always.map(one => transitionOf('', '', one)),
-    ...byEvent.flatMap(([type, ones]) => ones.map(one => transitionOf(type, triggerOf(type, node), one))),
+    ...alwaysOf(node).map(one => transitionOf('', '', one)),
+    ...transitionsOn(node).flatMap(([type, ones]) =>
+      ones.map(one => transitionOf(type, triggerOf(type, node), one)),
+    ),
   ]
 }
 
-function transitionOf(event: string, trigger: string, definition: Definition): GraphTransition {
+function transitionOf(event: string, trigger: string, definition: ResolvedTransition): GraphTransition {
   const { target, guard, actions, delay } = definition
   return {
     event,

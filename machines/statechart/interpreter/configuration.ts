@@ -6,6 +6,7 @@
  * reach an illegal set of states (a parallel state's history child, first entered from inside that state; a history state
  * that is another's target). Such a set is refused instead of stored.
  */
+import { childrenOf, isAtomic, regionsOf } from './state-tree.js'
 import type { AnyStateNode, OpenSnapshot } from './types.js'
 
 /**
@@ -32,9 +33,7 @@ function assertLegal(node: AnyStateNode, active: ReadonlySet<AnyStateNode>): voi
   if (node.parent !== undefined && !active.has(node.parent)) refuse(node, 'is active without its parent')
   if (node.type === 'history') refuse(node, 'is a history state and active')
   if (node.type !== 'compound' && node.type !== 'parallel') return
-  const regions = Object.values(node.states as Record<string, AnyStateNode>).filter(
-    state => state.type !== 'history',
-  )
+  const regions = regionsOf(node)
   const count = regions.filter(state => active.has(state)).length
   const expected = node.type === 'compound' ? 1 : regions.length
   if (count !== expected)
@@ -48,13 +47,8 @@ function refuse(node: AnyStateNode, problem: string): never {
 }
 
 function stateValue(node: AnyStateNode, active: ReadonlySet<AnyStateNode>): unknown {
-  const states = Object.values(node.states as Record<string, AnyStateNode>)
-  const inside = states.filter(state => active.has(state))
+  const inside = childrenOf(node).filter(state => active.has(state))
   const [only] = inside
-  if (node.type === 'compound' && only !== undefined && isLeaf(only)) return only.key
+  if (node.type === 'compound' && only !== undefined && isAtomic(only)) return only.key
   return Object.fromEntries(inside.map(state => [state.key, stateValue(state, active)]))
-}
-
-function isLeaf(node: AnyStateNode): boolean {
-  return node.type === 'atomic' || node.type === 'final'
 }

@@ -5,8 +5,9 @@
 
 import { ownCopy } from '../../../actors/codec/codec.js'
 import { Reference, type Sender, senders } from '../../../actors/model/address.js'
-import { replaceReferences, type SelfReference } from './references.js'
+import { replaceReferences } from './references.js'
 import type { Release } from './spawned-children.js'
+import type { SelfReference } from './system.js'
 import type { ListedAction, OpenSnapshot } from './types.js'
 
 /** @param before the state before the step */

@@ -11,10 +11,10 @@ import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Effect } from '../../../actors/model/logic.js'
 import { isReservedType } from '../../common/reserved-events.js'
 import { runAction } from './custom-action.js'
-import { ChildReference, childAddressOf, childIdUnder, SelfReference } from './references.js'
+import { ChildReference, childAddressOf, childIdUnder } from './references.js'
 import type { SpawnEpochs } from './spawned-children.js'
 import { type AnyChildren, childIn, hasChildIn } from './stored-children.js'
-import type { StepSystem } from './system.js'
+import { SelfReference, type StepSystem } from './system.js'
 import type { ListedAction, SpawnedActor } from './types.js'
 
 /** The data of the machine and the step that is needed to convert actions. */
@@ -44,20 +44,17 @@ interface Draft {
 
 /** The effects of the step, from the actions that `context.system` recorded. */
 export function effectsOf(context: EffectContext): Effect[] {
-  const { recorded } = context.system
+  const { recorded, spawns } = context.system
   const stoppedBeforeStart: SpawnedActor[] = []
   const drafts: Draft[] = []
-  let spawns = 0
   for (const each of recorded) {
     const draft =
       each.kind === 'spawn'
         ? spawnDraft(context, each.actor)
         : draftOf(context, each.action, stoppedBeforeStart)
-    if (draft === undefined) continue
-    if (draft.spawn !== undefined) spawns++
-    drafts.push(draft)
+    if (draft !== undefined) drafts.push(draft)
   }
-  if (spawns > 0 && !isArranged(drafts, stoppedBeforeStart, context.children))
+  if (spawns !== undefined && !isArranged(drafts, stoppedBeforeStart, context.children))
     return arranged(drafts, stoppedBeforeStart, context.children, context.epochs)
   return drafts.map(draft => draft.effect)
 }
@@ -109,7 +106,7 @@ function arranged(
   epochs: SpawnEpochs | undefined,
 ): Effect[] {
   const areNumbered = epochs !== undefined
-  const areSorted = epochs?.areSentAfterSpawns() === true
+  const areSorted = epochs?.areSentAfterSpawns === true
   const stopped = new Set(stoppedBeforeStart)
   const unstarted = new Map<SpawnedActor, Draft>()
   for (const draft of drafts) if (draft.spawn !== undefined) unstarted.set(draft.spawn, draft)
@@ -184,7 +181,7 @@ function spawnDraft(context: EffectContext, actor: SpawnedActor): Draft {
   const src = actor.src as string
   const input = context.release(actor.options.input)
   const { epochs } = context
-  const numbered = epochs === undefined ? undefined : { epoch: epochs.of(actor) }
+  const numbered = epochs && { epoch: epochs.of(actor) }
   if (context.isTask(src)) return { spawn: actor, effect: { type: 'invoke', id, src, input, ...numbered } }
   const syncSnapshot = actor._syncSnapshot ?? false
   return { spawn: actor, effect: { type: 'spawn', id, src, input, syncSnapshot, ...numbered } }

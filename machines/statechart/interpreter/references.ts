@@ -1,5 +1,5 @@
 /**
- * References to the machine itself and to its children while XState computes a step, and their replacement within values.
+ * References to a machine's children while XState computes a step, and their replacement within values.
  * A reference is an address without a running actor, and is stored as a plain `Reference`.
  */
 
@@ -12,73 +12,11 @@ import {
   parentOf,
   Reference,
 } from '../../../actors/model/address.js'
-import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
-import type { StepContext } from '../../../actors/model/logic.js'
-import { ownInstance } from '../../../actors/model/record.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { prototypeHere } from '../../../actors/util/objects.js'
-import type { StepSystem } from './system.js'
 
 /** Entries of a cache of strings derived from the ids of children and invocations. */
 export const CACHED_CHILD_IDS_MAX = 4_096
-
-/** `self` in a step. If the machine stores it, only the address remains. */
-export class SelfReference extends Reference {
-  /** XState passes these to the children that it creates. */
-  readonly system: StepSystem
-  readonly sessionId: string
-  /** The context of the step, until the instance id is known. */
-  #context: StepContext | undefined
-  #own: InstanceId | undefined
-  #parent: Reference | undefined
-
-  constructor(context: StepContext, system: StepSystem) {
-    super(context.self)
-    this.system = system
-    this.sessionId = context.self
-    this.#context = context
-  }
-
-  /** Computed when the reference is encoded. */
-  override get instance(): InstanceId | undefined {
-    const context = this.#context
-    if (context !== undefined) {
-      this.#context = undefined
-      const { parent, incarnation } = context
-      if (parent !== undefined) this.#own = instanceOf(context, incarnation)
-      this.#parent = parentReference(context)
-    }
-    return this.#own
-  }
-
-  /** Used by XState's `sendParent`. */
-  get _parent(): Reference {
-    const parent = this.#context === undefined ? this.#parent : parentReference(this.#context)
-    if (parent === undefined)
-      throw new Error(`${this.address} has no parent: sendParent works in an invoked or spawned machine only`)
-    return parent
-  }
-
-  /** The state before the step, as in XState during a transition. */
-  getSnapshot(): unknown {
-    return this.system.before(this)
-  }
-}
-
-function parentReference(context: StepContext): Reference | undefined {
-  const { parent, parentIncarnation } = context
-  if (parent === undefined) return undefined
-  return new Reference(
-    parent,
-    parentOf(parent) === undefined ? undefined : instanceOf(context, parentIncarnation),
-  )
-}
-
-function instanceOf(context: StepContext, incarnation: number | undefined): InstanceId | undefined {
-  return incarnation !== undefined && mayUse(context, FORMAT_OF.instances)
-    ? ownInstance(incarnation)
-    : undefined
-}
 
 /** A child of the machine, with the id that the machine uses. */
 export class ChildReference extends Reference {

@@ -2,10 +2,18 @@
  * Replaces XState's actor system while it computes a step. It starts and delivers nothing: it records created children,
  * taken transitions and calls of `ref.send()`, derives ids from the step's number, and refuses operations that need a live system.
  */
-
-import { cannotSend, Reference, type Sender, senders } from '../../../actors/model/address.js'
+import {
+  cannotSend,
+  type InstanceId,
+  parentOf,
+  Reference,
+  type Sender,
+  senders,
+} from '../../../actors/model/address.js'
 import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type { LogLine, StepContext } from '../../../actors/model/logic.js'
+import { ownInstance } from '../../../actors/model/record.js'
+import { required } from '../../../actors/util/invariant.js'
 import { isStandIn } from './inert-machine.js'
 import type { InspectionEvent, ListedAction, SpawnedActor } from './types.js'
 
@@ -16,12 +24,13 @@ export type Recorded =
 
 export class StepSystem implements Sender {
   recorded: Recorded[] = []
+  /** Undefined if the step starts no child. */
+  spawns: SpawnList | undefined
   /** Whether a transition with a target or actions was taken. */
   handled = false
   logs: LogLine[] | undefined
   #context: StepContext | undefined
   #outerSender: Sender | undefined
-  #spawns: SpawnList | undefined
   #seq = 0
   #generatedIds = 0
   #self: unknown
@@ -33,9 +42,11 @@ export class StepSystem implements Sender {
     this.#machineId = machineId
   }
 
-  begin(context: StepContext, self: unknown, before: unknown): void {
+  /** Returns the step's `self`. */
+  begin(context: StepContext, before: unknown): SelfReference {
+    const self = new SelfReference(context, this)
     this.recorded = []
-    this.#spawns = undefined
+    this.spawns = undefined
     this.handled = false
     this.#seq = context.seq
     this.#generatedIds = 0
@@ -45,6 +56,7 @@ export class StepSystem implements Sender {
     this.#context = context
     this.#outerSender = senders.ofStep
     senders.ofStep = this
+    return self
   }
 
   end(): void {
@@ -56,7 +68,7 @@ export class StepSystem implements Sender {
 
   /** `ref.send()` within the step has the effect of `sendTo`. In older formats a reference throws, and a new child gets nothing. */
   send(to: Reference | SpawnedActor, event: unknown): void {
-    if (mayUse(this.#context!, FORMAT_OF.sendsOfActions)) {
+    if (mayUse(required(this.#context, 'only a running step sends'), FORMAT_OF.sendsOfActions)) {
       const info = { context: undefined, event: { type: '' } }
       const action = { type: 'xstate.sendTo', info, params: { to, event }, exec: undefined }
       this.recorded.push({ kind: 'action', action })
@@ -69,10 +81,9 @@ export class StepSystem implements Sender {
     }
   }
 
-  /** Whether the step started that child. Valid after all its actions have run. */
+  /** Whether the step started that child. */
   isSpawned(actor: unknown): actor is SpawnedActor {
-    this.#spawns ??= new SpawnList(this.recorded.flatMap(each => (each.kind === 'spawn' ? [each.actor] : [])))
-    return this.#spawns.indexOf(actor) !== -1
+    return this.spawns !== undefined && this.spawns.indexOf(actor) !== -1
   }
 
   /** The state before the current step. */
@@ -107,6 +118,8 @@ export class StepSystem implements Sender {
       )
     if (actor.options.systemId !== undefined) this._set(actor.options.systemId)
     this.recorded.push({ kind: 'spawn', actor })
+    if (this.spawns === undefined) this.spawns = new SpawnList(actor)
+    else this.spawns.actors.push(actor)
   }
 
   _set = (systemId: string): never => {
@@ -125,6 +138,64 @@ export class StepSystem implements Sender {
   _relay = (_from: unknown, to: SpawnedActor, event: unknown): void => sendToSpawned(to, event)
 }
 
+/** `self` in a step. If the machine stores it, only the address remains. */
+export class SelfReference extends Reference {
+  /** XState passes these to the children that it creates. */
+  readonly system: StepSystem
+  readonly sessionId: string
+  /** The context of the step, until the instance id is known. */
+  #context: StepContext | undefined
+  #own: InstanceId | undefined
+  #parent: Reference | undefined
+
+  constructor(context: StepContext, system: StepSystem) {
+    super(context.self)
+    this.system = system
+    this.sessionId = context.self
+    this.#context = context
+  }
+
+  /** Computed when the reference is encoded. */
+  override get instance(): InstanceId | undefined {
+    const context = this.#context
+    if (context !== undefined) {
+      this.#context = undefined
+      const { parent, incarnation } = context
+      if (parent !== undefined) this.#own = instanceOf(context, incarnation)
+      this.#parent = parentReference(context)
+    }
+    return this.#own
+  }
+
+  /** Used by XState's `sendParent`. */
+  get _parent(): Reference {
+    const parent = this.#context === undefined ? this.#parent : parentReference(this.#context)
+    if (parent === undefined)
+      throw new Error(`${this.address} has no parent: sendParent works in an invoked or spawned machine only`)
+    return parent
+  }
+
+  /** The state before the step, as in XState during a transition. */
+  getSnapshot(): unknown {
+    return this.system.before(this)
+  }
+}
+
+function parentReference(context: StepContext): Reference | undefined {
+  const { parent, parentIncarnation } = context
+  if (parent === undefined) return undefined
+  return new Reference(
+    parent,
+    parentOf(parent) === undefined ? undefined : instanceOf(context, parentIncarnation),
+  )
+}
+
+function instanceOf(context: StepContext, incarnation: number | undefined): InstanceId | undefined {
+  return incarnation !== undefined && mayUse(context, FORMAT_OF.instances)
+    ? ownInstance(incarnation)
+    : undefined
+}
+
 /** `send` of the object that `spawn` returns. */
 export function sendToSpawned(child: SpawnedActor, event: unknown): void {
   if (child.reference !== undefined) child.reference.send(event)
@@ -138,14 +209,14 @@ const SEARCHED_MAX = 16
  * The children that one step starts, in order. There is nearly always only one, so a list is faster than a Map.
  */
 export class SpawnList {
-  readonly actors: readonly SpawnedActor[]
+  readonly actors: SpawnedActor[]
   #indexes: ReadonlyMap<unknown, number> | undefined
 
-  constructor(actors: readonly SpawnedActor[]) {
-    this.actors = actors
+  constructor(first: SpawnedActor) {
+    this.actors = [first]
   }
 
-  /** -1 when the value is not such a child. */
+  /** -1 when the value is not such a child. Valid after all actions of the step have run. */
   indexOf(actor: unknown): number {
     if (this.actors.length <= SEARCHED_MAX) return this.actors.indexOf(actor as SpawnedActor)
     this.#indexes ??= new Map(this.actors.map((one, index) => [one, index]))

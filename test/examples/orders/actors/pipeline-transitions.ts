@@ -5,7 +5,6 @@
 import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate'
 import type { StepContext } from '../../../../actors/model/logic.js'
 import { closeWindow, openWindow } from '../../../../machines/common/deterministic-window.js'
-import { SelfReference } from '../../../../machines/statechart/interpreter/references.js'
 import { StepSystem } from '../../../../machines/statechart/interpreter/system.js'
 
 /** Every transition of a machine, as `stage.charging.next always 2`: node, event, place in its list. */
@@ -61,13 +60,12 @@ export function transitionsTaken(
         )
     note(inspected)
   }
-  const self = new SelfReference(context, system)
+  const self = system.begin(context, state)
   const nothing = () => {}
   const scope = {
     ...{ self, id: '', sessionId: '', system, logger: nothing, defer: nothing },
     ...{ emit: nothing, stopChild: nothing, actionExecutor: nothing },
   }
-  system.begin(context, self, state)
   const window = openWindow(context)
   try {
     machine.transition(state, event, scope as never)

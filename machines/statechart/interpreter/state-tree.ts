@@ -1,7 +1,7 @@
 /**
- * Functions on the tree of states. They are used for planning, not while a plan runs.
+ * Functions on the tree of states, for checks, plans and diagrams. None is used while a plan runs.
  */
-import type { AnyStateNode } from '../interpreter/types.js'
+import type { AnyStateNode } from './types.js'
 
 /** The active states in the order in which they became active, and their state value. */
 export interface ActiveStates {
@@ -23,6 +23,36 @@ export function isAtomic(node: AnyStateNode): boolean {
 /** All child states, history states among them, in the order of the config. */
 export function childrenOf(node: AnyStateNode): readonly AnyStateNode[] {
   return Object.values(node.states as Record<string, AnyStateNode>)
+}
+
+export function withDescendants(node: AnyStateNode): AnyStateNode[] {
+  return [node, ...childrenOf(node).flatMap(withDescendants)]
+}
+
+/** A transition as XState has resolved it. */
+export interface ResolvedTransition {
+  readonly source: AnyStateNode
+  readonly target: readonly AnyStateNode[] | undefined
+  readonly reenter: boolean
+  readonly actions: readonly unknown[]
+  readonly guard?: unknown
+  /** Of an `after`. */
+  readonly delay?: number | string
+}
+
+/** By event descriptor, including the transitions of `after` and `onDone`. */
+export function transitionsOn(node: AnyStateNode): [string, readonly ResolvedTransition[]][] {
+  return [...(node.transitions as ReadonlyMap<string, readonly ResolvedTransition[]>)]
+}
+
+export function alwaysOf(node: AnyStateNode): readonly ResolvedTransition[] {
+  return node.always ?? []
+}
+
+/** The name by which an action or a guard refers to its implementation; undefined for an inline one. */
+export function nameOf(part: unknown): string | undefined {
+  if (typeof part === 'string') return part
+  return typeof part === 'object' && part !== null ? (part as { type: string }).type : undefined
 }
 
 /** The child states that can be active. */

@@ -1,0 +1,135 @@
+/** What the two executors of machines share: all of `ActorLogic` but the computation of a step, and the decoding of a state. */
+
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { FormatGate } from '../../../actors/model/formats.js'
+import type {
+  ActorLogic,
+  ActorSnapshot,
+  Source,
+  Step,
+  StepContext,
+  Stimulus,
+} from '../../../actors/model/logic.js'
+import { BoundedMap } from '../../../actors/util/bounded-map.js'
+import { isReservedType } from '../../common/reserved-events.js'
+import { effectsOf } from './effects.js'
+import { inertMachine } from './inert-machine.js'
+import { CACHED_CHILD_IDS_MAX } from './references.js'
+import { sourcesOf } from './sources.js'
+import { resolveSpawnedChildren, spawnEpochs, unchanged } from './spawned-children.js'
+import { manyChildrenOf } from './stored-children.js'
+import { canonicalSnapshot, encodeSnapshot } from './stored-state.js'
+import { StepSystem } from './system.js'
+import { type AnyStateMachine, home, type OpenSnapshot } from './types.js'
+
+/** A step that is not returned yet. */
+export type OpenStep<State> = { -readonly [Field in keyof Step<State>]: Step<State>[Field] }
+
+const NONE: readonly never[] = []
+const NO_CHILDREN = {}
+
+export abstract class Executor<State extends OpenSnapshot> implements ActorLogic<State> {
+  /** The inert copy of the user's machine. */
+  protected readonly machine: AnyStateMachine
+  protected readonly system: StepSystem
+  readonly #sources: ReadonlyMap<string, Source>
+  readonly #isTask = (src: string): boolean => (this.#sources.get(src)?.kind ?? 'child') !== 'child'
+
+  /** @throws SetupError `InvalidDefinition` for invoked or spawned logic without a durable form. */
+  constructor(original: AnyStateMachine, logicOf: (machine: AnyStateMachine) => ActorLogic) {
+    const { machine, logics } = inertMachine(original)
+    this.machine = machine
+    this.#sources = sourcesOf(machine.id, logics, logicOf)
+    this.system = new StepSystem(machine.id)
+  }
+
+  abstract initial(input: unknown, context: StepContext): Step<State>
+  abstract decode(bytes: Uint8Array): State
+  protected abstract transition(state: State, event: ActorEvent, context: StepContext): Step<State>
+
+  step(state: State, stimulus: Stimulus, context: StepContext): Step<State> {
+    const isIgnored = stimulus.type === 'event' && isReservedType(stimulus.event.type)
+    if (state.status !== 'active' || isIgnored) return { state, effects: NONE, handled: false }
+    return this.transition(state, eventOf(stimulus), context)
+  }
+
+  /**
+   * Makes a step of what the system has recorded.
+   * @param next unless it is `before`, a fresh snapshot, which is not shared yet and is completed in place
+   */
+  protected stepTo(next: State, before: State | undefined, context: StepContext): OpenStep<State> {
+    const { system } = this
+    const { spawns, logs } = system
+    const { self } = context
+    const isTask = this.#isTask
+    const epochs = spawns && spawnEpochs(system.recorded, spawns, context, isTask)
+    let release = unchanged
+    if (next !== before) {
+      if (spawns !== undefined) release = resolveSpawnedChildren(system.recorded, spawns, next, self, epochs)
+      if (spawns !== undefined || before?.[home] !== undefined) next[home] = self
+      if (next.status !== 'active') next.children = {}
+    }
+    let effects: Step<State>['effects'] = NONE
+    if (system.recorded.length > 0) {
+      const children = before === undefined ? NO_CHILDREN : (manyChildrenOf(before)?.byId ?? before.children)
+      effects = effectsOf({
+        machineId: this.machine.id,
+        self,
+        system,
+        before,
+        children,
+        epochs,
+        isTask,
+        release,
+      })
+    }
+    const handled = system.handled || (next !== before && next.status === 'error')
+    return { state: next, effects, handled, logs, isUntouched: false, encoded: undefined }
+  }
+
+  status(state: State): OpenSnapshot['status'] {
+    return state.status
+  }
+
+  encode(state: State): Uint8Array {
+    return encodeSnapshot(state)
+  }
+
+  snapshot(state: State): ActorSnapshot {
+    return state
+  }
+
+  get sourceNames(): readonly string[] {
+    return [...this.#sources.keys()]
+  }
+
+  source(src: string): Source | undefined {
+    return this.#sources.get(src)
+  }
+
+  canonical(state: State, formats?: FormatGate): unknown {
+    return canonicalSnapshot(state, formats)
+  }
+}
+
+/** Cached event types by id, so that equal strings are the same object and are compared faster. */
+const done = new BoundedMap<string, string>(CACHED_CHILD_IDS_MAX)
+
+/** The event that XState itself would send. */
+function eventOf(stimulus: Stimulus): ActorEvent {
+  switch (stimulus.type) {
+    case 'done': {
+      const { id, output } = stimulus
+      return { type: done.get(id) ?? done.keep(id, `xstate.done.actor.${id}`), output, actorId: id }
+    }
+    case 'error':
+      return { type: `xstate.error.actor.${stimulus.id}`, error: stimulus.error, actorId: stimulus.id }
+    case 'fatal':
+      // The error belongs to no actor that the machine knows, so that only a wildcard handles it.
+      return { type: 'xstate.error.actor.', error: stimulus.error, actorId: '' }
+    case 'snapshot':
+      return { type: `xstate.snapshot.${stimulus.id}`, snapshot: stimulus.snapshot }
+    default:
+      return stimulus.event
+  }
+}
