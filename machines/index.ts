@@ -34,8 +34,8 @@ export { type Relocated, relocateMachine } from './statechart/migration/relocate
 export type { StoreActorLogic, StoreActorSnapshot, StoreConfig } from './store/store-actor.js'
 export { storeLogic } from './store/store-logic.js'
 export { inputHash } from './workflow/input-hash.js'
-export { readerOf } from './workflow/state-reader.js'
 export { isWorkflowMistake } from './workflow/steps.js'
+export { readerOf } from './workflow/stored-workflow.js'
 export type {
   NoEvent,
   ReplyFrom,

@@ -149,7 +149,7 @@ export interface StateReader {
   ending(state: StateBytes): readonly string[]
   /** The events that it has not received yet. */
   mailbox(state: StateBytes): readonly ActorEvent[] | undefined
-  /** The types of the events that it waits for. Undefined for an agent. */
+  /** The types of the events that it waits for. Undefined for a state without recorded steps, which has states of its own. */
   awaitedEvents(state: Uint8Array): readonly string[] | undefined
   /** The calls that the state keeps, by their command ids. */
   calls(state: Uint8Array): ReadonlyMap<string, CallState>

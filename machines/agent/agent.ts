@@ -22,14 +22,20 @@ import { sourceStructure, tagged } from '../invoke/source-tag.js'
 import { rememberMachine } from '../statechart/machine-of.js'
 import { assertNotRunning } from '../statechart/migration/resume-machine.js'
 import { RecordedSteps } from '../workflow/recorded-steps.js'
-import { workflowReader } from '../workflow/state-reader.js'
-import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
+import { isWorkflowState, readWorkflowState, workflowReader } from '../workflow/stored-workflow.js'
 import type { WorkflowState } from '../workflow/workflow-data.js'
 import { storedBytes } from './files.js'
 import * as format3 from './format-3.js'
 import { runLoop } from './format-3.js'
 import { rewind } from './history.js'
-import { eventProblem, inputProblem, newFieldsProblem, packEvent, packInput } from './inputs.js'
+import {
+  DESCRIBED_INPUTS,
+  eventProblem,
+  inputProblem,
+  newFieldsProblem,
+  packEvent,
+  packInput,
+} from './inputs.js'
 import { streamedParts } from './live-text.js'
 import { pageDefinition } from './messages.js'
 import { callModel } from './model-call.js'
@@ -83,7 +89,10 @@ export function agent(settings: object): AnyDefinition {
   const rules = { ...checked, subAgents }
   const base = asWorkflow(rules)
   const logic = new AgentActorLogic(rules, base[behavior].logic) as ActorLogic
-  rememberMachine(logic, createMachine({ id: type, initial: 'idle', states: STATES }), 'agent')
+  rememberMachine(logic, createMachine({ id: type, initial: 'idle', states: STATES }), {
+    kind: 'agent',
+    takes: DESCRIBED_INPUTS,
+  })
   const own: Behavior = {
     ...base[behavior],
     logic,

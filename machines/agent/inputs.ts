@@ -180,3 +180,24 @@ export function userParts(message: string | UIMessage, hasOptions: boolean): Par
     ]
   })
 }
+
+const TEXT = { type: 'string' }
+const fields = (properties: object, ...required: string[]) => ({ type: 'object', properties, required })
+
+/** The simple forms of what an agent takes, for the verb `definition`. It also takes lists of messages, and files. */
+export const DESCRIBED_INPUTS = {
+  input: fields({ prompt: TEXT }, 'prompt'),
+  events: [
+    { type: 'MESSAGE', schema: fields({ message: TEXT }, 'message') },
+    {
+      type: 'TOOL_APPROVAL',
+      schema: fields(
+        { toolCallId: TEXT, approved: { type: 'boolean' }, reason: TEXT },
+        'toolCallId',
+        'approved',
+      ),
+    },
+    { type: 'TOOL_OUTPUT', schema: fields({ toolCallId: TEXT, output: {} }, 'toolCallId') },
+    { type: 'STOP', schema: fields({}) },
+  ],
+}

@@ -8,42 +8,21 @@ import { defined } from '../../actors/util/defined.js'
 import { isReservedType } from '../common/reserved-events.js'
 import { chartOf, machineFromOutline, textOf } from '../statechart/diagram/chart-view.js'
 import type { AnyStateMachine } from '../statechart/interpreter/types.js'
-import { drawnKindOf, machineOf } from '../statechart/machine-of.js'
+import { drawnAs, machineOf } from '../statechart/machine-of.js'
 
 export type LogicView = Pick<DefinitionView, 'kind' | 'chart' | 'input' | 'events' | 'activities'>
 
 type Described = Pick<Behavior, 'logic' | 'parser' | 'storeEvents' | 'checkedSchemas'>
 
-const text = { type: 'string' }
-const fields = (properties: object, ...required: string[]) => ({ type: 'object', properties, required })
-
-/** The simple forms of what an agent takes. It also takes lists of messages, and files. */
-const AGENT: Pick<LogicView, 'input' | 'events'> = {
-  input: fields({ prompt: text }, 'prompt'),
-  events: [
-    { type: 'MESSAGE', schema: fields({ message: text }, 'message') },
-    {
-      type: 'TOOL_APPROVAL',
-      schema: fields(
-        { toolCallId: text, approved: { type: 'boolean' }, reason: text },
-        'toolCallId',
-        'approved',
-      ),
-    },
-    { type: 'TOOL_OUTPUT', schema: fields({ toolCallId: text, output: {} }, 'toolCallId') },
-    { type: 'STOP', schema: fields({}) },
-  ],
-}
-
 export function describeLogic({ logic, parser, storeEvents, checkedSchemas }: Described): LogicView {
   const machine = machineOf(logic)
-  const kind: LogicView['kind'] = drawnKindOf(logic) ?? 'store'
+  const { kind, takes } = machine === undefined ? { kind: 'store' as const } : drawnAs(machine)
   const parts: Omit<LogicView, 'events'> = {
     kind,
     ...(machine && { chart: chartOf(machine) }),
     activities: sourcesOf(logic),
   }
-  if (kind === 'agent') return { ...parts, ...AGENT }
+  if (takes !== undefined) return { ...parts, ...takes }
   const declared: readonly DeclaredSchemas[] = [parser?.schemas ?? {}, checkedSchemas ?? {}]
   const schemas = new Map(declared.toReversed().flatMap(({ events = {} }) => Object.entries(events)))
   const types = new Set([...(storeEvents ?? eventTypesOf(machine)), ...schemas.keys()])
@@ -99,7 +78,7 @@ function sourceView(name: string, source: Source): SourceView {
 
 /**
  * What a stored outline says of a definition, or of the child with that path of names. It holds no schemas, and does not
- * tell an agent from a workflow.
+ * distinguish an agent from a workflow.
  */
 export function describeOutline(outline: Outline | undefined, srcs: readonly string[]): LogicView {
   const node = srcs.reduce((parent, src) => partOf(actorsIn(parent), src), outline)

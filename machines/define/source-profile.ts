@@ -1,5 +1,5 @@
 /**
- * Tells an edit of a function from another build of it. Type stripping, compilers, bundlers and minifiers all change its text, so a
+ * Distinguishes an edit of a function from another build of it. Type stripping, compilers, bundlers and minifiers all change its text, so a
  * hash of the text cannot.
  *
  * A profile holds what builds keep: the **shape**, which is the sequence of keywords, operators and kinds of literals, and the values

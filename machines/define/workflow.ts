@@ -227,14 +227,8 @@ function workflowDefinition(options: UncheckedOptions): AnyDefinition {
   checkOptions(type, options, 'workflow')
   checkWorkflow(options)
   const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
-  const sourceNames = [...sources.keys()]
-  const logic = Object.assign(
-    new WorkflowActorLogic({ run, sources, context, accepts, replies, changedInput }),
-    {
-      sourceNames,
-    },
-  ) as ActorLogic
-  rememberMachine(logic, diagramOf(type, sourceNames), 'workflow')
+  const logic: ActorLogic = new WorkflowActorLogic({ run, sources, context, accepts, replies, changedInput })
+  rememberMachine(logic, diagramOf(type, [...sources.keys()]), { kind: 'workflow' })
   const parser = workflowParser(options)
   const structure = {
     workflow: type,

@@ -2,30 +2,39 @@
  * Finds the machine from which a logic was made, for tools that display machines; the engine does not use it. The machine
  * is a property of the logic, so that a command line can read definitions made with another copy of Perdure.
  */
+import type { DefinitionView } from '../../actors/contract/definition.js'
 import type { ActorLogic } from '../../actors/model/logic.js'
 import type { AnyStateMachine } from './interpreter/types.js'
 
 const madeOf: unique symbol = Symbol.for('perdure.machine')
 const drawnKind: unique symbol = Symbol.for('perdure.drawnKind')
+const drawnInputs: unique symbol = Symbol.for('perdure.drawnInputs')
 
-/** The machine of a workflow or an agent only names what it can wait for. */
-type DrawnKind = 'machine' | 'workflow' | 'agent'
+/** Of a logic that is no machine, and whose machine only names what it can wait for. */
+interface Drawn {
+  readonly kind: DefinitionView['kind']
+  /** What it takes, if neither that machine nor its schemas say so. */
+  readonly takes?: Pick<DefinitionView, 'input' | 'events'> | undefined
+}
 
 interface Marked {
-  readonly [drawnKind]?: DrawnKind
+  readonly [drawnKind]?: Drawn['kind']
+  readonly [drawnInputs]?: Drawn['takes']
   readonly [madeOf]?: AnyStateMachine
 }
 
-/** @param kind is kept with the machine, so that a wrapper of the logic has it too. */
-export function rememberMachine(logic: ActorLogic, machine: AnyStateMachine, kind?: DrawnKind): void {
+/** @param drawn is kept with the machine, so that a wrapper of the logic has it too. */
+export function rememberMachine(logic: ActorLogic, machine: AnyStateMachine, drawn?: Drawn): void {
   Object.defineProperty(logic, madeOf, { value: machine })
-  if (kind !== undefined) Object.defineProperty(machine, drawnKind, { value: kind })
+  if (drawn !== undefined)
+    Object.defineProperties(machine, {
+      [drawnKind]: { value: drawn.kind },
+      [drawnInputs]: { value: drawn.takes },
+    })
 }
 
-/** Undefined for logic without a machine. */
-export function drawnKindOf(logic: ActorLogic): DrawnKind | undefined {
-  const machine = machineOf(logic)
-  return machine && ((machine as Marked)[drawnKind] ?? 'machine')
+export function drawnAs(machine: AnyStateMachine): Drawn {
+  return { kind: (machine as Marked)[drawnKind] ?? 'machine', takes: (machine as Marked)[drawnInputs] }
 }
 
 /** The user's machine; undefined for other logic (a store, a reducer). */

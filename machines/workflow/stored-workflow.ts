@@ -9,7 +9,7 @@ import { GrowingBytes, NO_HEAD, SplitBytes, type StateBytes } from '../../actors
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { type Address, decodeToken } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
+import type { ActorSnapshot, ActorStatus, StateReader } from '../../actors/model/logic.js'
 import type { StoredCall } from './calls.js'
 import { encodedLists, type RowLists, writeLongRow } from './encoded-list.js'
 import { type IndexedId, Mailbox } from './mailbox.js'
@@ -93,7 +93,7 @@ export function splitWorkflowState(
 const ROW_BYTES = 64
 
 /** A state for those who read only its snapshot. That of a workflow with long recorded steps is given without them. */
-export function withoutRecordedSteps(state: StateBytes): Uint8Array {
+function withoutRecordedSteps(state: StateBytes): Uint8Array {
   if (!(state instanceof SplitBytes)) {
     if (state.length < LONG_RECORDED_BYTES_MIN || !isWorkflowState(state)) return state
     const start = rowStart(state)
@@ -117,11 +117,6 @@ function rowStart(bytes: Uint8Array): number {
 
 export function isWorkflowState(bytes: Uint8Array): boolean {
   return bytes[0] === MARK[0] && bytes[1] === MARK[1]
-}
-
-/** False for other states, for those of agents, and for one that was given without its recorded steps. */
-export function hasRecordedSteps(bytes: Uint8Array): boolean {
-  return isWorkflowState(bytes) && rowStart(bytes) > MARK.length
 }
 
 export function readWorkflowState(bytes: Uint8Array): WorkflowState {
@@ -153,41 +148,6 @@ export function keyOf(address: Address): string {
   return decodeToken(address.slice(address.lastIndexOf('/') + 1))
 }
 
-/** The state of the workflow at `from`, for the one at `to`. Other states stay as they are. */
-export function relocateWorkflow(state: Uint8Array, from: Address, to: Address): Uint8Array {
-  if (from === to || !isWorkflowState(state)) return state
-  const { recorded, data } = readWorkflowState(state)
-  const forked = recorded.forkedFrom(keyOf(from))
-  return forked === recorded ? state : writeWorkflowState(forked.head, data)
-}
-
-export function withoutUnreceivedCalls(state: Uint8Array): Uint8Array {
-  const { recorded, data } = readWorkflowState(state)
-  const { events: _, held: __, callIds, calls: ___, ...rest } = data
-  if (callIds === undefined) return state
-  const mailbox = new Mailbox(data)
-  mailbox.removeFreeCalls()
-  return writeWorkflowState(recorded.head, { ...rest, ...mailbox.data })
-}
-
-/** Ids of the children and invocations that a workflow has asked to end and still waits for. None for other states. */
-export function endingIn(state: Uint8Array): readonly string[] {
-  return (isWorkflowState(state) ? readWorkflowState(state).data.ending : undefined) ?? []
-}
-
-/** The events in a workflow's mailbox. Undefined for other states. */
-export function mailboxIn(state: StateBytes): readonly ActorEvent[] | undefined {
-  const bytes = withoutRecordedSteps(state)
-  return isWorkflowState(bytes) ? readWorkflowState(bytes).data.events : undefined
-}
-
-/** The types of the events that a workflow waits for. Undefined for other states, also for those of agents, which have the same form. */
-export function awaitedEventsIn(state: Uint8Array): readonly string[] | undefined {
-  if (!isWorkflowState(state)) return undefined
-  const { recorded, data } = readWorkflowState(state)
-  return recorded.length === 0 && 'isConversation' in Object(data.context) ? undefined : data.receives
-}
-
 /** For states with long lists that were encoded in this process, so that they need not be decoded. */
 const writtenCalls = new WeakMap<Uint8Array, readonly StoredCall[]>()
 const callsByState = new WeakMap<Uint8Array, ReadonlyMap<string, StoredCall>>()
@@ -196,20 +156,53 @@ const callsByState = new WeakMap<Uint8Array, ReadonlyMap<string, StoredCall>>()
 export function callsIn(state: Uint8Array): ReadonlyMap<string, StoredCall> {
   let calls = callsByState.get(state)
   if (calls === undefined) {
-    const stored =
-      writtenCalls.get(state) ?? (isWorkflowState(state) ? readWorkflowState(state).data.calls : undefined)
+    const stored = writtenCalls.get(state) ?? readWorkflowState(state).data.calls
     calls = new Map(stored?.map(call => [call.id, call]))
     callsByState.set(state, calls)
   }
   return calls
 }
 
-/** The names of the steps that a workflow has taken or waits for. None for other states. */
-export function stepNamesIn(state: Uint8Array): readonly string[] {
-  if (!isWorkflowState(state)) return []
-  const { recorded, data } = readWorkflowState(state)
-  const taken = recorded.read().flatMap(({ outcomes }) => outcomes.map(({ id }) => id))
-  return [...taken, ...data.waits].map(nameOf)
+/** For the states of workflows, and of other logic that uses their form without recording steps. */
+export const workflowReader: StateReader = {
+  visible: withoutRecordedSteps,
+  isReplayable: hasRecordedSteps,
+  ending: state => readWorkflowState(withoutRecordedSteps(state)).data.ending ?? [],
+  mailbox: state => readWorkflowState(withoutRecordedSteps(state)).data.events,
+  awaitedEvents: state => (hasRecordedSteps(state) ? readWorkflowState(state).data.receives : undefined),
+  calls: callsIn,
+
+  withoutUnreceivedCalls(state) {
+    const { recorded, data } = readWorkflowState(state)
+    const { events: _, held: __, callIds, calls: ___, ...rest } = data
+    if (callIds === undefined) return state
+    const mailbox = new Mailbox(data)
+    mailbox.removeFreeCalls()
+    return writeWorkflowState(recorded.head, { ...rest, ...mailbox.data })
+  },
+
+  stepNames(state) {
+    const { recorded, data } = readWorkflowState(state)
+    const taken = recorded.read().flatMap(({ outcomes }) => outcomes.map(({ id }) => id))
+    return [...taken, ...data.waits].map(nameOf)
+  },
+
+  relocated(state, from, to) {
+    if (from === to) return state
+    const { recorded, data } = readWorkflowState(state)
+    const forked = recorded.forkedFrom(keyOf(from))
+    return forked === recorded ? state : writeWorkflowState(forked.head, data)
+  },
+}
+
+/** For a state whose logic is not at hand: the `reader` that this logic has. */
+export function readerOf(state: Uint8Array): StateReader | undefined {
+  return isWorkflowState(state) ? workflowReader : undefined
+}
+
+/** A workflow has at least its start, unless the state was given without its recorded steps. */
+function hasRecordedSteps(state: Uint8Array): boolean {
+  return rowStart(state) > MARK.length
 }
 
 const NO_TAGS: ReadonlySet<string> = new Set()

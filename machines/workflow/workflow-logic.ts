@@ -33,7 +33,6 @@ import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { BEGINNING, CANCELLED, RecordedSteps, type Rules } from './recorded-steps.js'
 import { changedStep, inputWarning, recordedCalls, replayProblem, restoredBody } from './replay.js'
-import { workflowReader } from './state-reader.js'
 import { locatingForgotten, WorkflowMistake } from './steps.js'
 import {
   keyOf,
@@ -41,6 +40,7 @@ import {
   readWorkflowState,
   splitWorkflowState,
   WorkflowSnapshot,
+  workflowReader,
   writeWorkflowState,
 } from './stored-workflow.js'
 import { kindOf } from './waits.js'
@@ -116,9 +116,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   readonly definition: WorkflowDefinition & BodyDefinition
   readonly copiesValues = true
   readonly reader = workflowReader
+  readonly sourceNames: readonly string[]
   readonly calls: ActorLogic<WorkflowState>['calls']
 
   constructor(definition: WorkflowDefinition) {
+    this.sourceNames = [...definition.sources.keys()]
     this.calls = definition.changedInput === 'warn' ? undefined : recordedCalls
     const kinds = [...definition.sources].map(([name, source]) => [name, kindOf(source)] as const)
     this.definition = { ...definition, actors: new Map(kinds) }
