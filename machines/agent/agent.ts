@@ -25,8 +25,6 @@ import { RecordedSteps } from '../workflow/recorded-steps.js'
 import { isWorkflowState, readWorkflowState, workflowReader } from '../workflow/stored-workflow.js'
 import type { WorkflowState } from '../workflow/workflow-data.js'
 import { storedBytes } from './files.js'
-import * as format3 from './format-3.js'
-import { runLoop } from './format-3.js'
 import { rewind } from './history.js'
 import {
   DESCRIBED_INPUTS,
@@ -36,6 +34,8 @@ import {
   packEvent,
   packInput,
 } from './inputs.js'
+import * as legacy from './legacy.js'
+import { runLoop } from './legacy.js'
 import { streamedParts } from './live-text.js'
 import { pageDefinition } from './messages.js'
 import { callModel } from './model-call.js'
@@ -44,7 +44,7 @@ import { type Rules, TOOL_SOURCE } from './open-calls.js'
 import { checkedOptions } from './prepare-call.js'
 import { checkedSettings, MESSAGE_BYTES_MAX, type Settings } from './settings.js'
 import { type AgentData, noUsage } from './state.js'
-import { ATTEMPT_MS, TOOL_ATTEMPTS, toolSource } from './tool-call.js'
+import { ATTEMPT_MS, toolSource } from './tool-call.js'
 import { NEW_AGENT, Transition } from './transition.js'
 import type { AgentInput, AgentLogic, AgentSettings, ScopedSettings } from './types.js'
 
@@ -129,7 +129,7 @@ function optionsProblem(settings: Settings, options: unknown): Promise<string | 
 /** Provides the options, the sources and the fingerprint, which must stay the same for the same settings: journals hold it. */
 function asWorkflow(settings: Settings): AnyDefinition {
   const model = (call: ActivityCall) =>
-    'messages' in (call.input as object) ? format3.callModel(settings, call) : callModel(settings, call)
+    'messages' in (call.input as object) ? legacy.callModel(settings, call) : callModel(settings, call)
   const shared = Object.entries(settings).filter(([name]) => WORKFLOW_OPTIONS.names.includes(name))
   return workflow({
     ...Object.fromEntries(shared),
@@ -139,7 +139,7 @@ function asWorkflow(settings: Settings): AnyDefinition {
     changedInput: 'warn',
     actors: {
       model: activity<unknown, unknown, ActorEvent>(model, modelOptions(settings)),
-      tool: activity(call => format3.callTool(settings, call), format3ToolOptions(settings)),
+      tool: activity(call => legacy.callTool(settings, call), legacy.toolOptions(settings)),
       ...Object.fromEntries(
         Object.entries(settings.actors ?? {}).map(([name, actor]) => [TOOL_SOURCE + name, actor]),
       ),
@@ -160,11 +160,6 @@ function modelOptions({
     retry: { attempts: maxRetries + 1, initialMs: 1_000, nonRetryable: [REJECTED] },
     attemptMs: getStepTimeoutMs(timeout) ?? ATTEMPT_MS,
   }
-}
-
-function format3ToolOptions({ timeout }: Settings): ActivityOptions {
-  const toolMs = typeof timeout === 'object' ? timeout.toolMs : undefined
-  return { retry: { attempts: TOOL_ATTEMPTS }, attemptMs: toolMs ?? ATTEMPT_MS }
 }
 
 const SOURCES = new Map<string, Source>([

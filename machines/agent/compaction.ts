@@ -9,13 +9,13 @@ import { INLINE_BYTES_MAX, largestFileBytes, unpackFiles } from './files.js'
 import type { History } from './history.js'
 import { packMessage } from './inputs.js'
 import { withoutOrphans } from './model-messages.js'
-import type { Batch, Compacted, MessageRef } from './state.js'
+import type { Compacted, MessageGroup, MessageRef } from './state.js'
 import { costOf } from './tokens.js'
 
 interface Sourced {
   readonly message: ModelMessage
-  /** A piece's number or a batch; undefined for a message that is stored nowhere. */
-  readonly source?: number | Batch
+  /** A piece's number or a group; undefined for a message that is stored nowhere. */
+  readonly source?: number | MessageGroup
   readonly index: number
 }
 
@@ -59,11 +59,11 @@ export class Prompt {
       this.#sourced = [...summary.map(message => ({ message, index: 0 })), ...later]
       return this
     }
-    const batches = await Promise.all(stored.batches.map(readBatch))
-    for (const { ids } of batches) for (const [own, id] of ids) this.providerIds.set(own, id)
+    const groups = await Promise.all(stored.batches.map(readGroup))
+    for (const { ids } of groups) for (const [own, id] of ids) this.providerIds.set(own, id)
     const pieces = new Map(entries.map(one => [one.number, one.messages]))
     const earlier = stored.messages.flatMap(([source, index]): Sourced[] => {
-      const message = (source < 0 ? batches[~source]!.messages : pieces.get(source))?.[index]
+      const message = (source < 0 ? groups[~source]!.messages : pieces.get(source))?.[index]
       return message === undefined
         ? []
         : [{ message, source: source < 0 ? stored.batches[~source]! : source, index }]
@@ -102,27 +102,27 @@ export class Prompt {
   #store(sourced: readonly Sourced[]): Compacted {
     const { answer, entries, window } = this.#history
     const numbers = new Set(entries.map(one => one.number))
-    const batches: (Batch | undefined)[] = []
+    const groups: (MessageGroup | undefined)[] = []
     const added: ModelMessage[] = []
-    const refTo = (batch: Batch | undefined) =>
-      ~(batches.includes(batch) ? batches.indexOf(batch) : batches.push(batch) - 1)
+    const refTo = (group: MessageGroup | undefined) =>
+      ~(groups.includes(group) ? groups.indexOf(group) : groups.push(group) - 1)
     const messages = sourced.map(({ message, source, index }): MessageRef => {
       if (typeof source === 'object') return [refTo(source), index]
       if (source !== undefined && numbers.has(source)) return [source, index]
       return [refTo(undefined), added.push(message) - 1]
     })
     const inline = encodedLength(
-      batches.filter(one => one !== undefined && !(one.data instanceof Blob)).map(one => one!.data),
+      groups.filter(one => one !== undefined && !(one.data instanceof Blob)).map(one => one!.data),
     )
     return {
       messages,
-      batches: batches.map(one => one ?? this.#batchOf(added, INLINE_BYTES_MAX - inline)),
+      batches: groups.map(one => one ?? this.#groupOf(added, INLINE_BYTES_MAX - inline)),
       steps: answer.steps.length,
       windowStart: this.#stored?.windowStart ?? window.first,
     }
   }
 
-  #batchOf(messages: readonly ModelMessage[], inlineBytesMax: number): Batch {
+  #groupOf(messages: readonly ModelMessage[], inlineBytesMax: number): MessageGroup {
     const ids = messages
       .flatMap((one): readonly object[] => (typeof one.content === 'string' ? [] : one.content))
       .flatMap(({ toolCallId = '' }: { toolCallId?: string }) =>
@@ -139,7 +139,7 @@ export class Prompt {
   }
 }
 
-async function readBatch({ data, withFiles }: Batch) {
+async function readGroup({ data, withFiles }: MessageGroup) {
   const bytes = data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data
   const { ids, messages } = decode(bytes) as { ids: [string, string][]; messages: (ModelMessage | null)[] }
   return { ids, messages: await unpackFiles(messages.map((one, index) => one ?? withFiles![index]!)) }

@@ -26,7 +26,7 @@ import { notify, type Settings } from './settings.js'
 import {
   addUsage,
   type Compacted,
-  isFormat5,
+  hasRecords,
   type ModelResult,
   noUsage,
   type Prepared,
@@ -130,14 +130,14 @@ class ModelCall {
     const prompt = await Prompt.of(history, historyTokens, steps.length)
     const start = history.nextStart(historyTokens, FILLED_AFTER_MOVE)
     // Once for a step: a long summary could fill the window again.
-    if (start !== undefined && history.answer.repeat === undefined && isFormat5(this.#call)) {
+    if (start !== undefined && history.answer.repeat === undefined && hasRecords(this.#call.input)) {
       const window = await this.#moveWindow(start)
       return { window, repeat: {}, compacted: prompt.isCompacted ? prompt.detached() : null }
     }
     try {
       return await this.#generate(prompt, live)
     } catch (error) {
-      if (!isPromptTooLong(error) || !isFormat5(this.#call)) throw error
+      if (!isPromptTooLong(error) || !hasRecords(this.#call.input)) throw error
       return this.#shrink(error)
     }
   }
@@ -212,7 +212,7 @@ class ModelCall {
     const message = contentProblem("the model's answer", [recorded.parts, recorded.record], this.#settings)
     if (message !== undefined) return { error: { name: 'TooLarge', code: 'TooLarge', message } }
     const { window, data } = this.#history
-    const hasMoved = isFormat5(this.#call) && !isDeepStrictEqual(window, data.window)
+    const hasMoved = hasRecords(this.#call.input) && !isDeepStrictEqual(window, data.window)
     const outcome = { step: recorded, ...(hasMoved && { window }) }
     if (!isLast) {
       const compacted = this.#compacted(prompt)
@@ -230,7 +230,7 @@ class ModelCall {
 
   #record(step: SdkStep, prompt: Prompt): RecordedStep {
     const settings = this.#settings
-    if (!isFormat5(this.#call)) return recordStep(step, settings)
+    if (!hasRecords(this.#call.input)) return recordStep(step, settings)
     const { toolCallConcurrency, prepareCall } = settings
     if (prepareCall !== undefined && toolCallConcurrency !== undefined)
       this.#prepared = { ...this.#prepared, toolCallConcurrency }
@@ -242,7 +242,7 @@ class ModelCall {
   }
 
   #compacted(prompt: Prompt): Compacted | null | undefined {
-    if (!isFormat5(this.#call)) return undefined
+    if (!hasRecords(this.#call.input)) return undefined
     if (this.#replacement !== undefined) return prompt.replacedBy(this.#replacement)
     return this.#history.answer.compacted !== undefined && !prompt.isCompacted ? null : undefined
   }

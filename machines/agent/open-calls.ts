@@ -4,6 +4,7 @@ import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Effect } from '../../actors/model/logic.js'
+import { required } from '../../actors/util/invariant.js'
 import { largestFileBytes } from './files.js'
 import { contentProblem } from './inputs.js'
 import {
@@ -11,12 +12,20 @@ import {
   type DataPart,
   type Part,
   piecesOf,
+  type ToolPart,
   type ToolUpdate,
   toolPart,
   withUpdate,
 } from './messages.js'
 import type { Settings } from './settings.js'
-import type { AgentData, OpenCall, ToolResult } from './state.js'
+import {
+  type AgentData,
+  answerOf,
+  hasRecords,
+  type OpenCall,
+  type ToolResult,
+  WITH_RECORDS,
+} from './state.js'
 import type { AgentOutput, ToolResponse, WaitingCall } from './types.js'
 
 /** The name of a tool's source is this and the tool's name. */
@@ -34,10 +43,10 @@ export class OpenCalls {
   readonly #rules: Rules
   readonly #data: AgentData
   readonly #effects: Effect[]
-  readonly #isFormat5: boolean
+  readonly #mayRecord: boolean
 
-  constructor(rules: Rules, data: AgentData, effects: Effect[], isFormat5: boolean) {
-    this.#isFormat5 = isFormat5
+  constructor(rules: Rules, data: AgentData, effects: Effect[], mayRecord: boolean) {
+    this.#mayRecord = mayRecord
     this.#rules = rules
     this.#data = data
     this.#effects = effects
@@ -50,7 +59,7 @@ export class OpenCalls {
   get waiting(): WaitingCall[] {
     return this.open.flatMap(({ toolCallId, toolName, state, runner, nested = {} }): WaitingCall[] => {
       if (state !== 'approval' && runner !== 'event') return Object.values(nested).flat()
-      const { input, approval } = toolPart(this.#parts, toolCallId)!
+      const { input, approval } = this.#partOf(toolCallId)
       if (state !== 'approval') return [{ toolCallId, toolName, input, for: 'output' }]
       const reason = approval?.requestReason
       return [{ toolCallId, toolName, input, for: 'approval', ...(reason !== undefined && { reason }) }]
@@ -60,13 +69,13 @@ export class OpenCalls {
   startReady(): void {
     const { toolCallConcurrency = Number.POSITIVE_INFINITY, subAgents } = {
       ...this.#rules,
-      ...this.#data.answer!.prepared,
+      ...answerOf(this.#data).prepared,
     }
-    const format = this.#isFormat5 && { format: 5 as const }
+    const format = this.#mayRecord && WITH_RECORDS
     const free = toolCallConcurrency - this.open.filter(one => one.state === 'running').length
     const ready = this.open.filter(one => one.state === 'ready' && one.runner !== 'event')
     for (const { toolCallId, toolName, runner } of ready.slice(0, Math.max(0, free))) {
-      const { input } = toolPart(this.#parts, toolCallId)!
+      const { input } = this.#partOf(toolCallId)
       const source = { id: toolCallId, src: TOOL_SOURCE + toolName }
       this.#effects.push(
         runner === 'execute'
@@ -93,7 +102,7 @@ export class OpenCalls {
       []
     if (subAgent !== undefined) this.#effects.push({ type: 'send', to: subAgent, event })
     else if (event.type === 'TOOL_APPROVAL') this.#decide(toolCallId, event.approved, event.reason)
-    else if (this.#isFormat5 && typeof event.errorText === 'string') this.fail(toolCallId, event.errorText)
+    else if (this.#mayRecord && typeof event.errorText === 'string') this.fail(toolCallId, event.errorText)
     else this.complete(toolCallId, event.output)
     return true
   }
@@ -115,9 +124,9 @@ export class OpenCalls {
   complete(toolCallId: string, result: unknown): void {
     const call = this.#find(toolCallId)
     if (call === undefined) return
-    const isWrapped = call.format === 5 || this.#rules.subAgents.has(call.toolName)
+    const isWrapped = hasRecords(call) || this.#rules.subAgents.has(call.toolName)
     let output = isWrapped ? (result as ToolResult | AgentOutput<unknown>).output : result
-    if (call.format === 5) this.#addData((result as ToolResult).parts)
+    if (hasRecords(call)) this.#addData((result as ToolResult).parts)
     try {
       if (call.runner !== 'execute' && largestFileBytes(output) === 0) output = asJson(output)
     } catch (error) {
@@ -132,7 +141,7 @@ export class OpenCalls {
   /** The error of an activity or an actor. */
   failWith(toolCallId: string, { name, message, details }: ErrorValue): void {
     const { parts } = Object(details)
-    if (name === 'ToolFailed' && this.#find(toolCallId)?.format === 5 && Array.isArray(parts))
+    if (name === 'ToolFailed' && hasRecords(this.#find(toolCallId)) && Array.isArray(parts))
       this.#addData(parts)
     this.fail(toolCallId, message)
   }
@@ -170,8 +179,7 @@ export class OpenCalls {
   }
 
   update(update: ToolUpdate): void {
-    const { messages } = this.#data
-    this.#data.messages = messages.with(-1, { ...messages.at(-1)!, parts: withUpdate(this.#parts, update) })
+    this.#setParts(withUpdate(this.#parts, update))
   }
 
   /** A part replaces one of the last step that has its type and id. None is added if the step would be too large. */
@@ -183,9 +191,7 @@ export class OpenCalls {
       const index = parts.findLastIndex(one => one.type === part.type && 'id' in one && one.id === part.id)
       parts[index > start ? index : parts.length] = part
     }
-    if (contentProblem('the step', parts.slice(start), this.#rules) !== undefined) return
-    const { messages } = this.#data
-    this.#data.messages = messages.with(-1, { ...messages.at(-1)!, parts })
+    if (contentProblem('the step', parts.slice(start), this.#rules) === undefined) this.#setParts(parts)
   }
 
   #decide(toolCallId: string, approved: boolean, reason: string | undefined): void {
@@ -202,7 +208,18 @@ export class OpenCalls {
   }
 
   get #parts(): readonly Part[] {
-    return this.#data.messages.at(-1)!.parts
+    return required(this.#data.messages.at(-1), 'an answer has a message').parts
+  }
+
+  #setParts(parts: Part[]): void {
+    const { messages } = this.#data
+    this.#data.messages = messages.map((one, index) =>
+      index === messages.length - 1 ? { ...one, parts } : one,
+    )
+  }
+
+  #partOf(toolCallId: string): ToolPart {
+    return required(toolPart(this.#parts, toolCallId), 'an open call is in the last step')
   }
 
   #find(toolCallId: string): OpenCall | undefined {
@@ -210,14 +227,14 @@ export class OpenCalls {
   }
 
   #change(toolCallId: string, change: Partial<OpenCall>): void {
-    this.#data.answer!.calls = this.open.map(one =>
+    answerOf(this.#data).calls = this.open.map(one =>
       one.toolCallId === toolCallId ? { ...one, ...change } : one,
     )
   }
 
   #close(update: ToolUpdate): void {
     this.update(update)
-    this.#data.answer!.calls = this.open.filter(one => one.toolCallId !== update.toolCallId)
+    answerOf(this.#data).calls = this.open.filter(one => one.toolCallId !== update.toolCallId)
   }
 }
 

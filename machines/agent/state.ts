@@ -3,7 +3,9 @@ import type { FinishReason, LanguageModelUsage, ModelMessage, UIMessage } from '
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
+import { FORMAT_OF } from '../../actors/model/formats.js'
 import type { ActivityCall } from '../../actors/model/logic.js'
+import { required } from '../../actors/util/invariant.js'
 import type { DataPart, Part, StepRecord, ToolUpdate, Transcript, Window } from './messages.js'
 import type { Settings } from './settings.js'
 import type { WaitingCall } from './types.js'
@@ -67,18 +69,18 @@ interface Repeat {
 /** The messages of the last model call, if they were not those of the window. */
 export interface Compacted {
   readonly messages: readonly MessageRef[]
-  readonly batches: readonly Batch[]
+  readonly batches: readonly MessageGroup[]
   /** How many steps of the answer they stand for. */
   readonly steps: number
   /** Where the window began when messages were first replaced. */
   readonly windowStart: number
 }
 
-/** A piece's number or `~index` of a batch, and the index among its messages. */
+/** A piece's number or `~index` of a group in `batches`, and the index among its messages. */
 export type MessageRef = readonly [source: number, index: number]
 
 /** The messages that were new in one step, encoded, except for those with files. */
-export interface Batch {
+export interface MessageGroup {
   readonly data: Uint8Array | Blob
   readonly withFiles?: readonly (ModelMessage | null)[]
 }
@@ -106,8 +108,8 @@ export interface OpenCall {
   readonly nested?: Readonly<Record<Address, readonly WaitingCall[]>>
   /** Whether a page was asked to run it. Absent in format 4. */
   readonly isDelivered?: boolean
-  /** 5 if its activity returns a `ToolResult`, and not just the output. */
-  readonly format?: 5
+  /** Set if its activity returns a `ToolResult`, and not just the output. */
+  readonly format?: typeof WITH_RECORDS.format
 }
 
 export interface RecordedStep {
@@ -151,9 +153,16 @@ export interface ToolInput {
   readonly input: unknown
 }
 
-/** Whether the result of a model call or a tool call may use format 5. The step that starts it says so in its input. */
-export function isFormat5({ input }: ActivityCall): boolean {
-  return (input as { format?: number }).format === 5
+/** Added to the input of a model call or a tool call whose result may have what format 4 lacks. */
+export const WITH_RECORDS = { format: FORMAT_OF.agentRecords } as const
+
+/** Whether the input of an activity, or an open call, has `WITH_RECORDS`. */
+export function hasRecords(marked: unknown): boolean {
+  return (marked as { format?: number } | undefined)?.format === WITH_RECORDS.format
+}
+
+export function answerOf({ answer }: AgentData): Answer {
+  return required(answer, 'an agent is answering')
 }
 
 export function actorOf({ token }: ActivityCall): Address {

@@ -13,7 +13,7 @@ import { asJson, recordOf } from './messages.js'
 import { modelOutput } from './model-messages.js'
 import { prepareCall, scopeOf } from './prepare-call.js'
 import { notify, type Settings } from './settings.js'
-import { isFormat5, type ToolInput, type ToolResult } from './state.js'
+import { hasRecords, type ToolInput, type ToolResult } from './state.js'
 import { errorText } from './step-parts.js'
 import { costOf } from './tokens.js'
 import { isToolSearch, search } from './tool-search.js'
@@ -73,7 +73,7 @@ async function callTool(given: Settings, call: ActivityCall): Promise<unknown> {
     // Interrupted by a stop of the runtime, it is repeated after the next start.
     if (call.signal.aborted) throw error
     const { parts } = progress
-    const details = parts.length > 0 && isFormat5(call) && { details: { parts } }
+    const details = parts.length > 0 && hasRecords(call.input) && { details: { parts } }
     const failed = Object.assign(new Error(errorText(error)), { name: 'ToolFailed', ...details })
     // The log shows where the tool threw.
     if (error instanceof Error) failed.stack = error.stack
@@ -95,7 +95,7 @@ async function resultOf(
   const output = mayHaveFiles ? storable(returned) : asJson(returned)
   // It runs before every later model call, so an output that it throws on must not be recorded.
   const sent = await modelOutput(tool, { toolCallId, input, output })
-  if (!isFormat5(call)) return output
+  if (!hasRecords(call.input)) return output
   const { fileBytes, textBytes } = costOf([
     { role: 'tool', content: [{ type: 'tool-result', toolCallId, toolName, output: sent }] },
   ])

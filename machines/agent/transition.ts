@@ -29,6 +29,7 @@ import { OpenCalls, type Rules } from './open-calls.js'
 import {
   type AgentData,
   addUsage,
+  answerOf,
   type EndedAnswer,
   type ModelResult,
   noUsage,
@@ -36,6 +37,7 @@ import {
   type RecordedStep,
   type Rewound,
   stepIdOf,
+  WITH_RECORDS,
 } from './state.js'
 import type { AgentEvent, AgentInput, WaitingCall } from './types.js'
 
@@ -71,7 +73,8 @@ export class Transition {
   readonly #before: AgentData
   readonly #data: AgentData
   readonly #calls: OpenCalls
-  readonly #isFormat5: boolean
+  /** False while a cluster writes format 4, which lacks what `FORMAT_OF.agentRecords` lists. */
+  readonly #mayRecord: boolean
   #used = noUsage()
   /** Set when the actor ends. */
   #result: Pick<WorkflowData, 'status' | 'output' | 'error'> | undefined
@@ -81,13 +84,13 @@ export class Transition {
     this.#context = context
     this.#before = before
     this.#data = { ...before, ...(before.answer && { answer: { ...before.answer } }) }
-    this.#isFormat5 = mayUse(context, FORMAT_OF.agentRecords)
-    this.#calls = new OpenCalls(rules, this.#data, this.effects, this.#isFormat5)
+    this.#mayRecord = mayUse(context, FORMAT_OF.agentRecords)
+    this.#calls = new OpenCalls(rules, this.#data, this.effects, this.#mayRecord)
   }
 
   start(input: unknown): void {
     assertNone(inputProblem(input, this.#rules))
-    if (this.#isFormat5) this.#data.window = { first: 0 }
+    if (this.#mayRecord) this.#data.window = { first: 0 }
     if (input === undefined || input === null) this.#data.isConversation = true
     else this.#enqueue({ parts: promptParts(input as AgentInput) }, input as AgentInput)
   }
@@ -124,7 +127,7 @@ export class Transition {
   #receive(given: ActorEvent): boolean {
     // Events of other actors have not been checked yet.
     if (given.type !== REPORT) assertNone(eventProblem(given, this.#rules))
-    if (this.#isFormat5) assertNone(newFieldsProblem(given, this.#rules))
+    if (this.#mayRecord) assertNone(newFieldsProblem(given, this.#rules))
     if (given.type === DELIVERED) return this.#calls.setDelivered(given.toolCallIds as unknown[])
     const event = given as AgentEvent<unknown> | Report
     if (event.type === 'MESSAGE') return this.#data.isConversation && this.#message(event)
@@ -139,27 +142,27 @@ export class Transition {
   #message(event: Message): boolean {
     const { message, replaces, interrupts, responses = [] } = event
     const data = this.#data
-    const parts = userParts(message, this.#isFormat5)
+    const parts = userParts(message, this.#mayRecord)
     if (parts.length === 0) return false
-    if (replaces !== undefined) this.#requireFormat5('replace a message')
+    if (replaces !== undefined) this.#requireRecords('replace a message')
     const { id, metadata } = typeof message === 'string' ? ({} as Partial<UIMessage>) : message
     const known = [...data.messages, ...data.queued.map(one => one.message)].find(one => one.id === id)
     const isRepeated = known !== undefined && this.#isSame(known.parts, parts)
     if (isRepeated && (replaces ?? id) === id && this.#resume(known, event)) return true
     if (isRepeated && replaces === undefined) return false
-    if (this.#isFormat5) {
-      if (interrupts && data.waiting.length > 0) data.answer!.isInterrupted = true
+    if (this.#mayRecord) {
+      if (interrupts && data.waiting.length > 0) answerOf(data).isInterrupted = true
       for (const response of responses) this.#calls.receive(response)
     }
     const keepsId = typeof id === 'string' && (known === undefined || replaces === id)
-    const details = this.#isFormat5 && metadata !== undefined && { metadata }
+    const details = this.#mayRecord && metadata !== undefined && { metadata }
     this.#enqueue({ parts, ...(keepsId && id !== '' && { id }), ...details }, event)
     return true
   }
 
   /** Equal Blobs are different objects. */
   #isSame(one: readonly Part[], other: readonly Part[]): boolean {
-    return this.#isFormat5 ? Buffer.compare(encode(one), encode(other)) === 0 : isDeepStrictEqual(one, other)
+    return this.#mayRecord ? Buffer.compare(encode(one), encode(other)) === 0 : isDeepStrictEqual(one, other)
   }
 
   /** Continues the answer to a message if it has failed, so that its tools do not run again. Returns whether it has. */
@@ -176,7 +179,7 @@ export class Transition {
       ...failed,
       phase: 'tool',
       misfits: 0,
-      ...(this.#isFormat5 && options !== undefined && { options }),
+      ...(this.#mayRecord && options !== undefined && { options }),
     }
     delete this.#data.error
     return true
@@ -190,12 +193,12 @@ export class Transition {
     const { id = `message-${unique}`, ...content } = given
     const entry: Queued = { answerId: `answer-${unique}`, message: { id, role: 'user', ...content } }
     if (options !== undefined && this.#rules.prepareCall !== undefined)
-      this.#requireFormat5('pass call options')
+      this.#requireRecords('pass call options')
     const replaced = this.#data.queued.findIndex(one => one.message.id === replaces)
     const before = replaced === -1 ? this.#data.queued : this.#data.queued.slice(0, replaced)
     const earlier = this.#data.queued[replaced]
     const target = earlier === undefined ? replaces : earlier.replaces
-    const details = this.#isFormat5 && {
+    const details = this.#mayRecord && {
       ...(options !== undefined && { options }),
       ...(target !== undefined && { replaces: target }),
     }
@@ -214,8 +217,8 @@ export class Transition {
     this.#data.queued = queued
   }
 
-  #requireFormat5(what: string): void {
-    if (!this.#isFormat5)
+  #requireRecords(what: string): void {
+    if (!this.#mayRecord)
       throw new Error(`cannot ${what}: that needs format 5. Upgrade all members of the cluster first`)
   }
 
@@ -263,11 +266,11 @@ export class Transition {
   }
 
   #modelResult(result: ModelResult): void {
-    const { usage, step, prepared, end, output, misfit, error, window, compacted, repeat } = result
-    const answer = this.#data.answer!
+    const { usage, step, prepared, end, output, misfit: mismatch, error, window, compacted, repeat } = result
+    const answer = answerOf(this.#data)
     this.#count(usage)
     answer.phase = 'tool'
-    answer.misfits = misfit === undefined ? 0 : answer.misfits + 1
+    answer.misfits = mismatch === undefined ? 0 : answer.misfits + 1
     if (prepared !== undefined) answer.prepared = prepared
     if (window !== undefined) this.#data.window = window
     if (compacted === null) delete answer.compacted
@@ -275,12 +278,13 @@ export class Transition {
     if (repeat !== undefined) answer.repeat = repeat
     if (step !== undefined) this.#addStep(step)
     if (error !== undefined) this.#fail(error)
-    else if (answer.misfits === INVALID_OUTPUTS_MAX) this.#fail(failure('NoOutput', misfit!))
+    else if (mismatch !== undefined && answer.misfits === INVALID_OUTPUTS_MAX)
+      this.#fail(failure('NoOutput', mismatch))
     else if (end !== undefined) this.#end(end, output)
   }
 
   #addStep({ parts, calls, updates, tokens, record }: RecordedStep): void {
-    const answer = this.#data.answer!
+    const answer = answerOf(this.#data)
     for (const update of updates) this.#calls.update(update)
     // A large one is not stored twice: `chatMessages` takes it from the record.
     for (const { late } of record?.results ?? [])
@@ -327,7 +331,7 @@ export class Transition {
 
   #succeed(output: unknown): void {
     const { usage, lastAnswer: { end = 'stop' } = {} } = this.#data
-    const reason = this.#isFormat5 && { finishReason: end === 'failed' ? 'error' : end }
+    const reason = this.#mayRecord && { finishReason: end === 'failed' ? 'error' : end }
     this.#result = { status: 'done', output: { text: this.#lastText, output, usage, ...reason } }
   }
 
@@ -378,7 +382,7 @@ export class Transition {
     this.#checkBudget()
     if (this.#result !== undefined) return
     answer.phase = 'model'
-    const input = { step: stepIdOf(answer), ...(this.#isFormat5 && { format: 5 }) }
+    const input = { step: stepIdOf(answer), ...(this.#mayRecord && WITH_RECORDS) }
     this.effects.push({ type: 'invoke', id: 'model', src: 'model', input })
   }
 
@@ -390,7 +394,7 @@ export class Transition {
     data.queued = later
     data.messages = [...data.messages, next.message]
     const { answerId: id, options } = next
-    const wasQueued = this.#isFormat5 && this.#before.answer !== undefined && data.lastAnswer !== undefined
+    const wasQueued = this.#mayRecord && this.#before.answer !== undefined && data.lastAnswer !== undefined
     data.answer = {
       id,
       question,

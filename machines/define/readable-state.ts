@@ -2,7 +2,7 @@
  * Reads a stored state without its definition, to display actors whose code is not available.
  *
  * Reads the stored forms of all kinds of logic: a machine's `[value, context, rest?]`, a store's `{ context, … }`, a
- * workflow's, a reducer's bare context. Runs no user code. Tags, meta and `can` need the definition and are left out.
+ * workflow's, a reducer's plain context. Runs no user code. Tags, meta and `can` need the definition and are left out.
  */
 import { matchesState, type StateValue } from 'xstate'
 import * as codec from '../../actors/codec/codec.js'

@@ -6,6 +6,7 @@
  */
 
 import { encodedLength } from '../../actors/codec/codec.js'
+import { required } from '../../actors/util/invariant.js'
 import { LongList } from './long-list.js'
 
 export interface StoredCall {
@@ -79,7 +80,7 @@ export class Calls {
   }
 
   #finish(id: string, end: Omit<StoredCall, 'id' | 'hash'>): void {
-    const { hash } = this.list.get(id)!
+    const { hash } = required(this.list.get(id), 'a call that finishes is pending')
     this.list.delete(id)
     this.add({ id, hash, ...end })
   }

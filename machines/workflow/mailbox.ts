@@ -1,15 +1,16 @@
 /**
- * The events that a workflow's code has not received, oldest first. An event that a `receive` within `all` or `race` has
- * matched is only held: if its result never reaches the code, the event is free again, in its place.
+ * The buffered events, which a workflow's code has not received, oldest first. An event that a `receive` within `all` or `race`
+ * has matched is only claimed: if its result never reaches the code, the event is free again, in its place.
  */
 import { encodedLength } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
+import { required } from '../../actors/util/invariant.js'
 import { VersionedMap } from '../../actors/util/versioned-map.js'
 import { Calls, type StoredCall } from './calls.js'
 import { LongList } from './long-list.js'
 import { idBytes } from './pending-waits.js'
 
-/** An event that is held for the `receive` with that id. */
+/** An event that is claimed by the `receive` with that id. */
 export interface Claim {
   readonly id: string
   readonly event: ActorEvent
@@ -24,7 +25,7 @@ export type IndexedId = readonly [index: number, id: string]
 export interface MailboxData {
   /** Events that are not received yet, oldest first. */
   readonly events: readonly ActorEvent[]
-  /** Those among them that a pending `all` or `race` holds, with the ids of their `receive` steps. */
+  /** Those among them that are claimed, with the ids of their `receive` steps. Digests depend on this name. */
   readonly held?: readonly IndexedId[] | undefined
   /** Those among them that are calls, with the ids of these. */
   readonly callIds?: readonly IndexedId[] | undefined
@@ -35,7 +36,7 @@ interface Item {
   /** Identifies it in the mailbox. */
   readonly key: number
   readonly event: ActorEvent
-  readonly heldFor: string | undefined
+  readonly claimedBy: string | undefined
   readonly call: string | undefined
 }
 
@@ -54,15 +55,15 @@ const EMPTY_SHARED: SharedMailbox = { items: VersionedMap.empty(), calls: Versio
 export class Mailbox {
   #calls: Calls | undefined
   #items: LongList<number, Item> | undefined
-  /** The keys of the held items, by the ids of their `receive` steps. */
-  #held: Map<string, number> | undefined
+  /** The keys of the claimed items, by the ids of their `receive` steps. */
+  #claimed: Map<string, number> | undefined
   #lastKey = 0
 
   constructor({ events, held, callIds, calls }: MailboxData) {
     if (calls !== undefined) this.#calls = new Calls(calls)
     if (events.length === 0) return
-    const [heldFor, call] = [new Map(held), new Map(callIds)]
-    for (const [index, event] of events.entries()) this.#push(event, heldFor.get(index), call.get(index))
+    const [claimedBy, call] = [new Map(held), new Map(callIds)]
+    for (const [index, event] of events.entries()) this.#push(event, claimedBy.get(index), call.get(index))
   }
 
   /** Undefined before the first call. */
@@ -75,9 +76,9 @@ export class Mailbox {
     return (this.#items?.size ?? 0) + (this.#calls?.list.size ?? 0)
   }
 
-  /** The number of events that are not held. */
+  /** The number of events that are not claimed. */
   get freeCount(): number {
-    return (this.#items?.size ?? 0) - (this.#held?.size ?? 0)
+    return (this.#items?.size ?? 0) - (this.#claimed?.size ?? 0)
   }
 
   get data(): MailboxData {
@@ -98,16 +99,16 @@ export class Mailbox {
     this.#calls.add(call)
   }
 
-  /** Prepares the mailbox for a body that begins again: no event is held, and received calls can no longer get a reply. */
+  /** Prepares the mailbox for a body that begins again: no event is claimed, and received calls can no longer get a reply. */
   restart(): void {
-    if (this.#held !== undefined) for (const id of this.#held.keys()) this.#free(id)
+    if (this.#claimed !== undefined) for (const id of this.#claimed.keys()) this.#free(id)
     this.#calls?.abandonExcept(new Set(Array.from(this.#items?.values() ?? [], ({ call }) => call)))
   }
 
   /** Removes the calls that no `receive` has matched, as if they had never come. */
   removeFreeCalls(): void {
-    for (const { key, heldFor, call } of [...(this.#items?.values() ?? [])]) {
-      if (call === undefined || heldFor !== undefined) continue
+    for (const { key, claimedBy, call } of [...(this.#items?.values() ?? [])]) {
+      if (call === undefined || claimedBy !== undefined) continue
       this.#items?.delete(key)
       this.#calls?.list.delete(call)
     }
@@ -118,65 +119,69 @@ export class Mailbox {
     return this.#first(receiverOf) !== undefined
   }
 
-  /** Holds the oldest free event that has a receiver. @param receiverOf gives the id of the `receive` for a type */
+  /** Claims the oldest free event that has a receiver. @param receiverOf gives the id of the `receive` for a type */
   claim(receiverOf: (type: string) => string | undefined): Claim | undefined {
     const item = this.#first(receiverOf)
     if (item === undefined) return undefined
     const { key, event, call } = item
-    const id = receiverOf(event.type)!
-    this.#set({ key, event, heldFor: id, call })
+    const id = required(receiverOf(event.type), 'an event keeps its receiver')
+    this.#set({ key, event, claimedBy: id, call })
     return { id, event, call }
   }
 
   /** Removes events that the code has received. */
   consume(claims: readonly Claim[]): void {
     for (const { id } of claims) {
-      const key = this.#held?.get(id)
-      if (key === undefined) continue
-      this.#held!.delete(id)
-      this.#items!.delete(key)
+      const item = this.#unclaim(id)
+      if (item !== undefined) this.#items?.delete(item.key)
     }
   }
 
   release(claims: readonly Claim[]): void {
     const left = claims.filter(({ id }) => !this.#free(id))
     if (left.length === 0) return
-    // Before format 5 a matched event left the mailbox at once.
+    // These have left the mailbox: under older rules (legacy.ts), or under code that has changed since.
     const items = [...(this.#items?.values() ?? [])]
     this.#items = undefined
     for (const { event } of left) this.#push(event, undefined, undefined)
     for (const item of items) this.#set(item)
   }
 
-  #push(event: ActorEvent, heldFor: string | undefined, call: string | undefined): void {
-    this.#set({ key: ++this.#lastKey, event, heldFor, call })
+  #push(event: ActorEvent, claimedBy: string | undefined, call: string | undefined): void {
+    this.#set({ key: ++this.#lastKey, event, claimedBy, call })
   }
 
   #set(item: Item): void {
     this.#items ??= new LongList(bytesOf)
     this.#items.set(item.key, item)
-    if (item.heldFor !== undefined) this.#held = (this.#held ?? new Map()).set(item.heldFor, item.key)
+    if (item.claimedBy !== undefined)
+      this.#claimed = (this.#claimed ?? new Map()).set(item.claimedBy, item.key)
   }
 
-  /** Returns whether an event was held for that `receive`. */
+  /** Returns whether an event was claimed by that `receive`. */
   #free(id: string): boolean {
-    const key = this.#held?.get(id)
-    if (key === undefined) return false
-    this.#held!.delete(id)
-    this.#set({ ...this.#items!.get(key)!, heldFor: undefined })
-    return true
+    const item = this.#unclaim(id)
+    if (item !== undefined) this.#set({ ...item, claimedBy: undefined })
+    return item !== undefined
+  }
+
+  #unclaim(id: string): Item | undefined {
+    const key = this.#claimed?.get(id)
+    if (key === undefined) return undefined
+    this.#claimed?.delete(id)
+    return required(this.#items?.get(key), 'a claimed event is in the mailbox')
   }
 
   #first(receiverOf: (type: string) => string | undefined): Item | undefined {
     if (this.freeCount === 0) return undefined
     for (const item of this.#items!.values())
-      if (item.heldFor === undefined && receiverOf(item.event.type) !== undefined) return item
+      if (item.claimedBy === undefined && receiverOf(item.event.type) !== undefined) return item
     return undefined
   }
 }
 
 export function mailboxDataOf(items: readonly Item[], calls: readonly StoredCall[]): MailboxData {
-  const [held, callIds] = [idsOf(items, 'heldFor'), idsOf(items, 'call')]
+  const [held, callIds] = [idsOf(items, 'claimedBy'), idsOf(items, 'call')]
   return {
     events: items.map(({ event }) => event),
     ...(held.length > 0 && { held }),
@@ -185,10 +190,10 @@ export function mailboxDataOf(items: readonly Item[], calls: readonly StoredCall
   }
 }
 
-function idsOf(items: readonly Item[], field: 'heldFor' | 'call'): readonly IndexedId[] {
+function idsOf(items: readonly Item[], field: 'claimedBy' | 'call'): readonly IndexedId[] {
   const ids: IndexedId[] = []
   for (let index = 0; index < items.length; index++) {
-    const id = field === 'call' ? items[index]!.call : items[index]!.heldFor
+    const id = field === 'call' ? items[index]!.call : items[index]!.claimedBy
     if (id !== undefined) ids.push([index, id])
   }
   return ids
@@ -197,7 +202,7 @@ function idsOf(items: readonly Item[], field: 'heldFor' | 'call'): readonly Inde
 /** Of an index and the list around it. */
 const INDEX_BYTES = 6
 
-function bytesOf({ event, heldFor, call }: Item): number {
+function bytesOf({ event, claimedBy, call }: Item): number {
   const ofId = (id: string | undefined) => (id === undefined ? 0 : INDEX_BYTES + idBytes(id))
-  return encodedLength(event) + ofId(heldFor) + ofId(call)
+  return encodedLength(event) + ofId(claimedBy) + ofId(call)
 }

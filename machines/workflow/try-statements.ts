@@ -1,5 +1,5 @@
 /**
- * Finds the `try` statements in the source of a generator. A generator does not tell whether the `catch` block that would
+ * Finds the `try` statements in the source of a generator. A generator does not show whether the `catch` block that would
  * take an error is inside the `finally` block that it is running, or around it; its source does.
  *
  * Only Node's inspector knows the function of a generator object. It is asked within the process, once for each function,

@@ -4,6 +4,7 @@
  */
 
 import { plainWriter } from '../../../actors/codec/codec.js'
+import { required } from '../../../actors/util/invariant.js'
 import { setOwn } from '../../../actors/util/objects.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import type { ChildReference } from './references.js'
@@ -16,6 +17,7 @@ export type StoredChild = readonly [id: string, src: string | undefined, instanc
 const MANY_CHILDREN_MIN = 64
 /** Nesting levels of a child's entry. */
 const LEVELS = 2
+const PLAIN = 'many children have plain ids'
 
 export interface EncodedChildren {
   readonly count: number
@@ -52,7 +54,10 @@ function itemsOf(ids: readonly string[], childOf: (id: string, at: number) => un
 }
 
 function encodeGroup(children: readonly unknown[], ids: readonly string[]): Buffer {
-  return itemsOf(ids, (_, at) => children[at])!
+  return required(
+    itemsOf(ids, (_, at) => children[at]),
+    PLAIN,
+  )
 }
 
 function writeChild(id: string, child: unknown): boolean {
@@ -136,7 +141,10 @@ export class ManyChildren {
       const { byId } = this
       const items =
         this.#totals.numbered > 0
-          ? itemsOf(Object.keys(this.object), id => byId.get(id))!
+          ? required(
+              itemsOf(Object.keys(this.object), id => byId.get(id)),
+              PLAIN,
+            )
           : Buffer.concat(byId.mapGroups(encodeGroup))
       this.#encoded = { count: byId.size, items }
     }

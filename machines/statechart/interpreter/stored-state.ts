@@ -61,8 +61,8 @@ export function splitSnapshot(snapshot: OpenSnapshot): SplitBytes | undefined {
 function restOf(snapshot: OpenSnapshot, children = snapshot.children): Rest | undefined {
   const { status, output, error, historyValue, [home]: address } = snapshot
   const hasHistory = !isEmpty(historyValue)
-  const bare = status === 'active' && output === undefined && error === undefined
-  if (bare && !hasHistory && address === undefined && isEmpty(children)) return undefined
+  const isActive = status === 'active' && output === undefined && error === undefined
+  if (isActive && !hasHistory && address === undefined && isEmpty(children)) return undefined
   const rest: { -readonly [Part in keyof Rest]: Rest[Part] } = {}
   if (status !== 'active') rest.status = status
   if (output !== undefined) rest.output = output
@@ -234,7 +234,7 @@ export function canonicalSnapshot(snapshot: OpenSnapshot, formats?: FormatGate):
     output,
     error,
     children:
-      summary !== undefined && formats!.mayUse(FORMAT_OF.summarizedDigests)
+      summary !== undefined && formats?.mayUse(FORMAT_OF.summarizedDigests) === true
         ? summary
         : sourcesOf(snapshot.children),
     history: isEmpty(historyValue) ? nothing : sorted(historyOf(snapshot)),

@@ -15,6 +15,7 @@ import {
 } from 'ai'
 import type { PromiseActorLogic } from 'xstate'
 import type { ActivityCall } from '../../actors/model/logic.js'
+import type { ActivityOptions } from '../invoke/activity-policy.js'
 import type { NoEvent, Step, WorkflowSteps } from '../workflow/types.js'
 import { withOwnIds } from './call-ids.js'
 import { generateStep, mismatchOf } from './generate-step.js'
@@ -25,7 +26,7 @@ import { modelMessages } from './model-messages.js'
 import type { Settings } from './settings.js'
 import { addUsage, noUsage } from './state.js'
 import { recordStep } from './step-parts.js'
-import { executeTool } from './tool-call.js'
+import { ATTEMPT_MS, executeTool, TOOL_ATTEMPTS } from './tool-call.js'
 import type { AgentContext, AgentEvent, AgentInput, AgentOutput, WaitingCall } from './types.js'
 
 export interface LoopRules extends ToolRules {
@@ -309,6 +310,11 @@ export async function callModel(settings: Settings, call: ActivityCall): Promise
     const empty = { text: '', messages: [], calls: [], refused: [] }
     return { ...empty, usage: error.usage ?? noUsage(), finishReason: 'stop', misfit: mismatchOf(error) }
   }
+}
+
+export function toolOptions({ timeout }: Settings): ActivityOptions {
+  const toolMs = typeof timeout === 'object' ? timeout.toolMs : undefined
+  return { retry: { attempts: TOOL_ATTEMPTS }, attemptMs: toolMs ?? ATTEMPT_MS }
 }
 
 export async function callTool(settings: Settings, attempt: ActivityCall): Promise<ToolOutput> {
