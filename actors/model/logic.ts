@@ -107,6 +107,8 @@ export interface ActorLogic<State = unknown> {
   isCancelled?(state: State): boolean
   /** Whether it runs the clean-up of a cancellation or of a stopped part, which an upgrade would drop. May run user code. */
   isCleaningUp?(state: State, self: Address): boolean
+  /** The ids of its timers that wait for a date, and not for a duration. May run user code. */
+  datedTimers?(state: State, self: Address): readonly string[]
   /**
    * Replays the recorded steps of an active state, which other code may have recorded, and returns what does not match.
    * Runs user code, but has no effects and no logs.

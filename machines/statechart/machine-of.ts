@@ -44,7 +44,8 @@ export function machineOf(logic: ActorLogic): AnyStateMachine | undefined {
 
 /** A logic that differs from another in these members, and is drawn as the same machine. The engine copies its values. */
 export function wrapLogic(logic: ActorLogic, members: Partial<ActorLogic>): ActorLogic {
-  const wrapper: ActorLogic = {
+  // The type makes the compiler ask for a member that is added to `ActorLogic`.
+  const wrapper: ActorLogic & Record<keyof ActorLogic, unknown> = {
     initial: (input, context) => logic.initial(input, context),
     step: (state, stimulus, context) => logic.step(state, stimulus, context),
     status: state => logic.status(state),
@@ -53,6 +54,7 @@ export function wrapLogic(logic: ActorLogic, members: Partial<ActorLogic>): Acto
     snapshot: state => logic.snapshot(state),
     canonical: (state, formats) => logic.canonical(state, formats),
     source: src => logic.source(src),
+    copiesValues: undefined,
     sourceNames: logic.sourceNames,
     items: logic.items,
     reader: logic.reader,
@@ -61,6 +63,7 @@ export function wrapLogic(logic: ActorLogic, members: Partial<ActorLogic>): Acto
     isCancelled: logic.isCancelled?.bind(logic),
     refusal: logic.refusal?.bind(logic),
     isCleaningUp: logic.isCleaningUp?.bind(logic),
+    datedTimers: logic.datedTimers?.bind(logic),
     replayProblem: logic.replayProblem?.bind(logic),
     ...members,
   }

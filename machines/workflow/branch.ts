@@ -131,6 +131,8 @@ export class Wait {
   endsLate = false
   /** Whether the called actor was asked to end. */
   isEnding = false
+  /** For a `sleep`: whether it lasts until a date. */
+  isDated = false
 
   constructor(id: string, branch: Branch) {
     this.id = id

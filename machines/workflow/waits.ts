@@ -80,6 +80,7 @@ export class Waits {
   sleep(branch: Branch, until: number | Date): void {
     const wait = new Wait(stepId('sleep', this.#use('sleep')), branch)
     this.#beginTimer(wait, typeof until === 'number' ? until : until.getTime() - this.recorder.at)
+    wait.isDated = typeof until !== 'number'
     branch.waits = wait
     this.pending.add(wait)
   }

@@ -187,6 +187,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     }
   }
 
+  datedTimers(state: WorkflowState, self: string): readonly string[] {
+    const { pending } = restoredBody(this.definition, state, self).waits
+    return pending.all.filter(({ isDated }) => isDated).map(({ id }) => id)
+  }
+
   replayProblem(state: WorkflowState, self: string): ReplayProblem | undefined {
     return state.data.status === 'active' ? replayProblem(this.definition, state, self) : undefined
   }

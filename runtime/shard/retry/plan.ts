@@ -161,16 +161,28 @@ async function planBefore(
     .filter(({ epoch }) => !hasResult.has(epoch))
     .map(({ id }) => id)
   const children = [...running, ...(binding.logic.items?.failed(state) ?? [])]
-  // The time after the failure does not count toward a time-out that has passed since.
-  const failedAt = entry.command.kind === 'timer' ? record.at : entry.at
-  const timers = record.timers.map(timer =>
-    timer.id.startsWith(DELAYED) ? timer : { ...timer, leftMs: Math.max(0, timer.dueAt - failedAt) },
-  )
+  const timers = resumedTimers(before, entry.command.kind === 'timer' ? record.at : entry.at)
   return {
     point: { ...pointOf(record), timers, invocations: plainInvocations(invocations), commands },
     children: children.map(id => childAddress(record.address, id)),
     started,
   }
+}
+
+/** The time after the failure does not count toward a delay that has passed since. A date and a delayed event keep their time. */
+function resumedTimers({ record, binding, state }: ActorInstance, failedAt: number): ResumePoint['timers'] {
+  if (record.timers.length === 0) return []
+  let dated: ReadonlySet<string>
+  try {
+    dated = new Set(binding.logic.datedTimers?.(state, record.address))
+  } catch (error) {
+    throw new NotResumable(record.address, toErrorValue(error).message)
+  }
+  return record.timers.map(timer =>
+    dated.has(timer.id) || timer.id.startsWith(DELAYED)
+      ? timer
+      : { ...timer, leftMs: Math.max(0, timer.dueAt - failedAt) },
+  )
 }
 
 /**

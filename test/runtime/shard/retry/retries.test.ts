@@ -613,3 +613,34 @@ for (const [request, reason] of [
     await runtime.advance('2d')
     assert.deepEqual([outside.keysOf('ship'), (await stopped.getSnapshot())!.status], [[], 'stopped'])
   })
+
+test('a date and a delayed event keep their time in a retry, and a delay gets what it had left', async t => {
+  const DAY_MS = 86_400_000
+  const outside = new Outside()
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    types: { events: {} as { type: 'CANCEL' } },
+    actors: { act: outside.activity() },
+    *run({ act, all, receive, sleep }) {
+      const start = Date.now()
+      function* dayAfter(step: () => ReturnType<typeof sleep | typeof receive>) {
+        yield* step()
+        return Math.round((Date.now() - start) / DAY_MS)
+      }
+      const waits = [() => sleep(new Date(start + 9 * DAY_MS)), () => receive('CANCEL'), () => sleep('9d')]
+      const [days] = yield* all([all(waits.map(dayAfter)), act('charge')])
+      return days
+    },
+  })
+  const runtime = runtimeFor(t, [order])
+  const handle = runtime.actor(order, 'o')
+  outside.down.add('charge')
+  await handle.send({ type: 'CANCEL' }, { start: undefined, delayMs: '9d' })
+  await assert.rejects(handle.output())
+  outside.repair()
+  await runtime.advance('10d')
+  assert.deepEqual(await retryAll(runtime, order), RESUMED)
+  await runtime.advance('30d')
+  assert.deepEqual(await handle.output(), [10, 10, 19])
+})
