@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto'
 import { inspect } from 'node:util'
 import { BlobNotFoundError, UnavailableError } from '../errors/errors.js'
 import { limits } from '../limits/limits.js'
+import { required } from '../util/invariant.js'
 
 /** Where stored blobs are read. */
 export interface BlobSource {
@@ -221,7 +222,7 @@ export function asLoaded(blob: Blob, content: Blob): Blob {
     blob instanceof File
       ? new File([content], blob.name, { type, lastModified: blob.lastModified })
       : new Blob([content], { type })
-  stored.set(loaded, { hash: storedHashOf(blob)!, content })
+  stored.set(loaded, { hash: required(storedHashOf(blob), 'a blob that is loaded is stored'), content })
   return loaded
 }
 

@@ -9,6 +9,7 @@
 import { createHash } from 'node:crypto'
 import { joined, type StateBytes } from '../codec/split-bytes.js'
 import type { ErrorValue } from '../errors/errors.js'
+import { required } from '../util/invariant.js'
 import { type ById, itemChanges, itemIn, itemsOf, SHARED_ITEMS_MIN, SharedList } from '../util/shared-list.js'
 import { type Difference, VersionedMap } from '../util/versioned-map.js'
 import type { Address, InstanceId } from './address.js'
@@ -342,8 +343,9 @@ export function taskAt({ tasks }: Invocation, index: number): Task | undefined {
 export function withTask(invocation: Invocation, index: number, task: Task): Invocation {
   const before = shared(invocation.tasks)
   if (!(before instanceof SharedTasks)) return { ...invocation, tasks: before.with(index, task) }
+  const replaced = required(before.byKey.get(index), 'a task that is replaced exists')
+  const change = Number(isUnfinished(task)) - Number(isUnfinished(replaced))
   const byIndex = before.byKey.with(index, task)
-  const change = Number(isUnfinished(task)) - Number(isUnfinished(before.byKey.get(index)!))
   const from = task.state === 'queued' ? Math.min(index, before.queuedFrom) : before.queuedFrom
   return {
     ...invocation,

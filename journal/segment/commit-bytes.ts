@@ -15,8 +15,8 @@ import type { Address } from '../../actors/model/address.js'
 import type { Commit, InboxPosition, LoggedCommit, StateAt, StatesBefore } from '../../actors/model/commit.js'
 import { type ActorRecord, areLong } from '../../actors/model/record.js'
 import { recordHead } from './heads.js'
-import { applyPatch, isPatched, patchedSeq, stateBytes, unpackPatched } from './patched-record.js'
-import { unpackRecord } from './rows.js'
+import { applyPatch, patchedSeq, stateBytes, unpackPatched } from './patched-record.js'
+import { isPatched, unpackRecord } from './rows.js'
 import {
   entryAt,
   entryCount,

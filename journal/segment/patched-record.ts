@@ -24,6 +24,7 @@ import {
   taskAt,
   withTask,
 } from '../../actors/model/record.js'
+import { required } from '../../actors/util/invariant.js'
 import {
   type ById,
   type Identified,
@@ -34,18 +35,15 @@ import {
 } from '../../actors/util/shared-list.js'
 import { literalPatch, patchedState, patchOf } from './patch.js'
 import {
-  FIELDS_BYTES_END,
+  PATCHED,
   RECORD_HEAD_BYTES,
   stateAt,
   unpackAround,
+  WITH_CHANGES,
   writeAroundState,
   writeRecord,
 } from './rows.js'
 
-/** Flag in a record's length prefix: its state is a patch. */
-const PATCHED = 2 * FIELDS_BYTES_END
-/** A further flag of a patched record: its lists are empty, and their changes precede the patch. */
-const WITH_CHANGES = FIELDS_BYTES_END
 const SEQ_BYTES = 8
 const CHANGES_HEAD_BYTES = 4
 
@@ -66,10 +64,6 @@ export function writePatchedRecord(to: PlainWriter, { record, before }: RecordCh
     to.setUint32(lengthAt, to.length - lengthAt - CHANGES_HEAD_BYTES)
   }
   to.writeBytes(patch ?? literalPatch(state))
-}
-
-export function isPatched(bytes: Buffer, from = 0): boolean {
-  return bytes.readUInt32LE(from) >= PATCHED
 }
 
 /** Whether a record holds only the changes of its invocations and children. */
@@ -133,7 +127,9 @@ export function withoutPatch(bytes: Buffer, applied: StateAt): Buffer {
 /** Decodes a patched record. @param applied the result of its patch */
 export function unpackPatched(bytes: Buffer, applied: StateAt): ActorRecord {
   const fields = unpackAround(bytes) as unknown as ActorRecord
-  const { invocations, children } = hasChangedLists(bytes) ? applied.lists!() : fields
+  const { invocations, children } = hasChangedLists(bytes)
+    ? required(applied.lists, 'applied changes give lists')()
+    : fields
   const { state } = applied
   const plainState =
     state instanceof SplitBytes ? state : new Uint8Array(state.buffer, state.byteOffset, state.length)
@@ -170,7 +166,11 @@ function sizeOf({ after, indexes }: InvocationChange): number {
 
 function storedChange({ key, after, indexes }: InvocationChange): string | Invocation | ReplacedTasks {
   if (after === undefined || indexes === undefined) return after ?? key
-  return { id: key, indexes, tasks: indexes.map(index => taskAt(after, index)!) }
+  return {
+    id: key,
+    indexes,
+    tasks: indexes.map(index => required(taskAt(after, index), 'a changed task exists')),
+  }
 }
 
 /** Undefined if the changes name an item that these lists lack. */
@@ -202,6 +202,9 @@ function withTasks(
   if (before === undefined || indexes.some(index => index >= before.tasks.length)) return undefined
   return withItem(
     list,
-    indexes.reduce((changed, index, at) => withTask(changed, index, tasks[at]!), before),
+    indexes.reduce(
+      (changed, index, at) => withTask(changed, index, required(tasks[at], 'each stored index has its task')),
+      before,
+    ),
   )
 }

@@ -145,8 +145,10 @@ export function unpackEntry(bytes: Uint8Array): JournalEntry {
 
 /** The length of the fields of a record, which precedes them. */
 export const RECORD_HEAD_BYTES = 4
-/** Its two highest bits are flags (patched-record.ts). */
-export const FIELDS_BYTES_END = 0x4000_0000
+/** A flag in that length: the state is a patch (patched-record.ts). */
+export const PATCHED = 0x8000_0000
+/** A further flag of a patched record: its lists are empty, and their changes precede the patch. */
+export const WITH_CHANGES = 0x4000_0000
 
 /** Writes a length prefix, all fields except the state, then the encoded state. */
 export function writeRecord(to: PlainWriter, record: ActorRecord): void {
@@ -169,8 +171,12 @@ export function writeAroundState(to: PlainWriter, record: ActorRecord, flags: nu
   to.setUint32(lengthAt, to.length - start + flags)
 }
 
+export function isPatched(bytes: Buffer, from = 0): boolean {
+  return bytes.readUInt32LE(from) >= PATCHED
+}
+
 export function stateAt(bytes: Buffer): number {
-  return RECORD_HEAD_BYTES + (bytes.readUInt32LE(0) & (FIELDS_BYTES_END - 1))
+  return RECORD_HEAD_BYTES + (bytes.readUInt32LE(0) & (WITH_CHANGES - 1))
 }
 
 /** Decodes an unpatched record. */

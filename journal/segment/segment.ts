@@ -24,12 +24,13 @@ import type {
 } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import { type EntryHead, entryHead, type RecordHead, recordHead } from './heads.js'
-import { isPatched, writePatchedRecord } from './patched-record.js'
+import { writePatchedRecord } from './patched-record.js'
 import {
   commandRow,
   deadLetterRow,
   indexedIdRow,
   indexRow,
+  isPatched,
   publishedRow,
   settledLetterRow,
   unpackEntry,

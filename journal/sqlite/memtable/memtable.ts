@@ -18,14 +18,8 @@ import type { DueActor, StoredDeadLetter } from '../../../actors/ports/journal.j
 import { letterId } from '../../common/query.js'
 import { keptSnapshots } from '../../common/snapshots.js'
 import type { RecordHead } from '../../segment/heads.js'
-import {
-  applyPatch,
-  baseIn,
-  baseWith,
-  hasChangedLists,
-  isPatched,
-  withoutPatch,
-} from '../../segment/patched-record.js'
+import { applyPatch, baseIn, baseWith, hasChangedLists, withoutPatch } from '../../segment/patched-record.js'
+import { isPatched } from '../../segment/rows.js'
 import {
   baseAt,
   isPatchedAt,
