@@ -1,7 +1,7 @@
 /** Everything that the runtime may import from `journal/`. */
 export { atomicDirectory, backupJournal, restoreJournal } from './backup/backup.js'
 export { checkIntegrity, type JournalIntegrity } from './backup/integrity.js'
-export { manifestFile, readManifest } from './backup/tasks.js'
+export { manifestFile, readManifest } from './backup/jobs.js'
 export { CheckpointFiles } from './checkpoint/checkpoint-files.js'
 export { packWithHistory } from './checkpoint/make-checkpoint.js'
 export { errorOfEntry, retriedTasks } from './common/occurrences.js'

@@ -37,6 +37,7 @@ export { inputHash } from './workflow/input-hash.js'
 export { isWorkflowMistake } from './workflow/steps.js'
 export { readerOf } from './workflow/stored-workflow.js'
 export type {
+  BackgroundTask,
   NoEvent,
   ReplyFrom,
   Step,

@@ -18,6 +18,7 @@ export type {
   ActorDefinition,
   ActorDefinition as Definition,
   AnyDefinition,
+  BackgroundTask,
   Start,
   Step,
   StepRequest,

@@ -18,7 +18,7 @@ import { journalFiles, makeDirectory, OWNER_ONLY, syncDirectory } from '../files
 import { assertNotLocked } from '../files/lock.js'
 import { readByThread } from '../threads/reading-threads.js'
 import { inWorker } from '../threads/start-thread.js'
-import { readManifest, type Task } from './tasks.js'
+import { type BackupJob, readManifest } from './jobs.js'
 
 /** Pages that a backup copies at a time, and bytes after which it syncs. */
 const BACKUP_STEP_PAGES = 256
@@ -53,10 +53,10 @@ export async function restoreJournal(
   return copy('restore', backup, directory, options)
 }
 
-function copy(kind: Task['kind'], from: string, to: string, { signal }: CopyOptions): Promise<BackedUp> {
+function copy(kind: BackupJob['kind'], from: string, to: string, { signal }: CopyOptions): Promise<BackedUp> {
   return atomicDirectory(to, unfinished => {
     signal?.throwIfAborted()
-    const task: Task = {
+    const task: BackupJob = {
       kind,
       from,
       to: unfinished,

@@ -5,7 +5,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { type CompactTask, makeCopy } from '../compaction/compact-copy.js'
 import { taskResultOf } from '../threads/result.js'
 import type { ThreadData } from '../threads/start-thread.js'
-import { runTask, type Task } from './tasks.js'
+import { type BackupJob, runBackupJob } from './jobs.js'
 
 /** Commands get the CPU first, but a copy still advances on a busy machine. */
 const NICER_BY = 5
@@ -18,8 +18,8 @@ try {
   // A sandbox may forbid it.
 }
 
-const task = (workerData as ThreadData).task as Task | CompactTask
+const task = (workerData as ThreadData).task as BackupJob | CompactTask
 // Disk errors are attributed to the target, since only that can run out of space.
-void taskResultOf(task.to, async () => (task.kind === 'compact' ? makeCopy(task) : runTask(task))).then(
+void taskResultOf(task.to, async () => (task.kind === 'compact' ? makeCopy(task) : runBackupJob(task))).then(
   result => parentPort?.postMessage(result),
 )

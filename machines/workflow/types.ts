@@ -32,10 +32,13 @@ interface Awaitable<Result> {
 }
 
 /** What `begin` has begun. `yield* task` waits for it, and returns its result or throws its error; `Stopped` if it was stopped. */
-export interface Task<Result> extends Awaitable<Result> {
+export interface BackgroundTask<Result> extends Awaitable<Result> {
   /** Stops the task, whose `finally` blocks then run. `yield* task.stop()` also waits for them. */
   stop(): Awaitable<void>
 }
+
+/** @deprecated Use `BackgroundTask`. */
+export type Task<Result> = BackgroundTask<Result>
 
 type ResultOf<Of> = Of extends Awaitable<infer Result> ? Result : never
 
@@ -122,7 +125,7 @@ interface ShadowableTools<Event extends EventObject, Replies> {
    * Begins work that runs beside the code, and returns at once. The task is stopped when the workflow, or the branch that
    * began it, ends. An error that no `yield* task` has thrown by then fails that branch.
    */
-  begin<Result>(work: Awaitable<Result> | (() => Step<Result>)): Step<Task<Result>>
+  begin<Result>(work: Awaitable<Result> | (() => Step<Result>)): Step<BackgroundTask<Result>>
   /** Runs work that is never stopped: a cancellation, or the end of a `race`, waits until it has ended. */
   shield<Result>(work: Awaitable<Result> | (() => Step<Result>)): Step<Result>
   /** Gives `handle.call` its result. Only the first reply counts; for an event that was sent otherwise it does nothing. */

@@ -26,7 +26,7 @@ import { checkHighWater, endOf } from '../sqlite/memtable/load.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import { assertChainIntact, assertQuickCheck } from './integrity.js'
 
-export interface Task {
+export interface BackupJob {
   readonly kind: 'backup' | 'restore'
   /** Source and target directory. */
   readonly from: string
@@ -39,13 +39,13 @@ export interface Task {
 
 const READ_BYTES = 1024 * 1024
 
-export async function runTask(task: Task): Promise<BackedUp> {
-  return task.kind === 'backup' ? backup(task) : restore(task)
+export async function runBackupJob(job: BackupJob): Promise<BackedUp> {
+  return job.kind === 'backup' ? backup(job) : restore(job)
 }
 
-async function backup(task: Task): Promise<BackedUp> {
-  const from = journalFiles(task.from)
-  const to = journalFiles(task.to)
+async function backup(job: BackupJob): Promise<BackedUp> {
+  const from = journalFiles(job.from)
+  const to = journalFiles(job.to)
   // Read before the database: a later mark could belong to a commit made in between.
   const mark = readHighWater(from.highWater)
   // Also before the database: the file is deleted once its commands are committed.
@@ -57,7 +57,7 @@ async function backup(task: Task): Promise<BackedUp> {
     const segments = new SegmentTable(db)
     end = endOf(segments.newest())
     checkHighWater(from, mark, segments)
-    await copyPages(db, to.journal, task)
+    await copyPages(db, to.journal, job)
   } finally {
     db.close()
   }
@@ -73,11 +73,11 @@ async function backup(task: Task): Promise<BackedUp> {
   const { sha256, bytes } = digestOf(to.journal)
   writeMark(to, end)
   const manifest = { position: end.position, commits: end.number, bytes, sha256, commandsSha256 }
-  for (const file of [to.journal, writeManifest(task.to, manifest)]) syncFile(file)
+  for (const file of [to.journal, writeManifest(job.to, manifest)]) syncFile(file)
   return { position: end.position, bytes }
 }
 
-function restore({ from, to }: Task): BackedUp {
+function restore({ from, to }: BackupJob): BackedUp {
   const source = journalFiles(from)
   const target = journalFiles(to)
   const manifest = readManifest(from)
@@ -126,7 +126,7 @@ function reader({ journal }: JournalFiles): Connection {
   return connect(journal, { readOnly: true, durability: 'full' })
 }
 
-async function copyPages(db: Connection, file: string, { stepPages, syncBytes }: Task): Promise<void> {
+async function copyPages(db: Connection, file: string, { stepPages, syncBytes }: BackupJob): Promise<void> {
   const pageBytes = db.pragma('page_size', { simple: true }) as number
   const syncPages = Math.max(1, Math.floor(syncBytes / pageBytes))
   let synced: number | undefined
