@@ -214,7 +214,7 @@ export class BlobNotFoundError extends PerdureError {
   constructor(hash: string) {
     super(
       'NotFound',
-      `blob ${hash} does not exist: it was never stored, or was deleted with the last actor that held it`,
+      `blob ${hash} does not exist: it was never stored, or was deleted with the last actor that referenced it`,
       {
         details: { blob: hash },
       },
@@ -439,7 +439,7 @@ export class FencedError extends PerdureError {
   }
 }
 
-/** A commit that does not fit an atomic batch of the cluster. Nothing was written. */
+/** A commit that does not fit an atomic publish of the cluster. Nothing was written. */
 export class CommitTooLargeError extends PerdureError {
   constructor(shard: number, what: string, found: number, max: number) {
     super('InvalidEvent', `shard ${shard}: a commit has ${found} ${what}, at most ${max} are allowed`, {

@@ -16,7 +16,7 @@ export interface Comparison<Value = AttributeValue> {
   readonly gte?: Value
   readonly lt?: Value
   readonly lte?: Value
-  /** Equal to any of values values. */
+  /** Equal to any of these values. */
   readonly in?: readonly Value[]
 }
 

@@ -94,6 +94,7 @@ export interface TimerCommand extends Envelope {
 /** An operation, from an operator, a parent or the engine itself. */
 export interface OperatorCommand extends Envelope {
   readonly kind: 'operator'
+  /** The operation. The name of the field is stored and sent. */
   readonly order: Operation
 }
 

@@ -1,5 +1,5 @@
 /**
- * Commits and their parts. A commit is everything that one batch of steps has produced in one shard. It becomes durable completely or not at all; before that nothing in it
+ * Commits and their parts. A commit is everything that a group of steps has produced in one shard. It becomes durable completely or not at all; before that nothing in it
  * has happened.
  *
  * Once it is durable the following is dispatched, in this order: replies to the senders of commands, published events, custom actions, attempts
@@ -24,9 +24,9 @@ export interface Commit {
   readonly at: number
   /** The applied commands in order, at positions `first`, `first + 1`, … */
   readonly entries: readonly JournalEntry[]
-  /** Each touched actor as it is after the batch, once. */
+  /** Each touched actor as it is after the commit, once. */
   readonly records: readonly RecordChange[]
-  /** All commands that actors have sent and no batch has stepped yet. Replaces the list of the commit before. */
+  /** All commands that actors have sent and that are not stepped yet. Replaces the list of the commit before. */
   readonly pending: readonly Command[]
   readonly published: readonly PublishedEvent[]
   readonly deadLetters: readonly DeadLetter[]
@@ -125,8 +125,8 @@ export interface RecordIndex {
   readonly timerDueAt?: number
   /** When the engine must act next for the actor, in real time (retries, deadlines). */
   readonly retryDueAt?: number
-  /** Whether it has attempts to dispatch or replies to wait for. */
-  readonly owes: boolean
+  /** Whether it has attempts to dispatch or replies to wait for. Its column is named `owes`. */
+  readonly hasWork: boolean
   /** Set while it is quarantined; then none of its timers and retries is due. */
   readonly quarantined?: true
   /** Whether an activity of it has failed and waits for its next attempt. */

@@ -50,20 +50,20 @@ export function isRevision(command: Command): command is RevisionCommand {
 }
 
 /** An operation as it was requested, without the state that a revision carries. Equal for each repetition of the request. */
-export function requestOf(order: Operation): {
+export function requestOf(operation: Operation): {
   readonly type: string
   readonly [field: string]: unknown
 } {
-  if (order.type === 'upgrade') return { type: order.type, version: order.version }
-  if (order.type === 'prepareResume') return { type: order.type, toSeq: order.toSeq }
-  if (order.type !== 'reset' && order.type !== 'fork') return { ...order }
+  if (operation.type === 'upgrade') return { type: operation.type, version: operation.version }
+  if (operation.type === 'prepareResume') return { type: operation.type, toSeq: operation.toSeq }
+  if (operation.type !== 'reset' && operation.type !== 'fork') return { ...operation }
   const {
     point: _,
     version: __,
     incarnation: ___,
     end: ____,
     ...request
-  } = { incarnation: 0, end: '', ...order }
+  } = { incarnation: 0, end: '', ...operation }
   return request
 }
 
@@ -119,10 +119,10 @@ export type ResumptionCommand = OperatorCommand & {
 
 export function isResumption(command: Command): command is ResumptionCommand {
   if (command.kind !== 'operator') return false
-  const { order } = command
-  return order.type === 'reset'
-    ? order.end !== undefined
-    : order.type === 'prepareResume' || order.type === 'resume'
+  const operation = command.order
+  return operation.type === 'reset'
+    ? operation.end !== undefined
+    : operation.type === 'prepareResume' || operation.type === 'resume'
 }
 
 /** Whether the actor was stopped by the one that waits for it. If that one has failed, its retry resumes both. */

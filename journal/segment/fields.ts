@@ -121,7 +121,7 @@ export const indexFields = fields<RecordIndex>()(
   'tags',
   'timerDueAt',
   'retryDueAt',
-  'owes',
+  'hasWork',
   'quarantined',
   'retrying',
   'attributes',

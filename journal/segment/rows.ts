@@ -92,14 +92,14 @@ type IndexRow = [
 
 export const indexRow = {
   pack: (index: RecordIndex): Row => {
-    const { value, tags, timerDueAt, retryDueAt, owes, quarantined, retrying, attributes } = index
+    const { value, tags, timerDueAt, retryDueAt, hasWork, quarantined, retrying, attributes } = index
     // Avoids the lookups by name for the usual fields.
     const isUsual = quarantined === undefined && retrying === undefined && attributes === undefined
-    return isUsual ? [value, tags, timerDueAt, retryDueAt, owes] : pack(indexFields, index)
+    return isUsual ? [value, tags, timerDueAt, retryDueAt, hasWork] : pack(indexFields, index)
   },
   unpack: (row: Row): RecordIndex => {
-    const [value, tags, timerDueAt, retryDueAt, owes, quarantined, retrying, attributes] = row as IndexRow
-    const index: { -readonly [Field in keyof RecordIndex]: RecordIndex[Field] } = { value, tags, owes }
+    const [value, tags, timerDueAt, retryDueAt, hasWork, quarantined, retrying, attributes] = row as IndexRow
+    const index: { -readonly [Field in keyof RecordIndex]: RecordIndex[Field] } = { value, tags, hasWork }
     if (timerDueAt !== undefined) index.timerDueAt = timerDueAt
     if (retryDueAt !== undefined) index.retryDueAt = retryDueAt
     if (quarantined !== undefined) index.quarantined = quarantined
@@ -533,12 +533,12 @@ function append(window: Window, to: PlainWriter, start: number): void {
 
 function makeSpace(window: Window, length: number): void {
   const first = window.starts[0]!
-  const held = window.end - first
-  const needed = (held + length) * CAPACITY_FACTOR
+  const kept = window.end - first
+  const needed = (kept + length) * CAPACITY_FACTOR
   const bytes = needed <= window.bytes.length ? window.bytes : Buffer.allocUnsafeSlow(needed)
   window.bytes.copy(bytes, 0, first, window.end)
   window.bytes = bytes
-  window.end = held
+  window.end = kept
   window.starts = window.starts.map(at => at - first)
 }
 

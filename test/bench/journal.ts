@@ -121,7 +121,7 @@ class Commits {
     } as const
     return {
       entry: { address, seq, position, at, command, outcome: 'applied', value },
-      change: { record, index: { value, tags: ['waiting'], owes: false }, persistSnapshot: false },
+      change: { record, index: { value, tags: ['waiting'], hasWork: false }, persistSnapshot: false },
     }
   }
 }

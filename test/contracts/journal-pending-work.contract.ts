@@ -11,9 +11,9 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
     let journal: Journal
     let maker: CommitMaker
     const commit = (applied: readonly Applied[]) => journal.append(maker.make(applied))
-    const owes = (key: string | number, yes = true): Applied => ({
+    const withWork = (key: string | number, yes = true): Applied => ({
       address: `order/${key}`,
-      index: { owes: yes },
+      index: { hasWork: yes },
     })
 
     beforeEach(() => {
@@ -27,12 +27,12 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
 
     for (const settles of [true, false])
       it(`is read in pages by address, as last committed${settles ? ', materialized' : ''}`, async () => {
-        await commit(['c', 'a', 'b', 'd'].map(key => owes(key, key !== 'b')))
+        await commit(['c', 'a', 'b', 'd'].map(key => withWork(key, key !== 'b')))
         if (settles) journal.materialize()
         const pages = pendingWorkPages(journal, 2).map(page => page.map(({ record }) => record.address))
         assert.deepEqual(pages.flat(), ['order/a', 'order/c', 'order/d'])
         assert.ok(pages.every(page => page.length <= 2))
-        await commit([owes('a', false), owes('b')])
+        await commit([withWork('a', false), withWork('b')])
         assert.deepEqual(pendingWorkAddresses(journal), ['order/b', 'order/c', 'order/d'])
         for (const stored of pendingWorkPages(journal, 2).flat())
           assert.deepEqual(stored, journal.read(stored.record.address))
@@ -40,10 +40,10 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
 
     it('is found in tables, in unmaterialized commits, and where commits override rows', async () => {
       const numbers = Array.from({ length: 60 }, (_, n) => String(n).padStart(2, '0'))
-      await commit(numbers.filter((_, n) => n % 3 !== 0).map(key => owes(key)))
+      await commit(numbers.filter((_, n) => n % 3 !== 0).map(key => withWork(key)))
       journal.materialize()
-      await commit(numbers.filter((_, n) => n % 2 === 0).map(key => owes(key)))
-      await commit(numbers.filter((_, n) => n % 5 === 0).map(key => owes(key, false)))
+      await commit(numbers.filter((_, n) => n % 2 === 0).map(key => withWork(key)))
+      await commit(numbers.filter((_, n) => n % 5 === 0).map(key => withWork(key, false)))
       const expected = numbers.filter((_, n) => n % 5 !== 0 && (n % 3 !== 0 || n % 2 === 0))
       for (const size of [1, 7, 100]) {
         const found = pendingWorkPages(journal, size).flat()
@@ -57,9 +57,9 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
 
     it('is scanned during commits and materialization: untouched actors are found once', async () => {
       const numbers = Array.from({ length: 40 }, (_, n) => String(n).padStart(2, '0'))
-      await commit(numbers.slice(0, 20).map(key => owes(key)))
+      await commit(numbers.slice(0, 20).map(key => withWork(key)))
       journal.materialize()
-      await commit(numbers.slice(20).map(key => owes(key)))
+      await commit(numbers.slice(20).map(key => withWork(key)))
       const cursor = journal.pendingWork()
       const found = []
       for (let turn = 0; ; turn++) {
@@ -68,13 +68,13 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
         found.push(...page)
         for (const stored of page) assert.deepEqual(stored, journal.read(stored.record.address))
         // Touch actors behind the cursor and ahead of it, and add a new actor.
-        await commit([owes('00', false), owes('39', false), owes('38'), { address: `x/${turn}` }])
+        await commit([withWork('00', false), withWork('39', false), withWork('38'), { address: `x/${turn}` }])
         if (turn % 2 === 0) journal.materialize()
       }
       const addresses = found.map(({ record }) => record.address)
       assert.equal(new Set(addresses).size, addresses.length, 'nobody is found twice')
       for (const key of numbers.slice(0, 38)) assert.ok(addresses.includes(`order/${key}`), key)
-      assert.ok(!addresses.includes('order/39'), 'who owes nothing by then is not found')
+      assert.ok(!addresses.includes('order/39'), 'an actor that has no work by then is not found')
     })
 
     it('keeps the marks of lost attempts until a commit replaces them', async () => {
@@ -82,9 +82,9 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
         { until: 3, to: 'order/9' },
         { until: 3, to: 'order/a%20b' },
       ]
-      await journal.append(maker.make([owes(1)], { losses }))
+      await journal.append(maker.make([withWork(1)], { losses }))
       assert.deepEqual(journal.losses(), losses)
-      await commit([owes(2)])
+      await commit([withWork(2)])
       journal.materialize()
       assert.deepEqual(journal.losses(), losses)
       await journal.append(maker.make([], { losses: [] }))

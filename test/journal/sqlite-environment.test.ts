@@ -166,7 +166,7 @@ for (const { name, ownThread } of writers)
       const reader = openJournal({ path, readOnly: true })
       assert.equal(reader.read('order/1')?.record.seq, 1)
       await journal.append(
-        maker.make([{ address: 'order/1', index: { owes: true } }, { address: 'order/2' }]),
+        maker.make([{ address: 'order/1', index: { hasWork: true } }, { address: 'order/2' }]),
       )
       assert.equal(reader.position, 3)
       assert.equal(reader.entries('order/1', 0, 10).length, 2)

@@ -43,7 +43,7 @@ const applied: fc.Arbitrary<Applied> = fc
       tags: fc.subarray(['x', 'y']),
       timerDueAt: dueAt,
       retryDueAt: dueAt,
-      owes: fc.boolean(),
+      hasWork: fc.boolean(),
       retrying: fc.constantFrom(undefined, true as const),
       attributes: fc.constantFrom<(Attributes | undefined)[]>(
         undefined,
@@ -74,7 +74,7 @@ const applied: fc.Arbitrary<Applied> = fc
     const outcome = { status: 'error' as const, error, retry: true }
     return {
       ...rest,
-      index: { ...rest.index, owes: true },
+      index: { ...rest.index, hasWork: true },
       record: { ...record, invocations: [invocation] },
       entry: {
         ...entry,

@@ -115,7 +115,7 @@ export class CommitMaker {
         recent: [{ commandId: `c-${position}`, payload: 'p', seq, position, at, handled: true }],
         ...record,
       },
-      index: { value: 'idle', tags: [], owes: false, ...index },
+      index: { value: 'idle', tags: [], hasWork: false, ...index },
       persistSnapshot: persistSnapshot ?? false,
     }
   }

@@ -204,7 +204,7 @@ export class MemoryJournal implements Journal {
     let after = from
     const next = (limit: number) => {
       const page = [...this.#actors.values()]
-        .filter(({ change: { index, record } }) => index.owes && record.address > after)
+        .filter(({ change: { index, record } }) => index.hasWork && record.address > after)
         .map(({ change: { record } }) => record)
         .sort(byAddress)
         .slice(0, limit)

@@ -26,7 +26,7 @@ export class ActorsWithWork {
     this.#memTables = memTables
     const addresses: Address[] = []
     for (const { address, index } of memTables().actors())
-      if (index.owes && address > after) addresses.push(address)
+      if (index.hasWork && address > after) addresses.push(address)
     this.#addresses = addresses.sort()
   }
 
@@ -63,7 +63,7 @@ export class ActorsWithWork {
     for (let at = this.#next; at < addresses.length && found.length < limit; at++) {
       const address = addresses[at]!
       if (last !== undefined && address > last) break
-      if (memTables.find(address)?.index.owes === true)
+      if (memTables.find(address)?.index.hasWork === true)
         found.push({ address, read: () => this.#records.read(address)! })
     }
     return found

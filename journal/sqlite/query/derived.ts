@@ -91,7 +91,7 @@ export class Derived {
     isNew = false,
   ): CausedOccurrence[] {
     const { address, status, at, index } = actor
-    if (status !== 'error' && !index.owes) return []
+    if (status !== 'error' && !index.hasWork) return []
     const past: Past = {
       *recent() {
         for (const { segment, index } of entries().toReversed()) yield entryAt(segment.entries, index)

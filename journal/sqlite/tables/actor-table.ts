@@ -197,7 +197,7 @@ export class ActorTable {
     return listedActor(row, {
       value: value === null ? undefined : JSON.parse(value),
       tags: JSON.parse(tags) as string[],
-      owes: false,
+      hasWork: false,
       ...(quarantined === 1 && { quarantined: true }),
       ...(retrying === 1 && { retrying: true }),
       ...(attributes !== null && { attributes: readAttributes(attributes) }),

@@ -159,7 +159,7 @@ export class Materializer {
         columns.tags,
         finite(index.timerDueAt),
         finite(index.retryDueAt),
-        index.owes ? 1 : 0,
+        index.hasWork ? 1 : 0,
         columns.checksum,
         columns.record,
         columns.quarantined,

@@ -9,11 +9,11 @@ import type { Writable } from '../step/draft.js'
 export function indexOf(instance: ActorInstance): RecordIndex {
   const { record, state, binding } = instance
   const snapshot = binding.logic.snapshot(state)
-  const { owes, isRetrying, retryDueAt } = workIn(record.invocations)
+  const { hasWork, isRetrying, retryDueAt } = workIn(record.invocations)
   const index: Writable<RecordIndex> = {
     value: snapshot.value,
     tags: listOf(snapshot.tags),
-    owes,
+    hasWork,
   }
   if (record.attributes !== undefined) index.attributes = record.attributes
   if (record.quarantine !== undefined) {
@@ -28,7 +28,7 @@ export function indexOf(instance: ActorInstance): RecordIndex {
 }
 
 interface Work {
-  readonly owes: boolean
+  readonly hasWork: boolean
   readonly isRetrying: boolean
   readonly retryDueAt: number
 }
@@ -37,27 +37,27 @@ function workIn(invocations: ById<Invocation>): Work {
   if (!(invocations instanceof SharedList)) return workOf(invocations)
   const groups = invocations.byKey.mapGroups(workOf)
   return {
-    owes: groups.some(({ owes }) => owes),
+    hasWork: groups.some(({ hasWork }) => hasWork),
     isRetrying: groups.some(({ isRetrying }) => isRetrying),
     retryDueAt: Math.min(...groups.map(({ retryDueAt }) => retryDueAt)),
   }
 }
 
 function workOf(invocations: readonly Invocation[]): Work {
-  let owes = false
+  let hasWork = false
   let isRetrying = false
   let retryDueAt = Number.POSITIVE_INFINITY
   for (const invocation of invocations) {
     const tasks = earliestTasks(invocation)
-    owes ||= tasks.length === 0
+    hasWork ||= tasks.length === 0
     for (const task of tasks) {
       // A linked actor reports its own end, so waiting for it is not pending work.
-      owes ||= task.state !== 'linked'
+      hasWork ||= task.state !== 'linked'
       isRetrying ||= task.state === 'waiting'
       retryDueAt = Math.min(retryDueAt, dueAtOf(task, invocation) ?? retryDueAt)
     }
   }
-  return { owes, isRetrying, retryDueAt }
+  return { hasWork, isRetrying, retryDueAt }
 }
 
 const NO_TAGS: readonly string[] = []

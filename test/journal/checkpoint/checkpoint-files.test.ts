@@ -98,7 +98,7 @@ const applied: fc.Arbitrary<Applied> = fc
       value: fc.constantFrom('a', { a: 'b' }),
       tags: fc.subarray(['x', 'y']),
       timerDueAt: fc.option(fc.integer({ min: T0, max: T0 + 5 }), { nil: undefined }),
-      owes: fc.boolean(),
+      hasWork: fc.boolean(),
     }),
     status: fc.constantFrom('active' as const, 'done' as const),
     persistSnapshot: fc.boolean(),

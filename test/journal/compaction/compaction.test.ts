@@ -31,7 +31,7 @@ async function filled(t: TestContext, options: Partial<WriterOptions>) {
     remove()
   })
   const commit = maker.make(
-    ROOTS.map(address => ({ address, index: { owes: true }, event: { type: 'x'.repeat(5_000) } })),
+    ROOTS.map(address => ({ address, index: { hasWork: true }, event: { type: 'x'.repeat(5_000) } })),
   )
   for (const one of [journal, model]) await one.append(commit)
   return { journal, model, maker, path, file: join(path, 'data', 'journal.db') }

@@ -62,7 +62,7 @@ const settles = (id: string) => ({ settledLetters: [{ id, how: 'dropped' as cons
 
 describe('rows that the writer thread has not reported yet', () => {
   it('change no result: nothing is duplicated, lost, or seen too early', async () => {
-    const due = { timerDueAt: T0 + 1, retryDueAt: T0 + 2, owes: true }
+    const due = { timerDueAt: T0 + 1, retryDueAt: T0 + 2, hasWork: true }
     await commit([{ address: 'order/1', index: due }, { address: 'order/2' }], { deadLetters: [letter(1)] })
     await commit([{ address: 'stock/a', persistSnapshot: true }], { deadLetters: [letter(3)] })
     const old = journal.deadLetters(undefined, 1)[0]!.id
