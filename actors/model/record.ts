@@ -347,8 +347,10 @@ export function withTask(invocation: Invocation, index: number, task: Task): Inv
   const change = Number(isUnfinished(task)) - Number(isUnfinished(replaced))
   const byIndex = before.byKey.with(index, task)
   const from = task.state === 'queued' ? Math.min(index, before.queuedFrom) : before.queuedFrom
+  // Stored with `tasks` as its last field.
+  const { tasks: _, ...fields } = invocation
   return {
-    ...invocation,
+    ...fields,
     tasks: new SharedTasks(byIndex, before.unfinished + change, nextQueued(byIndex, from)),
   }
 }
