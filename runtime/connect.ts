@@ -86,6 +86,6 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     api.close()
     throw error
   }
-  const service = new RemoteService({ ...deps, api })
+  const service = new RemoteService({ ...deps, transport: api })
   return Object.assign(new RemoteClient(service, () => api.close()), { access })
 }

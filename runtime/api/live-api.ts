@@ -42,38 +42,29 @@ import { InvalidEventError, NotStartedError } from '../../actors/errors/errors.j
 import { type Address, addressOf, idOf, parentOf } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { Caller } from '../../actors/model/caller.js'
-import type { ActorEvent, MessageCommand, StartCommand } from '../../actors/model/command.js'
+import type { ActorEvent, Command, Operation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { Behavior } from '../../actors/model/definition.js'
 import type { RestorePoint } from '../../actors/model/revision.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { defined } from '../../actors/util/defined.js'
-import { admitReason } from '../client/handle/admission.js'
+import { admitReason, endCommand, messageCommand, startCommand } from '../client/handle/admission.js'
 import { completed, recordHeartbeat } from '../client/handle/completing.js'
 import { selected } from '../client/handle/durable-snapshot.js'
-import { neverFor } from '../client/handle/first-state.js'
-import {
-  callWorkflow,
-  endCommand,
-  firstLater,
-  inOrder,
-  messageCommand,
-  quarantineCommand,
-  type Recipient,
-  releaseCommand,
-  startCommand,
-  submitInOrder,
-  submitWithin,
-} from '../client/handle/sending.js'
-import { type CommittedState, STORED } from '../client/handle/service.js'
+import { type EventSource, queuedEvents, resumedEvents } from '../client/handle/events.js'
+import { Condition, firstSince, replyToCall } from '../client/handle/first-state.js'
+import { inOrder, STORED, submitInOrder } from '../client/handle/send-order.js'
+import type { CommittedState, Recipient } from '../client/handle/service.js'
 import { changesOf } from '../client/handle/states.js'
+import { Deadline } from '../client/handle/wait.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '../engine/step/until.js'
+import { assertKnownState, type Versioned, versionedChild } from '../engine/step/until.js'
 import { waitingRunOf } from '../engine/verify/waiting-run.js'
 import { appliedIf } from '../features/batches/apply-if.js'
 import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features/queues/worker-verbs.js'
+import { eraseActor } from '../shard/erasure.js'
 import { Retries } from '../shard/retry/retries.js'
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
@@ -81,6 +72,7 @@ import { storedSystem } from '../system/shard-system.js'
 import { auditPage } from './common/audit-page.js'
 import { historyPage, lastSeqOf, withStacks } from './common/history-window.js'
 import { assertTakesAddress } from './common/parameters.js'
+import { publishedPage } from './common/published-page.js'
 import { timelineOf } from './common/timeline.js'
 import { actorView, letterView, typeView } from './common/views.js'
 import { definitionView } from './definition.js'
@@ -202,9 +194,9 @@ export class LiveApi implements Api {
 
   async start(request: Input<'start'>): Promise<StartReply> {
     const to = this.#root(request.address)
-    const command = () => startCommand(to, request.input, { ...request, caller: callerOf(request) })
-    const { applied, committed } = await this.#applied(to, command, request)
-    return this.#askReply(request.address, applied, committed)
+    return this.#applied(to, request, () =>
+      startCommand(to, request.input, { ...request, caller: callerOf(request) }),
+    )
   }
 
   async tell(request: Input<'tell'>): Promise<TellReply> {
@@ -215,36 +207,31 @@ export class LiveApi implements Api {
 
   async ask(request: Input<'ask'>): Promise<AskReply> {
     const to = this.#recipient(request)
-    const { applied, committed } = await this.#applied(
-      to,
-      () => messageCommand(to, request.event, request),
-      request,
-    )
-    return this.#askReply(request.address, applied, committed)
+    return this.#applied(to, request, () => messageCommand(to, request.event, request))
   }
 
   /** Sends a command, and waits for the first state at or after it that matches `until`. */
   async #applied(
     to: Recipient,
-    command: () => StartCommand | MessageCommand | Promise<StartCommand | MessageCommand>,
-    {
-      until,
-      holdIfFailed,
-      ...waitLimits
-    }: Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal' | 'holdIfFailed'>,
-  ): Promise<{ readonly applied: AppliedCommand; readonly committed: CommittedState }> {
-    const began = to.service.clock.elapsed()
-    const matches = until === undefined ? undefined : matchesUntil(to.address, until)
-    const of = until === undefined ? undefined : this.#versioned(to)
-    if (until !== undefined && of !== undefined) assertKnownState(to.address, until, of)
-    const applied = await submitWithin(to, command(), waitLimits, holdIfFailed ? STORED : undefined)
-    if (matches === undefined || matches(applied.snapshot)) return { applied, committed: applied }
-    const condition = {
-      toSnapshot: (committed: CommittedState) => committed,
-      matches: (committed: CommittedState) => matches(committed.snapshot),
-      never: neverFor(to.address, until, of),
-    }
-    return { applied, committed: await firstLater(to, applied, condition, { ...waitLimits, began }) }
+    request: Omit<Input<'ask'>, 'event'>,
+    command: () => Command | Promise<Command>,
+  ): Promise<AskReply> {
+    const condition = request.until === undefined ? undefined : this.#conditionOf(to, request.until)
+    const deadline = new Deadline(to, request)
+    const applied = await submitInOrder(to, command(), request.holdIfFailed ? STORED : undefined, deadline)
+    const isReached = condition === undefined || condition.match(applied) !== undefined
+    return this.#askReply(
+      to.address,
+      applied,
+      isReached ? applied : await firstSince(to, applied, condition, deadline),
+    )
+  }
+
+  #conditionOf(to: Recipient, until: string): Condition<CommittedState> {
+    const of = this.#versioned(to)
+    const condition = new Condition(to.address, until, committed => committed, of)
+    if (of !== undefined) assertKnownState(to.address, until, of)
+    return condition
   }
 
   /** The definition that knows the actor's states; undefined for a child that does not exist. */
@@ -255,7 +242,11 @@ export class LiveApi implements Api {
   }
 
   async call(request: Input<'call'>): Promise<CallReply> {
-    const { applied, reply } = await callWorkflow(this.#recipient(request), request.event, request)
+    const to = this.#recipient(request)
+    const deadline = new Deadline(to, request)
+    const command = messageCommand(to, request.event, { ...request, isCall: true })
+    const applied = await submitInOrder(to, command, undefined, deadline)
+    const reply = await replyToCall(to, applied, deadline)
     return { ...this.#receipt(applied), ...defined({ reply }) }
   }
 
@@ -271,15 +262,20 @@ export class LiveApi implements Api {
 
   async quarantine({ address, reason, caller }: Input<'quarantine'>): Promise<ReceiptReply> {
     const to = this.#root(address, QUARANTINE_IS_FOR_ROOTS)
-    return this.#receipt(
-      await submitInOrder(to, { ...quarantineCommand(to, reason), ...defined({ caller }) }),
+    return this.#operate(
+      to,
+      { type: 'quarantine', reason: admitReason(address, reason, to.service.limits) },
+      caller,
     )
   }
 
   async release({ address, ...request }: Input<'release'>): Promise<ReceiptReply> {
-    const to = this.#root(address, QUARANTINE_IS_FOR_ROOTS)
-    const command = { ...releaseCommand(to), ...defined({ caller: callerOf(request) }) }
-    return this.#receipt(await submitInOrder(to, command))
+    return this.#operate(this.#root(address, QUARANTINE_IS_FOR_ROOTS), { type: 'release' }, callerOf(request))
+  }
+
+  async #operate(to: Recipient, order: Operation, caller: Caller | undefined): Promise<ReceiptReply> {
+    const command = { kind: 'operator', commandId: to.service.mintId(), target: to.address, order } as const
+    return this.#receipt(await submitInOrder(to, { ...command, ...defined({ caller }) }))
   }
 
   async retry({ address, ...request }: Input<'retry'>): Promise<RetryReply> {
@@ -410,7 +406,9 @@ export class LiveApi implements Api {
 
   async published(request: Input<'published'>): Promise<PublishedPage> {
     this.#assertKnown(request.address)
-    return this.#deps.service.published(request)
+    const { service } = this.#deps
+    const { bindings, clock, limits } = service
+    return publishedPage(request, { bindings, clock, limits, journal: () => service.journal })
   }
 
   changes({ address, after, signal }: Input<'changes'>): AsyncIterable<ActorView> {
@@ -423,8 +421,13 @@ export class LiveApi implements Api {
   }
 
   events(request: Input<'events'>): AsyncIterable<ActorEvent> {
-    this.#assertFollowable(request.address)
-    return this.#deps.service.events(request)
+    const { address, signal } = request
+    const { service } = this.#deps
+    this.#assertFollowable(address)
+    const follow: EventSource['follow'] = listener => service.followEvents(address, listener)
+    const source: EventSource = { address, follow, onEnd: listener => service.onEnd(listener) }
+    const live = queuedEvents(source, service.limits.eventsWaitingMax, signal)
+    return resumedEvents(request, live, page => this.published(page))
   }
 
   eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
@@ -499,15 +502,21 @@ export class LiveApi implements Api {
   /** The type need not be known: its definition may be retired. */
   async erase({ address, wait, ...request }: Input<'erase'>): Promise<EraseReply> {
     const { service, eraseCopies } = this.#deps
-    const reply = await this.#inOrder({ address }, () => service.erase({ address, ...request }))
+    const reply = await this.#inOrder({ address }, async () => {
+      const { blobs } = service
+      const erased = await eraseActor(address, this.#deps.shard(), service, callerOf(request))
+      // Other shards may not respond. The collector logs that and retries.
+      await blobs.collected?.().catch(() => {})
+      return erased
+    })
     // An actor that has got the address since then keeps its events.
     const successor = service.journal.read(address)?.record.incarnation ?? service.journal.position + 1
     await eraseCopies?.(address, successor - 1, wait === true)
     return reply
   }
 
-  compact(): Promise<CompactReply> {
-    return this.#deps.service.compact()
+  async compact(): Promise<CompactReply> {
+    return this.#deps.service.journal.compact()
   }
 
   async backup({ to }: { to: string }): Promise<BackupReply> {

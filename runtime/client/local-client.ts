@@ -3,7 +3,7 @@
 import { resolve } from 'node:path'
 import type { AnyActorLogic } from 'xstate'
 import type { Api } from '../../actors/contract/contract.js'
-import type { Stats } from '../../actors/contract/views.js'
+import type { CompactReply, Stats } from '../../actors/contract/views.js'
 import { InvalidEventError, UnknownTypeError } from '../../actors/errors/errors.js'
 import { type Address, addressOf, idOf } from '../../actors/model/address.js'
 import type { Where } from '../../actors/model/attributes.js'
@@ -74,7 +74,7 @@ export class LocalClient {
 
   /** All verbs of the contract. */
   get api(): Api {
-    return this.#service.api!
+    return this.#service.api
   }
 
   /** For HTTP handlers on this client. */
@@ -184,8 +184,8 @@ export class LocalClient {
     return this.#service.count(filterOf(definition, query, this.#service.clock.now()))
   }
 
-  compact(): ReturnType<ActorService['compact']> {
-    return this.#service.compact()
+  compact(): Promise<CompactReply> {
+    return this.api.compact()
   }
 
   stats(): Promise<Stats> {
@@ -210,7 +210,7 @@ export class LocalClient {
   }
 
   #assertKnown(definition: Definition): void {
-    const { types } = this.#service
+    const { types } = this.#service.bindings
     if (!types.includes(definition.type)) throw new UnknownTypeError(definition.type, types)
   }
 }

@@ -5,17 +5,16 @@
 
 import { toErrorValue } from '../../actors/codec/codec.js'
 import { verbOf } from '../../actors/contract/contract.js'
-import type { Command } from '../../actors/model/command.js'
+import type { Limits } from '../../actors/limits/limits.js'
 import type { BlobStore } from '../../actors/ports/blobs.js'
 import { within } from '../../actors/ports/timers.js'
-import { forwardingApi } from '../api/common/forwarding-api.js'
+import { callByName, forwardingApi } from '../api/common/forwarding-api.js'
 import { type ControlApi, controlApi } from '../api/control/control-api.js'
 import type { HandlerDeps, Health } from '../api/http/handler.js'
-import type { SubmitUntil } from '../client/handle/service.js'
 import type { LocalClient } from '../client/local-client.js'
 import { assertCompatibleDefinitions, RemoteClient } from '../client/remote/remote-client.js'
 import { type RemoteDeps, RemoteService } from '../client/remote/remote-service.js'
-import type { RemoteApi } from '../client/remote/watching.js'
+import { type Transport, throughVerbs } from '../client/remote/transport.js'
 import type { Runtime } from '../client/types.js'
 import { graceMsOf, type StopOptions } from '../engine/dispatch/grace.js'
 import { EmbeddedRuntime } from './embedded-runtime.js'
@@ -30,7 +29,7 @@ interface Connection {
   close(): void | Promise<void>
 }
 
-export interface SharedDeps extends Omit<RemoteDeps, 'api'>, Omit<OwnershipDeps<Owner>, 'control'> {
+export interface SharedDeps extends Omit<RemoteDeps, 'transport'>, Omit<OwnershipDeps<Owner>, 'control'> {
   readonly ifHeld: 'take' | 'share'
   /** For a member: handles reach its cluster directly, whoever owns the directory. */
   connectToCluster?(): Promise<Connection>
@@ -43,7 +42,7 @@ export async function startSharedRuntime(deps: SharedDeps): Promise<Runtime & Lo
   try {
     await ownership[deps.ifHeld]()
     const connection = (await deps.connectToCluster?.()) ?? {
-      service: new RemoteService({ ...deps, api: ownerApi(ownership, control) }),
+      service: new RemoteService({ ...deps, transport: ownerTransport(ownership, control, deps.limits) }),
       close: () => {},
     }
     if (ownership.owner === undefined) await warnOfDifferences(control, deps)
@@ -69,13 +68,12 @@ async function warnOfDifferences(control: ControlApi, { bindings, logger }: Shar
   }
 }
 
-/** The verbs of the current owner. */
-function ownerApi(ownership: Ownership<Owner>, control: ControlApi): RemoteApi {
+/** The transport to the current owner: direct calls while that is in this process, and otherwise the control socket. */
+function ownerTransport(ownership: Ownership<Owner>, control: ControlApi, limits: Limits): Transport {
   const verbs = forwardingApi((name, input) => {
     const { owner } = ownership
     if (owner === undefined) ownership.used()
-    const api = owner?.api ?? control
-    const result = (api[name] as (input: object) => unknown).call(api, input)
+    const result = callByName(owner?.api ?? control, name, input)
     // A local stream is established by the call.
     if (owner !== undefined && verbOf(name).stream !== undefined) (input as { onOpen?(): void }).onOpen?.()
     return result
@@ -88,8 +86,10 @@ function ownerApi(ownership: Ownership<Owner>, control: ControlApi): RemoteApi {
     }
     return use(owner.service.blobs).catch(error => Promise.reject(owner.shard.host.refusal ?? error))
   }
+  const { submit, watch } = throughVerbs(verbs, limits)
   return {
     ...verbs,
+    watch,
     blobs: {
       size: hash => withBlobs(store => store.size(hash)),
       write: (hash, content) => withBlobs(store => store.write(hash, content)),
@@ -98,14 +98,11 @@ function ownerApi(ownership: Ownership<Owner>, control: ControlApi): RemoteApi {
       },
     },
     mayHaveArrived: control.mayHaveArrived,
-    // The handle has checked the command against the same definitions.
-    get submit() {
+    async submit(command, until) {
       const { owner } = ownership
-      if (!(owner instanceof EmbeddedRuntime)) return undefined
-      return async (command: Command, until?: SubmitUntil) => ({
-        durability: 'disk' as const,
-        ...(await owner.service.submit(command, until)),
-      })
+      if (!(owner instanceof EmbeddedRuntime)) return submit(command, until)
+      // The handle has checked the command against the same definitions.
+      return { durability: 'disk', ...(await owner.service.submit(command, until)) }
     },
   }
 }

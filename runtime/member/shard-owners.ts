@@ -1,7 +1,6 @@
 /** The owners of a cluster's shards, for a member that has not joined yet. */
 
 import type { Limits } from '../../actors/limits/limits.js'
-import type { Clock } from '../../actors/ports/clock.js'
 import type { ClusterClient, ClusterLayout } from '../../cluster/index.js'
 import { forwardingApi } from '../api/common/forwarding-api.js'
 import { ShardRequests } from '../client/cluster/shard-requests.js'
@@ -10,21 +9,16 @@ import type { RunOwner } from '../engine/verify/code-trial.js'
 interface OwnersDeps {
   readonly client: ClusterClient
   readonly layout: ClusterLayout
-  readonly clock: Clock
   readonly limits: Limits
 }
 
 /** A request fails at once if its shard has no owner: this member may be the one that the shard waits for. */
-export function shardOwners({ client, layout, clock, limits }: OwnersDeps): readonly RunOwner[] {
+export function shardOwners({ client, layout, limits }: OwnersDeps): readonly RunOwner[] {
   const ask = (shard: number, verb: string, body: Uint8Array) =>
     client.requests.ask(layout.names.owner(shard, verb), `the owner of shard ${shard}`, body, limits.leaseMs)
       .reply
-  const { shards } = layout
-  const requests = new ShardRequests(
-    { shards, shardOf: address => client.shardOf(address), ask, clock },
-    limits,
-  )
-  return Array.from({ length: shards }, (_, shard) =>
+  const requests = new ShardRequests(client, limits, { ask })
+  return Array.from({ length: layout.shards }, (_, shard) =>
     forwardingApi((verb, input) => requests.of(shard, verb, input)),
   )
 }

@@ -25,7 +25,7 @@ import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { Journal, ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
 import { admitCommandId, admitReason, admitWait } from '../client/handle/admission.js'
-import type { ActorService, Revisions } from '../client/handle/service.js'
+import type { ActorService } from '../client/handle/service.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import { replay } from '../engine/step/apply-command.js'
 import { cancellationInProgress, continuing } from '../engine/step/apply-revision.js'
@@ -45,7 +45,7 @@ interface RevisionDeps {
   instanceAt(address: Address, seq: number): Promise<ActorInstance | undefined>
 }
 
-export class OwnerRevisions implements Revisions {
+export class OwnerRevisions {
   readonly #deps: RevisionDeps
 
   constructor(deps: RevisionDeps) {
@@ -169,7 +169,7 @@ export class OwnerRevisions implements Revisions {
       }
       const { clock } = service
       const cancel = clock.timeout?.(withinMs, end, false) ?? clock.after(withinMs, end)
-      const stops = [service.follow(address, end), service.onEnd(end), cancel]
+      const stops = [service.watch(address, { next: end }).stop, service.onEnd(end), cancel]
     })
   }
 

@@ -1,9 +1,7 @@
 /** `ActorService` on a shard host in this process. */
 
 import { encodedLength } from '../../actors/codec/codec.js'
-import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
-import type { CompactReply, EraseReply, PublishedPage } from '../../actors/contract/views.js'
 import { DeadLetterNotFoundError, LaterEntryError, PerdureError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
@@ -23,9 +21,8 @@ import type {
   StoredDeadLetter,
   TimeSliced,
 } from '../../actors/ports/journal.js'
+import { required } from '../../actors/util/invariant.js'
 import { isWorkflowMistake } from '../../machines/index.js'
-import { type EventSource, queuedEvents } from '../api/common/event-queue.js'
-import { publishedPage } from '../api/common/published-page.js'
 import {
   assertHistoryAfter,
   assertNotPruned,
@@ -33,15 +30,8 @@ import {
   quarantineIn,
   waitingView,
 } from '../api/common/views.js'
-import { resumedEvents } from '../client/handle/resumed-events.js'
-import { SendOrder } from '../client/handle/send-order.js'
-import {
-  type ActorService,
-  type CommittedState,
-  STORED,
-  type SubmitUntil,
-  type Watch,
-} from '../client/handle/service.js'
+import { SendOrder, STORED, type SubmitUntil } from '../client/handle/send-order.js'
+import type { ActorService, CommittedState, StateListener, Watch } from '../client/handle/service.js'
 import type { FollowedStep } from '../engine/dispatch/followers.js'
 import { BlobGate } from '../engine/inbox/blobs.js'
 import type { ShardHost } from '../engine/shard-host.js'
@@ -53,7 +43,6 @@ import { awaitSchemas } from '../engine/step/parse-command.js'
 import { rememberedCommand } from '../engine/step/recent-commands.js'
 import type { Load } from '../observe/load.js'
 import type { Tracing } from '../observe/tracing.js'
-import { eraseActor } from './erasure.js'
 import { journalEvents } from './journal-events.js'
 import type { History } from './retry/last-steps.js'
 import { OwnerRevisions } from './revisions.js'
@@ -88,10 +77,15 @@ export interface ShardServiceDeps {
   /** The shard as it runs now. */
   shard(): Shard
   readonly tracing: Tracing | undefined
+  /** Absent for a shard of a member, which has no clients of its own. */
   api?(): Api
 }
 
 export class ShardService implements ActorService {
+  readonly bindings: Bindings
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: ActorService['logger']
   readonly revisions: OwnerRevisions
   readonly sendOrder: SendOrder
   readonly #deps: ShardServiceDeps
@@ -101,6 +95,10 @@ export class ShardService implements ActorService {
 
   constructor(deps: ShardServiceDeps) {
     this.#deps = deps
+    this.bindings = deps.bindings
+    this.clock = deps.clock
+    this.limits = deps.limits
+    this.logger = deps.logger
     this.sendOrder = new SendOrder(deps.limits.inboxCommandsMax)
     this.#blobGate = new BlobGate(deps.limits)
     this.revisions = new OwnerRevisions({
@@ -111,24 +109,8 @@ export class ShardService implements ActorService {
     })
   }
 
-  get clock(): Clock {
-    return this.#deps.clock
-  }
-
-  get limits(): Limits {
-    return this.#deps.limits
-  }
-
-  get logger(): ActorService['logger'] {
-    return this.#deps.logger
-  }
-
-  get api(): Api | undefined {
-    return this.#deps.api?.()
-  }
-
-  get types(): readonly string[] {
-    return this.#deps.bindings.types
+  get api(): Api {
+    return required(this.#deps.api, 'a shard with clients has verbs')()
   }
 
   mintId(): string {
@@ -158,7 +140,7 @@ export class ShardService implements ActorService {
       host.isOver ? Promise.reject(host.refusal) : this.#submitNow(stored, holdIfFailed)
     try {
       return await this.#blobGate.send(command, this.blobs, submit, stored =>
-        awaitSchemas(stored, this.#deps.bindings, false),
+        awaitSchemas(stored, this.bindings, false),
       )
     } catch (error) {
       throw host.isOver && !(error instanceof PerdureError) ? host.refusal : error
@@ -188,7 +170,7 @@ export class ShardService implements ActorService {
     const letter = this.journal.deadLetter(order.letter)
     if (letter === undefined || this.#open().host.heldForCode.isHeld(letter.id))
       throw new DeadLetterNotFoundError(order.letter)
-    if (order.type === 'redrive') await awaitSchemas(letter.command, this.#deps.bindings, true)
+    if (order.type === 'redrive') await awaitSchemas(letter.command, this.bindings, true)
     const { target } = letter.command
     const command: Command = {
       kind: 'operator',
@@ -241,18 +223,6 @@ export class ShardService implements ActorService {
     }
   }
 
-  async erase(request: Input<'erase'>): Promise<EraseReply> {
-    const { blobs } = this
-    const reply = await eraseActor(request.address, this.#open(), this, callerOf(request))
-    // Other shards may not respond. The collector logs that and retries.
-    await blobs.collected?.().catch(() => {})
-    return reply
-  }
-
-  async compact(): Promise<CompactReply> {
-    return this.journal.compact()
-  }
-
   async getState(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
     const now = this.readSync(address)
     if (now === undefined || atSeq === undefined || isLast(address, now.seq, atSeq)) return now
@@ -286,25 +256,12 @@ export class ShardService implements ActorService {
     return fold.instance
   }
 
-  follow(address: Address, listener: (state: CommittedState) => void): () => void {
-    return this.#deps.shard().host.followers.onStep(address, step => {
-      if (!isHeartbeat(step.entry.command)) listener(followedState(step))
-    })
-  }
-
-  watch(address: Address, listener: (state: CommittedState) => void): Watch {
-    const stop = this.follow(address, listener)
-    return { now: this.getState(address), stop }
-  }
-
-  watchForEnd(address: Address, listener: (state: CommittedState) => void): Watch {
+  watch(address: Address, listener: StateListener): Watch {
     const stop = this.#deps.shard().host.followers.onStep(address, step => {
-      const { entry, instance } = step
-      const { status, incarnation } = instance.record
-      const isBetween = status === 'active' && entry.outcome !== 'failed' && entry.position !== incarnation
-      if (!isBetween && !isHeartbeat(entry.command)) listener(followedState(step))
+      if (isHeartbeat(step.entry.command) || (listener.isForEnd === true && isBeforeEnd(step))) return
+      listener.next(followedState(step))
     })
-    return { now: this.getState(address), stop }
+    return { now: () => this.getState(address), stop }
   }
 
   followEvents(address: Address, listener: (event: ActorEvent, seq?: number) => void): () => void {
@@ -316,21 +273,6 @@ export class ShardService implements ActorService {
     return () => {
       for (const end of ends) end()
     }
-  }
-
-  events(request: Input<'events'>): AsyncIterable<ActorEvent> {
-    const { address, signal } = request
-    const source: EventSource = {
-      address,
-      follow: listener => this.followEvents(address, listener),
-      onEnd: listener => this.onEnd(listener),
-    }
-    const live = queuedEvents(source, this.limits.eventsWaitingMax, signal)
-    return resumedEvents(request, live, page => this.published(page))
-  }
-
-  published(request: Input<'published'>): Promise<PublishedPage> {
-    return publishedPage(request, { ...this.#deps, journal: () => this.journal })
   }
 
   eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
@@ -382,7 +324,7 @@ export class ShardService implements ActorService {
     after: number,
     limit = Number.POSITIVE_INFINITY,
   ): AsyncGenerator<JournalEntry> {
-    const { readAheadEntriesMax, readAheadBytesMax, readShareEntriesMax } = this.#deps.limits
+    const { readAheadEntriesMax, readAheadBytesMax, readShareEntriesMax } = this.limits
     // Entries committed during the read are left out, or it might never end.
     const end = this.#open().journal.position
     let read = 0
@@ -516,6 +458,11 @@ function stateAfter({ command, outcome, error }: JournalEntry, instance: ActorIn
   // Only the entry holds the stack.
   const { stack: _, ...failure } = error
   return { ...stateOf(instance), failure }
+}
+
+/** Whether the step neither starts nor ends the actor, nor has failed. */
+function isBeforeEnd({ entry, instance: { record } }: FollowedStep): boolean {
+  return record.status === 'active' && entry.outcome !== 'failed' && entry.position !== record.incarnation
 }
 
 /** One for all listeners of a step, since each pending call of a workflow has a listener. */

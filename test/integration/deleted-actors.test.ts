@@ -6,7 +6,7 @@ import { UnavailableError } from '../../actors/errors/errors.js'
 import { limitsWith } from '../../actors/limits/limits.js'
 import { LocalClient } from '../../runtime/client/local-client.js'
 import { RemoteService } from '../../runtime/client/remote/remote-service.js'
-import type { RemoteApi } from '../../runtime/client/remote/watching.js'
+import type { Transport } from '../../runtime/client/remote/transport.js'
 import { connect, createRuntime, defineActor, workflow } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
 import { engineFixture, gate, listeningLogger } from '../support/engine-fixture.js'
@@ -14,6 +14,7 @@ import { temporaryDirectory } from '../support/journal-files.js'
 import { runningMember } from '../support/running-member.js'
 import { testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
+import { verbTransport } from '../support/verb-transport.js'
 
 const jobOf = (type: string, retention: { retainMs?: number; rememberIdsMs?: number }) =>
   workflow({
@@ -76,13 +77,16 @@ test('an actor that is deleted while a client is disconnected fails only its own
   const back = gate()
   const remote = new RemoteService({
     ...{ bindings, clock: service.clock, limits: service.limits, logger: console, mintId: () => 'unused' },
-    api: {
-      get: api.get.bind(api),
-      async *changes(request: Parameters<typeof api.changes>[0]) {
-        await back.opened
-        yield* api.changes(request)
+    transport: verbTransport(
+      {
+        get: api.get.bind(api),
+        async *changes(request: Parameters<typeof api.changes>[0]) {
+          await back.opened
+          yield* api.changes(request)
+        },
       },
-    } as never,
+      service.limits,
+    ),
   })
   const client = new LocalClient(remote, console)
   for (const key of ['gone', 'other']) await rt.actor(brief, key).start()
@@ -147,10 +151,13 @@ test('the owner in a cluster tells a subscriber that comes back that its actor i
   const { snapshot } = await member.actor(kept, 'k').start()
   await member.actor(kept, 'k').erase()
   const request = { address: 'kept/k', after: snapshot.seq }
-  const api = member.api as RemoteApi
+  const api = member.api as Transport
   await notFound(api.changes(request)[Symbol.asyncIterator]().next())
   const views: unknown[] = []
-  const stop = api.watch!(request, { answered() {}, ended() {}, lost() {}, next: view => views.push(view) })
+  const stop = api.watch(
+    { ...request, isBare: true },
+    { answered() {}, ended() {}, lost() {}, next: view => views.push(view) },
+  )
   await until(() => views.length > 0 || undefined)
   stop()
   assert.deepEqual(views, [undefined])

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type Limits, limitsWith } from '../../actors/limits/limits.js'
-import { apiOf, type ClusterApi } from '../../runtime/client/cluster/cluster-api.js'
+import { type ClusterApi, clusterApi } from '../../runtime/client/cluster/cluster-api.js'
 import { type ClusterAccess, openCluster } from '../../runtime/client/cluster/connect-cluster.js'
 import { type Client, connect } from '../../runtime/index.js'
 import {
@@ -125,6 +125,6 @@ export class FaultyMembers {
       mintId: mintCommandId,
     })
     this.#closes.push(() => reach.close())
-    return { reach, api: apiOf(reach.client, limits, mintCommandId) }
+    return { reach, api: clusterApi(reach.client, { limits, mintId: mintCommandId }) }
   }
 }

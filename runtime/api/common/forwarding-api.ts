@@ -7,3 +7,7 @@ export function forwardingApi(forward: Forward): Api {
   const calls = verbNames.map(name => [name, (input = {}) => forward(name, input)])
   return Object.fromEntries(calls) as Api
 }
+
+export function callByName(api: Api, name: VerbName, input: unknown): unknown {
+  return (api[name] as (input: unknown) => unknown).call(api, input)
+}

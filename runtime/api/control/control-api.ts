@@ -15,7 +15,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { RemoteApi } from '../../client/remote/watching.js'
+import { type Transport, throughVerbs } from '../../client/remote/transport.js'
 import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'
 import { forwardingApi } from '../common/forwarding-api.js'
 import {
@@ -41,7 +41,7 @@ export interface ControlApiOptions {
   readonly isWorker?: true
 }
 
-export interface ControlApi extends RemoteApi {
+export interface ControlApi extends Transport {
   /** Ends everything in progress with `Unavailable`. */
   close(): void
   mayHaveArrived(error: PerdureError): boolean
@@ -64,7 +64,7 @@ export function controlApi({ path, clock, limits, isWorker }: ControlApiOptions)
     verbOf(name).stream === undefined
       ? requestVerb(connectionFor(name, input), limits, name, input)
       : stream(connection, limits, name, input)
-  const api = forwardingApi(forward) as RemoteApi
+  const api = forwardingApi(forward)
   /** A runtime of an earlier release would ignore the filter. It has no verb `suggest` either. */
   const assertFiltersKnown = async (request: unknown): Promise<void> => {
     const newer = newerFilterIn(request)
@@ -77,6 +77,7 @@ export function controlApi({ path, clock, limits, isWorker }: ControlApiOptions)
   }
   return {
     ...api,
+    ...throughVerbs(api, limits),
     ...(isWorker && overChannel(connection, api, { path, clock, limits })),
     list: async request => {
       await assertFiltersKnown(request)

@@ -6,16 +6,15 @@
 import { limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { type ClusterTables, clusterOptionsOf, readTables } from '../../../cluster/index.js'
-import { apiOf } from '../../client/cluster/cluster-api.js'
+import { type ClusterApi, clusterApi } from '../../client/cluster/cluster-api.js'
 import { type ClusterAccess, openCluster } from '../../client/cluster/connect-cluster.js'
-import type { RemoteApi } from '../../client/remote/watching.js'
 import { clusterFindings } from '../../member/doctor/cluster-findings.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
 
 export interface ConnectedCluster extends ClusterAccess {
-  readonly api: RemoteApi
+  readonly api: ClusterApi
   readonly clock: Clock
   tables(): Promise<ClusterTables>
 }
@@ -35,7 +34,7 @@ export async function connectTo(flags: ClusterFlags): Promise<ConnectedCluster> 
   const clock = new SystemClock()
   const access = await openCluster({ cluster: clusterOf(flags), clock, limits, mintId: mintCommandId })
   const checkCluster = () => clusterFindings({ ...access, clock }, { cluster: clusterOf(flags) })
-  const api = apiOf(access.client, limits, mintCommandId, { checkCluster })
+  const api = clusterApi(access.client, { limits, mintId: mintCommandId, checkCluster })
   const tables = () => readTables(access.connection, access.layout, () => clock.now())
   return { ...access, clock, api, tables }
 }

@@ -1,5 +1,5 @@
 /**
- * Implements the API contract for a whole cluster, for members and for other processes. Commands go to the inbox of their
+ * The transport to a whole cluster, for members and for other processes. Commands go to the inbox of their
  * actor's shard. Requests about one actor go to the owner of its shard, and state changes come back as feeds. Requests about
  * all actors go to every shard, and the results are merged here.
  *
@@ -7,17 +7,15 @@
  * than `shardAwayMsMax` gives `Unavailable`, retryable.
  */
 
-import { encode } from '../../../actors/codec/codec.js'
 import type { AuditView } from '../../../actors/contract/audit.js'
 import { toEndCommand, toMessageCommand, toStartCommand } from '../../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type {
-  ActorView,
+  AskReply,
   CompactReply,
   DeadLetterView,
   Description,
   ListedView,
-  StartReply,
   Stats,
 } from '../../../actors/contract/views.js'
 import {
@@ -27,71 +25,119 @@ import {
   UnavailableError,
 } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import { type Address, addressOf, typeOf } from '../../../actors/model/address.js'
+import { addressOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import { orderOf } from '../../../actors/model/list.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import type { AppliedCommand } from '../../../actors/ports/inbox.js'
-import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
-import type { ClusterClient, CommandOptions, OwnerFeed, OwnerFeedListener } from '../../../cluster/index.js'
-import { queuedEvents } from '../../api/common/event-queue.js'
+import type { ClusterClient, CommandOptions } from '../../../cluster/index.js'
 import { forwardingApi } from '../../api/common/forwarding-api.js'
 import { historyPage } from '../../api/common/history-window.js'
 import { actorView } from '../../api/common/views.js'
 import type { Deploy } from '../../engine/ports/shard-options.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { callerVersionFor } from '../../engine/step/create-actor.js'
-import { matchesUntil } from '../../engine/step/until.js'
 import type { Tracing } from '../../observe/tracing.js'
-import type { HostLogger } from '../../util/default-logger.js'
-import { resumedEvents } from '../handle/resumed-events.js'
+import { queuedEvents, resumedEvents } from '../handle/events.js'
+import { Reconnecting } from '../remote/reconnecting.js'
 import { type RemoteDeps, RemoteService } from '../remote/remote-service.js'
-import { ReplyWaits } from '../remote/reply-waits.js'
-import { replyToCall, replyWhen } from '../remote/retrying-api.js'
-import type { RemoteApi, StatesListener } from '../remote/watching.js'
+import type { Transport } from '../remote/transport.js'
+import { waitingVerbs } from '../remote/waiting-verbs.js'
 import { workerVerbs } from './cluster-queues.js'
-import { type ClusterStatus, statusVerbs } from './cluster-status.js'
+import { type CheckCluster, statusVerbs } from './cluster-status.js'
 import { letterId, summariesOfAllShards } from './cluster-summaries.js'
-import { type FeedRequest, readFeedMessage } from './feed-messages.js'
-import { ShardRequests, type ShardWire, subjectTypeOf } from './shard-requests.js'
+import { changesFromFeeds, openFeed } from './feeds.js'
+import { ShardRequests } from './shard-requests.js'
 
-/** The connection to a cluster, as this API needs it. */
-export interface ClusterWire extends ShardWire {
-  /** Subscribes to an actor at the owner of a shard. @throws UnavailableError when it cannot be asked now */
-  follow(
-    shard: number,
-    body: Uint8Array,
-    timeoutMs: number,
-    listener: OwnerFeedListener,
-    type?: string,
-  ): OwnerFeed
-  /**
-   * Appends a command to its shard's inbox and waits for the reply. The snapshot is plain data, without methods.
-   * @throws PerdureError that the step ended in; TimeoutError with the id under which to ask again; UnavailableError, OverloadedError
-   * and TooLargeError when the command could not be appended.
-   */
-  command(command: Command, options: CommandOptions): Promise<AppliedCommand>
-  /** Calls the listener for each event that the actor publishes, from when this resolves until the signal aborts. */
-  events(
-    address: Address,
-    listener: (event: ActorEvent, seq?: number) => void,
-    signal: AbortSignal,
-    onlyNew: boolean,
-    onLost: (error: Error) => void,
-  ): Promise<void>
-  readonly eventLog: Api['eventLog']
-  readonly blobs: RemoteApi['blobs']
-  readonly status: ClusterStatus
-  mintId(): string
+export interface ClusterApi extends Transport {
+  /** What the owner of each shard runs. They differ during a deploy. */
+  describeShards(): Promise<Description[]>
 }
 
-export type ClusterApi = RemoteApi &
-  Required<Pick<RemoteApi, 'submit' | 'watch'>> & {
-    /** What the owner of each shard runs. They differ during a deploy. */
-    describeShards(): Promise<Description[]>
-  }
+interface ClusterApiDeps {
+  readonly limits: Limits
+  mintId(): string
+  readonly bindings?: Bindings
+  readonly tracing?: Tracing | undefined
+  /** Only for the client of a member. */
+  readonly deploy?: Deploy
+  readonly checkCluster?: CheckCluster
+}
 
-type Waiting = Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal' | 'holdIfFailed'>
+export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): ClusterApi {
+  const { limits } = deps
+  const requests = new ShardRequests(client, limits)
+  const ofOwner = forwardingApi((name, input) => requests.ofOwner(name, input))
+  const watch: Transport['watch'] = (request, listener) => openFeed(client, limits, request, listener)
+  const transport: ClusterApi = {
+    ...ofOwner,
+    ...commandsThrough(client, deps),
+    ...ofAllShards(requests, client.shards, limits),
+    ...summariesOfAllShards(requests, limits),
+    ...statusVerbs(client, requests, () => transport, deps.checkCluster),
+    ...workerVerbs(client, requests, limits),
+    fork: async request => {
+      const shard = client.shardOf(addressOf(typeOf(request.address), request.key))
+      return forkAt(requests, shard, request, await ofOwner.restorePoint(request))
+    },
+    // An owner of an earlier release would ignore `before` and `last`.
+    history: request =>
+      historyPage(request, {
+        limits,
+        lastSeq: async () => (await ofOwner.get({ address: request.address }))?.seq ?? 0,
+        page: (after, limit) => ofOwner.history({ address: request.address, after, limit }),
+      }),
+    audit: (request = {}) => auditOfAll(request, requests, client.shards, limits),
+    changes: request => changesFromFeeds(request, watch),
+    events: request => events(client, limits, request, ofOwner.published),
+    eventLog: request => client.eventLog(request),
+    describeShards: () => requests.ofAll('describe', {}),
+    isCluster: true,
+    blobs: client.blobs,
+    watch,
+  }
+  // These waits report an outage at once, like the other verbs.
+  const reconnecting = new Reconnecting(client.clock, { ...limits, remoteAwayMsMax: 0 })
+  return { ...transport, ...waitingVerbs(transport, { transport, reconnecting }) }
+}
+
+/** The reply to `start` and `ask` may come before the awaited state. */
+function commandsThrough(
+  client: ClusterClient,
+  deps: ClusterApiDeps,
+): Pick<Transport, 'submit' | 'start' | 'tell' | 'ask' | 'cancel' | 'terminate'> {
+  const { limits, bindings, deploy, tracing } = deps
+  const send = (given: Command, options: CommandOptions) => {
+    const callerVersion = bindings && callerVersionFor(given, bindings, deploy)
+    const command = callerVersion === undefined ? given : { callerVersion, ...given }
+    if (tracing === undefined) return client.command(command, options)
+    return tracing.sending(command, traced => client.command(traced, options))
+  }
+  const identified = <Request extends { readonly id?: string }>(request: Request) => ({
+    ...request,
+    id: request.id ?? deps.mintId(),
+  })
+  const applied = async (command: Command, waiting: Partial<Input<'ask'>> = {}): Promise<AskReply> => {
+    const { timeoutMs = limits.askTimeoutMs, until, signal, holdIfFailed } = waiting
+    const result = await send(command, { timeoutMs, until, signal, holdIfFailed })
+    const { commandId: id, position, duplicate, handled, created } = result
+    const snapshot = actorView(command.target, result)
+    return { id, position, durability: 'replicated', duplicate, handled, created, snapshot }
+  }
+  return {
+    submit: (command, until) =>
+      send(command, {
+        timeoutMs: limits.askTimeoutMs,
+        isBare: true,
+        ...(typeof until === 'string'
+          ? { until }
+          : { acceptsHold: until !== undefined, holdIfFailed: until !== undefined }),
+      }),
+    start: request => applied(toStartCommand(identified(request)), request),
+    tell: request => applied(toMessageCommand(identified(request)), { holdIfFailed: request.holdIfFailed }),
+    ask: request => applied(toMessageCommand(identified(request)), request),
+    cancel: request => applied(toEndCommand('cancel', identified(request))),
+    terminate: request => applied(toEndCommand('terminate', identified(request))),
+  }
+}
 
 /** A restore point that does not fit a message is left out. The shard's owner then reads it, since a reply may have several parts. */
 async function forkAt(
@@ -111,122 +157,8 @@ async function forkAt(
   }
 }
 
-function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
-  const requests = new ShardRequests(wire, limits)
-  const ofOwner = forwardingApi((name, input) => requests.ofOwner(name, input))
-  const api: ClusterApi = {
-    ...ofOwner,
-    ...commandsThrough(wire, limits, requests),
-    ...ofAllShards(requests, wire.shards, limits),
-    ...summariesOfAllShards(requests, limits),
-    fork: async request => {
-      const shard = wire.shardOf(addressOf(typeOf(request.address), request.key))
-      return forkAt(requests, shard, request, await ofOwner.restorePoint(request))
-    },
-    ...statusVerbs(wire, requests, () => api),
-    // An owner of an earlier release would ignore `before` and `last`.
-    history: request =>
-      historyPage(request, {
-        limits,
-        lastSeq: async () => (await ofOwner.get({ address: request.address }))?.seq ?? 0,
-        page: (after, limit) => ofOwner.history({ address: request.address, after, limit }),
-      }),
-    audit: (request = {}) => auditOfAll(request, requests, wire.shards, limits),
-    ...workerVerbs(wire, requests, limits),
-    changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
-    events: request => events(wire, limits, request, ofOwner.published),
-    isCluster: true,
-    describeShards: () => requests.ofAll('describe', {}),
-    eventLog: wire.eventLog,
-    blobs: wire.blobs,
-    watch: (request, listener) =>
-      readFeed({ ...request, isBare: true }, feedsOf(wire, limits, request.address), listener),
-  }
-  return api
-}
-
-type Commands = Pick<
-  ClusterApi,
-  'storesCommands' | 'submit' | 'start' | 'tell' | 'ask' | 'call' | 'cancel' | 'terminate'
->
-
-function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardRequests): Commands {
-  const identified = <Request extends { readonly id?: string }>(request: Request) => ({
-    ...request,
-    id: request.id ?? wire.mintId(),
-  })
-  const applied = (command: Command, waiting: Waiting = {}) =>
-    sendAndWait(command, waiting, { wire, limits, requests })
-  const states = statesOf(wire, limits, requests)
-  const replies = new ReplyWaits(states)
-  return {
-    storesCommands: true,
-    submit: (command, until) =>
-      wire.command(command, {
-        timeoutMs: limits.askTimeoutMs,
-        isBare: true,
-        ...(typeof until === 'string'
-          ? { until }
-          : { acceptsHold: until !== undefined, holdIfFailed: until !== undefined }),
-      }),
-    start: request => applied(toStartCommand(identified(request)), request),
-    tell: request => applied(toMessageCommand(identified(request)), { holdIfFailed: request.holdIfFailed }),
-    ask: request => applied(toMessageCommand(identified(request)), request),
-    call: async request => {
-      const { signal, timeoutMs = limits.askTimeoutMs } = request
-      const endsAt = wire.clock.elapsed() + timeoutMs
-      const sent = await applied(toMessageCommand({ ...identified(request), isCall: true }), request)
-      return replyToCall(sent, { signal, timeoutMs, endsAt }, states, replies, wire.clock)
-    },
-    cancel: request => applied(toEndCommand('cancel', identified(request))),
-    terminate: request => applied(toEndCommand('terminate', identified(request))),
-  }
-}
-
-/** Sends a command. If its reply came before the awaited state, the actor's states are followed from there. */
-async function sendAndWait(
-  command: Command,
-  { until, signal, timeoutMs, holdIfFailed }: Waiting,
-  { wire, limits, requests }: { wire: ClusterWire; limits: Limits; requests: ShardRequests },
-): Promise<StartReply> {
-  const waitMs = timeoutMs ?? limits.askTimeoutMs
-  const endsAt = wire.clock.elapsed() + waitMs
-  // Refuses a malformed condition before the command is sent.
-  if (until !== undefined) matchesUntil(command.target, until)
-  const options = {
-    timeoutMs: waitMs,
-    holdIfFailed,
-    ...(until !== undefined && { until }),
-    ...(signal && { signal }),
-  }
-  const reply = replyOf(command.target, await wire.command(command, options))
-  if (until === undefined) return reply
-  const states = statesOf(wire, limits, requests)
-  return replyWhen(reply, { until, signal, timeoutMs: waitMs, endsAt }, states, wire.clock)
-}
-
-function statesOf(wire: ClusterWire, limits: Limits, requests: ShardRequests): Pick<Api, 'get' | 'changes'> {
-  return {
-    get: request => requests.ofOwner('get', request) as ReturnType<Api['get']>,
-    changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
-  }
-}
-
-function replyOf(address: Address, applied: AppliedCommand): StartReply {
-  const { commandId: id, position, duplicate, handled, created } = applied
-  const snapshot = actorView(address, applied)
-  return { id, position, durability: 'replicated', duplicate, handled, created, snapshot }
-}
-
-/** Feeds from the shard's owner, each of which ends after a while. */
-function feedsOf(wire: ClusterWire, { changesWaitMs, remoteReplyMsMax }: Limits, address: Address): OpenFeed {
-  const shard = wire.shardOf(address)
-  const type = subjectTypeOf('follow', { address })
-  return (request, listener) => wire.follow(shard, request, changesWaitMs + remoteReplyMsMax, listener, type)
-}
-
 async function* events(
-  wire: ClusterWire,
+  client: ClusterClient,
   { eventsWaitingMax }: Limits,
   request: Input<'events'>,
   published: Api['published'],
@@ -248,7 +180,7 @@ async function* events(
   }
   const queued = queuedEvents(source, eventsWaitingMax, signal)
   // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
-  await wire.events(address, notify, ending.signal, request.after === undefined, onLost)
+  await client.events(address, notify, ending.signal, request.after === undefined, onLost)
   // A stream that begins in the history is established once the owner has responded.
   if (request.after === undefined) onOpen?.()
   yield* resumedEvents(request, queued, async input => {
@@ -389,144 +321,11 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((all, one) => all + one, 0)
 }
 
-/** Opens a feed at the owner of a shard. */
-export type OpenFeed = (request: Uint8Array, listener: OwnerFeedListener) => OwnerFeed
-
-/** Reads one feed, until it ends or the returned function is called. @throws an error when the owner cannot be asked now */
-function readFeed(request: FeedRequest, open: OpenFeed, listener: StatesListener): () => void {
-  let isOver = false
-  const finish = (last: () => void) => {
-    if (isOver) return
-    isOver = true
-    last()
-  }
-  const lost = (error: unknown) => finish(() => listener.lost(error))
-  const receive = (bytes: Uint8Array) => {
-    const message = readFeedMessage(bytes)
-    if (message.kind === 'end' || message.kind === 'error') feed.end()
-    if (message.kind === 'error') return lost(message.error)
-    listener.answered()
-    if (message.kind === 'end') finish(listener.ended)
-    else listener.next(message.kind === 'state' ? message.view : undefined)
-  }
-  const feed = open(encode(request), {
-    next: bytes => {
-      try {
-        if (!isOver) receive(bytes)
-      } catch (error) {
-        feed.leave()
-        lost(error)
-      }
-    },
-    moved: () => finish(listener.ended),
-    lost,
-  })
-  return () => finish(() => feed.leave())
-}
-
-/** The verb `changes`. The next feed is opened only when the reader has consumed the last, which bounds what is buffered. */
-async function* changesFromFeeds(
-  { address, after, signal, onOpen }: Input<'changes'>,
-  open: OpenFeed,
-): AsyncGenerator<ActorView> {
-  const changed = new Wakeup()
-  const views: ActorView[] = []
-  let cursor = after
-  let failure: { readonly error: unknown } | undefined
-  let closeFeed: (() => void) | undefined
-  const listener: StatesListener = {
-    answered: () => onOpen?.(),
-    next: view => {
-      // Without a cursor the feed begins with the current state, which is not a change.
-      if (cursor !== undefined) views.push(view as ActorView)
-      cursor = view?.seq ?? 0
-      changed.notify()
-    },
-    ended: () => {
-      closeFeed = undefined
-      changed.notify()
-    },
-    lost: error => {
-      failure = { error }
-      changed.notify()
-    },
-  }
-  const removeAbortListener = signal && onAbort(signal, changed.notify)
-  try {
-    while (signal?.aborted !== true) {
-      if (views.length > 0) yield views.shift()!
-      else if (failure !== undefined) throw failure.error
-      else if (closeFeed !== undefined) await changed.wait()
-      else
-        closeFeed = readFeed(cursor === undefined ? { address } : { address, after: cursor }, open, listener)
-    }
-  } finally {
-    removeAbortListener?.()
-    closeFeed?.()
-  }
-}
-
-/** The API and the service for handles, over one client. */
+/** The transport, and the service for handles over it. */
 export function clientOf(
   client: ClusterClient,
-  parts: {
-    readonly bindings: Bindings
-    readonly clock: Clock
-    readonly limits: Limits
-    readonly logger: HostLogger
-    readonly tracing?: Tracing
-    readonly activeTrace?: RemoteDeps['activeTrace']
-    /** Only for the client of a member. */
-    readonly deploy?: Deploy
-    readonly checkCluster?: ClusterStatus['check']
-    mintId(): string
-  },
+  deps: ClusterApiDeps & Omit<RemoteDeps, 'transport'>,
 ): { readonly api: ClusterApi; readonly service: RemoteService } {
-  const { bindings, clock, limits, logger, activeTrace } = parts
-  const mintId = () => parts.mintId()
-  const api = apiOf(client, limits, mintId, parts)
-  return { api, service: new RemoteService({ api, bindings, clock, limits, logger, mintId, activeTrace }) }
-}
-
-export function apiOf(
-  client: ClusterClient,
-  limits: Limits,
-  mintId: () => string,
-  {
-    tracing,
-    bindings,
-    deploy,
-    checkCluster,
-  }: {
-    readonly checkCluster?: ClusterStatus['check']
-    readonly deploy?: Deploy
-    readonly tracing?: Tracing | undefined
-    readonly bindings?: Bindings
-  } = {},
-): ClusterApi {
-  return clusterApi(
-    {
-      shards: client.shards,
-      shardOf: address => client.shardOf(address),
-      ask: (shard, verb, body, how) => client.owners.ask(shard, verb, body, how),
-      follow: (...args) => client.owners.follow(...args),
-      command: (given, options) => {
-        const callerVersion = bindings && callerVersionFor(given, bindings, deploy)
-        const command = callerVersion === undefined ? given : { callerVersion, ...given }
-        if (tracing === undefined) return client.command(command, options)
-        return tracing.sending(command, traced => client.command(traced, options))
-      },
-      events: (...args) => client.events(...args),
-      eventLog: request => client.eventLog(request),
-      mintId,
-      blobs: client.blobs,
-      status: {
-        tables: () => client.tables(),
-        readEvents: (type, after) => client.eventPage(type, after),
-        check: checkCluster,
-      },
-      clock: client.clock,
-    },
-    limits,
-  )
+  const api = clusterApi(client, deps)
+  return { api, service: new RemoteService({ ...deps, transport: api }) }
 }

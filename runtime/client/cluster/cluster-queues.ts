@@ -8,7 +8,7 @@ import type { ClusterClient } from '../../../cluster/index.js'
 import { errorIn } from '../../api/control/wire-reply.js'
 import { COORDINATOR_SHARD, type QueueNetwork, type SyncReply } from '../../engine/ports/queues.js'
 import { admitPoll, admitReports, refusedReport, releaseAll } from '../../features/queues/worker-verbs.js'
-import type { ShardRequests, ShardWire } from './shard-requests.js'
+import type { ShardRequests } from './shard-requests.js'
 
 /** The request to a shard's owner that carries a `QueueMessage`. */
 export const QUEUE_VERB = 'queue'
@@ -34,7 +34,7 @@ export function queueNetwork(shard: number, client: ClusterClient, limits: Limit
 }
 
 export function workerVerbs(
-  wire: ShardWire,
+  client: ClusterClient,
   requests: ShardRequests,
   limits: Limits,
 ): Pick<Api, 'poll' | 'report'> {
@@ -42,7 +42,7 @@ export function workerVerbs(
     /** A long poll is a series of short ones, since the coordinator does not learn that the caller has gone. */
     poll: async input => {
       const { signal, ...request } = admitPoll(input, limits)
-      const endsAt = wire.clock.elapsed() + request.timeoutMs
+      const endsAt = client.clock.elapsed() + request.timeoutMs
       for (let leftMs = request.timeoutMs; ; ) {
         const timeoutMs = Math.min(leftMs, limits.queueRefreshMs)
         const tasks = await requests.of<readonly LeasedTask[]>(COORDINATOR_SHARD, 'poll', {
@@ -50,12 +50,12 @@ export function workerVerbs(
           timeoutMs,
         })
         if (signal?.aborted === true) return releaseAll(verbs, tasks)
-        leftMs = Math.floor(endsAt - wire.clock.elapsed())
+        leftMs = Math.floor(endsAt - client.clock.elapsed())
         if (tasks.length > 0 || request.max === 0 || leftMs <= 0) return tasks
       }
     },
     report: async input => {
-      const shards = admitReports(input, limits).map(({ actor }) => wire.shardOf(actor))
+      const shards = admitReports(input, limits).map(({ actor }) => client.shardOf(actor))
       const responses = [...new Set(shards)].map(async shard => {
         const own = input.reports.filter((_, at) => shards[at] === shard)
         const results = await requests

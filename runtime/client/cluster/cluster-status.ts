@@ -5,23 +5,28 @@ import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { DefinitionView } from '../../../actors/contract/definition.js'
 import type { Finding } from '../../../actors/contract/system.js'
 import { OlderOwnerError, UnavailableError } from '../../../actors/errors/errors.js'
-import { type ClusterSystemDeps, clusterSystem } from '../../system/cluster-system.js'
+import type { ClusterClient } from '../../../cluster/index.js'
+import { clusterSystem } from '../../system/cluster-system.js'
 import { findingsOf } from '../../system/findings.js'
-import type { ShardRequests, ShardWire } from './shard-requests.js'
+import type { ShardRequests } from './shard-requests.js'
 
-export interface ClusterStatus extends Pick<ClusterSystemDeps, 'tables' | 'readEvents'> {
-  /** The checks of servers, streams and members. Absent for a client, which asks a member to run them. */
-  readonly check: (() => Promise<readonly Finding[]>) | undefined
-}
+/** The checks of servers, streams and members. */
+export type CheckCluster = () => Promise<readonly Finding[]>
 
+/** @param check absent for a client, which asks a member to run it */
 export function statusVerbs(
-  wire: ShardWire & { readonly status: ClusterStatus },
+  client: ClusterClient,
   requests: ShardRequests,
   api: () => Api,
+  check: CheckCluster | undefined,
 ): Pick<Api, 'definition' | 'system' | 'doctor'> {
-  const { shards, clock, status } = wire
-  const system = clusterSystem({ ...status, shards, clock, ofShard: one => requests.of(one, 'system', {}) })
-  const { check } = status
+  const system = clusterSystem({
+    shards: client.shards,
+    clock: client.clock,
+    tables: () => client.tables(),
+    readEvents: (type, after) => client.eventPage(type, after),
+    ofShard: one => requests.of(one, 'system', {}),
+  })
   const doctor = async () =>
     check === undefined
       ? requests
@@ -29,7 +34,7 @@ export function statusVerbs(
           .catch(async error => [notChecked(error), ...(await findingsOf(api()))])
       : (await Promise.all([check().catch(notChecked), findingsOf(api())])).flat()
   return {
-    definition: request => definitionOf(request, wire, requests),
+    definition: request => definitionOf(request, client, requests),
     system: shared(system),
     doctor: shared(doctor),
   }
@@ -58,16 +63,16 @@ function notChecked(error: unknown): Finding {
 /** During a deploy the first shard's owner may lack the code, or the verb. Then the others are asked. */
 async function definitionOf(
   request: Input<'definition'>,
-  wire: ShardWire,
+  client: ClusterClient,
   requests: ShardRequests,
 ): Promise<DefinitionView> {
   const ask = (shards: readonly number[]) =>
     Promise.allSettled(shards.map(shard => requests.of<DefinitionView>(shard, 'definition', request)))
   const viewsIn = (results: PromiseSettledResult<DefinitionView>[]) =>
     results.flatMap(one => (one.status === 'fulfilled' ? one.value : []))
-  const results = await ask([request.ofActor === undefined ? 0 : wire.shardOf(request.ofActor)])
+  const results = await ask([request.ofActor === undefined ? 0 : client.shardOf(request.ofActor)])
   if (request.ofActor === undefined && viewsIn(results)[0]?.hasCode !== true)
-    results.push(...(await ask(Array.from({ length: wire.shards - 1 }, (_, index) => index + 1))))
+    results.push(...(await ask(Array.from({ length: client.shards - 1 }, (_, index) => index + 1))))
   const views = viewsIn(results)
   const view = views.find(one => one.hasCode) ?? views[0]
   if (view !== undefined) return view

@@ -25,7 +25,7 @@ import { assertCompatibleDefinitions, RemoteClient } from '../remote/remote-clie
 import type { RemoteDeps } from '../remote/remote-service.js'
 import { clientOf } from './cluster-api.js'
 
-export type ConnectClusterParts = Omit<RemoteDeps, 'api'> & { readonly cluster: ClusterOptions }
+export type ConnectClusterParts = Omit<RemoteDeps, 'transport'> & { readonly cluster: ClusterOptions }
 
 /**
  * @throws what `openCluster` throws; UnavailableError when no member responds within `remoteAwayMsMax`, or client and cluster have no

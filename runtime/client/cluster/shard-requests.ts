@@ -7,20 +7,8 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { encodeToken } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import type { OwnerRequestOptions } from '../../../cluster/index.js'
+import type { ClusterClient } from '../../../cluster/index.js'
 import { errorIn } from '../../api/control/wire-reply.js'
-
-export interface ShardWire {
-  readonly shards: number
-  shardOf(address: string): number
-  /**
-   * Asks the owner of a shard. A request that only reads may also be sent to the next owner.
-   * @throws UnavailableError when the shard has no owner for a while, or does not respond in time
-   */
-  ask(shard: number, verb: string, body: Uint8Array, how: OwnerRequestOptions): Promise<Uint8Array>
-  readonly clock: Clock
-}
 
 /** The one type of actors that a request reads or changes, as a token of an address. Undefined if it may concern others too. */
 export function subjectTypeOf(verb: string, input: unknown): string | undefined {
@@ -42,23 +30,29 @@ export function isFiltered(verb: string): boolean {
 }
 
 export class ShardRequests {
-  readonly #wire: ShardWire
+  readonly #client: ClusterClient
   readonly #limits: Limits
+  readonly #owners: Pick<ClusterClient['owners'], 'ask'>
 
-  constructor(wire: ShardWire, limits: Limits) {
-    this.#wire = wire
+  constructor(
+    client: ClusterClient,
+    limits: Limits,
+    owners: Pick<ClusterClient['owners'], 'ask'> = client.owners,
+  ) {
+    this.#client = client
     this.#limits = limits
+    this.#owners = owners
   }
 
   /** Asks the shard of the actor or attempt that the input names. */
   async ofOwner(verb: VerbName, input: Readonly<Record<string, unknown>>): Promise<unknown> {
     const { address, token } = input as { readonly address?: string; readonly token?: string }
-    return this.of(this.#wire.shardOf(address ?? readAttemptToken(token!).actor), verb, input)
+    return this.of(this.#client.shardOf(address ?? readAttemptToken(token!).actor), verb, input)
   }
 
   /** Asks every shard. Results are in the order of shards. */
   ofAll<Result>(verb: VerbName, input: object): Promise<Result[]> {
-    const shards = Array.from({ length: this.#wire.shards }, (_, shard) => shard)
+    const shards = Array.from({ length: this.#client.shards }, (_, shard) => shard)
     return Promise.all(shards.map(shard => this.of<Result>(shard, verb, input)))
   }
 
@@ -86,15 +80,15 @@ export class ShardRequests {
   ): Promise<Uint8Array> {
     const { leaseMs, remoteReplyMsMax } = this.#limits
     if (verbOf(verb).isLong)
-      return this.#wire.ask(shard, verb, body, { timeoutMs: TIMEOUT_MS_MAX, isRead: false, type })
+      return this.#owners.ask(shard, verb, body, { timeoutMs: TIMEOUT_MS_MAX, isRead: false, type })
     const isRead = verbOf(verb).isRead === true
     const pending: Promise<Uint8Array>[] = []
     for (let leftMs = remoteReplyMsMax; ; leftMs -= leaseMs) {
-      pending.push(this.#wire.ask(shard, verb, body, { timeoutMs: leftMs, isRead, type }))
+      pending.push(this.#owners.ask(shard, verb, body, { timeoutMs: leftMs, isRead, type }))
       if (!isRead || leftMs <= leaseMs) return Promise.race(pending)
       let cancel = () => {}
       const term = new Promise<undefined>(resolve => {
-        cancel = this.#wire.clock.after(leaseMs, () => resolve(undefined))
+        cancel = this.#client.clock.after(leaseMs, () => resolve(undefined))
       })
       const response = await Promise.race([...pending, term]).finally(() => cancel())
       if (response !== undefined) return response

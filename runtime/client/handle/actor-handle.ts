@@ -2,49 +2,34 @@
 
 import type { AnyActorLogic, EmittedFrom, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
 import { ownCopy, toErrorValue } from '../../../actors/codec/codec.js'
+import type { AskReply, EraseReply } from '../../../actors/contract/views.js'
 import {
   heldIn,
   InvalidEventError,
-  LaterEntryError,
   NotStartedError,
-  PerdureError,
   RemovedError,
   StepFailedError,
 } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, childAddress, parentOf, rootOf } from '../../../actors/model/address.js'
-import type { ActorEvent, MessageCommand, StartCommand } from '../../../actors/model/command.js'
+import type { Command, StartCommand } from '../../../actors/model/command.js'
 import { type Behavior, behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic } from '../../../actors/model/logic.js'
 import { isWorkInProgress } from '../../../actors/model/revision.js'
 import type { Duration } from '../../../actors/options/duration.js'
 import type { OptionNames } from '../../../actors/options/option-names.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
-import { onAbort } from '../../../actors/util/listeners.js'
 import type { ActorDefinition } from '../../../machines/index.js'
-import { assertKnownState, matchesUntil } from '../../engine/step/until.js'
-import { admitReason } from './admission.js'
+import { assertKnownState } from '../../engine/step/until.js'
+import { admitReason, endCommand, type MessageOptions, messageCommand, startCommand } from './admission.js'
 import { callOptions } from './call-options.js'
 import { durableSnapshot, selected } from './durable-snapshot.js'
-import { firstFromNow, neverFor, type StateCondition } from './first-state.js'
-import { parseEventId } from './resumed-events.js'
-import {
-  callWorkflow,
-  endCommand,
-  firstLater,
-  heldReceipt,
-  inOrder,
-  type MessageOptions,
-  messageCommand,
-  type Recipient,
-  receipt,
-  startCommand,
-  submitInOrder,
-  submitWithin,
-  waitForState,
-} from './sending.js'
-import { type ActorService, type CommittedState, isErased, STORED } from './service.js'
+import { committedIn } from './encoded-state.js'
+import { eventsOf } from './events.js'
+import { Condition, ENDED, firstFromNow, firstSince, replyToCall } from './first-state.js'
+import { inOrder, STORED, submitInOrder } from './send-order.js'
+import { type ActorService, type CommittedState, isErased, outlineOf, type Recipient } from './service.js'
 import { changesOf } from './states.js'
 import type {
   ActorHandle,
@@ -56,14 +41,9 @@ import type {
   Until,
   Wait,
 } from './types.js'
+import { Deadline } from './wait.js'
 
 type ToSnapshot<L extends AnyActorLogic> = (committed: CommittedState) => DurableSnapshot<L>
-type Predicate<L extends AnyActorLogic> = (snapshot: DurableSnapshot<L>) => boolean
-
-/** The state that a call waits for, and when the call began. */
-type Begun<L extends AnyActorLogic> = StateCondition<DurableSnapshot<L>> & { readonly began: number }
-
-type Given = StartCommand | MessageCommand
 
 type Selected<S, K extends keyof S> = S[K] extends (...args: never[]) => infer R ? R : never
 
@@ -101,18 +81,22 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     this.#assertNames(callOptions.start, options)
     if (parentOf(this.id) !== undefined)
       throw new InvalidEventError(this.id, 'a root actor: children are started by their parent', 'a child')
-    const condition = this.#conditionOf(options.until)
+    const { until } = options
+    const condition = until === undefined ? undefined : this.#conditionOf(until)
+    const deadline = new Deadline(this.#to, options)
     const command = startCommand(this.#to, input, options)
     let applied: AppliedCommand
     try {
-      applied = await this.#submitted(command, options, condition === undefined ? STORED : undefined)
+      applied = await submitInOrder(this.#to, command, until === undefined ? STORED : pathIn(until), deadline)
     } catch (error) {
       if (heldIn(error) === undefined) throw error
       return heldStart(await command, error)
     }
     const { handled, created } = applied
     const snapshot =
-      atOnce(this.#toSnapshot(applied), condition) ?? (await this.#later(applied, condition!, options))
+      condition === undefined
+        ? this.#toSnapshot(applied)
+        : (condition.match(applied) ?? (await firstSince(this.#to, applied, condition, deadline)))
     return { handled, snapshot, created, ...receipt(applied) }
   }
 
@@ -135,61 +119,34 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     options: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> } = {},
   ): Promise<Applied<L>> {
     this.#assertNames(callOptions.ask, options)
-    const condition = this.#conditionOf(options.until)
-    const applied = await this.#submitted(
-      messageCommand(this.#to, event, withStart(this.#to, options)),
-      options,
-    )
-    const { handled } = applied
+    const { until } = options
+    const condition = until === undefined ? undefined : this.#conditionOf(until)
+    const deadline = new Deadline(this.#to, options)
+    const command = messageCommand(this.#to, event, withStart(this.#to, options))
+    const applied = await submitInOrder(this.#to, command, pathIn(until), deadline)
     const snapshot =
-      atOnce(this.#toSnapshot(applied), condition) ?? (await this.#later(applied, condition!, options))
-    return { handled, snapshot, ...receipt(applied) }
+      condition === undefined
+        ? this.#toSnapshot(applied)
+        : (condition.match(applied) ?? (await firstSince(this.#to, applied, condition, deadline)))
+    return { handled: applied.handled, snapshot, ...receipt(applied) }
   }
 
   async call(event: EventFromLogic<L>, options: Wait & { id?: string; start?: InputFrom<L> } = {}) {
     this.#assertNames(callOptions.call, options)
-    return (await callWorkflow(this.#to, event, withStart(this.#to, options))).reply as never
-  }
-
-  /** Not async: a closure for each command would live as long as the command. */
-  #submitted(
-    command: Given | Promise<Given>,
-    options: Wait & { until?: Until<L> },
-    otherwise?: typeof STORED,
-  ): ReturnType<ActorService['submit']> {
-    return submitWithin(
-      this.#to,
-      command,
-      options,
-      typeof options.until === 'string' ? options.until : otherwise,
-    )
-  }
-
-  /** The first state after the command's that matches. */
-  #later(
-    applied: AppliedCommand,
-    condition: Begun<L>,
-    { timeoutMs, signal }: Wait,
-  ): Promise<DurableSnapshot<L>> {
-    return firstLater(this.#to, applied, condition, { timeoutMs, signal, began: condition.began })
+    const deadline = new Deadline(this.#to, options)
+    const command = messageCommand(this.#to, event, { ...withStart(this.#to, options), isCall: true })
+    const applied = await submitInOrder(this.#to, command, undefined, deadline)
+    return (await replyToCall(this.#to, applied, deadline)) as never
   }
 
   /** @throws InvalidEventError for a string that matches no state. */
-  #conditionOf(until: Until<L> | undefined): Begun<L> | undefined {
-    if (until === undefined) return undefined
+  #conditionOf(until: Until<L> | typeof ENDED): Condition<DurableSnapshot<L>> {
     const { behavior } = this.#to
-    const path = typeof until === 'string' ? until : undefined
-    const matches = path === undefined ? until : matchesUntil(this.id, path)
-    if (path !== undefined) assertKnownState(this.id, path, behavior)
     // A child's snapshot shows the version of its root.
-    const isRoot = parentOf(this.id) === undefined
-    return {
-      toSnapshot: this.#toSnapshot,
-      matches: matches as Predicate<L>,
-      isEnd: until === hasEnded,
-      never: neverFor(this.id, path, isRoot ? behavior : undefined),
-      began: this.#service.clock.elapsed(),
-    }
+    const of = parentOf(this.id) === undefined ? behavior : undefined
+    const condition = new Condition(this.id, until, this.#toSnapshot, of)
+    if (typeof until === 'string') assertKnownState(this.id, until, behavior)
+    return condition
   }
 
   async select<K extends keyof S>(name: K, ...[argument]: readonly unknown[]) {
@@ -204,9 +161,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   async waitFor(until: Until<L>, options: Wait = {}): Promise<DurableSnapshot<L>> {
     this.#assertNames(callOptions.waitFor, options)
-    const condition = this.#conditionOf(until)!
-    const isRetained = Number.isFinite(this.#to.behavior.retainMs)
-    return firstFromNow(this.id, this.#service, condition, waitForState(this.#to, options), isRetained)
+    return firstFromNow(this.#to, this.#conditionOf(until), new Deadline(this.#to, options))
   }
 
   async output(options: Wait = {}): Promise<OutputFrom<L>> {
@@ -214,7 +169,8 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     // A workflow may take years; for others the timeout is that of every wait.
     const { behavior, service } = this.#to
     const { timeoutMs = behavior.kind === 'workflow' ? TIMEOUT_MS_MAX : undefined, signal } = options
-    const ended = await this.waitFor(hasEnded, { timeoutMs, signal })
+    const deadline = new Deadline(this.#to, { timeoutMs, signal })
+    const ended = await firstFromNow(this.#to, this.#conditionOf(ENDED), deadline)
     const { status, output, error } = ended as unknown as {
       status: string
       output: OutputFrom<L>
@@ -227,7 +183,8 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription {
-    return { unsubscribe: this.#service.follow(this.id, committed => listener(this.#toSnapshot(committed))) }
+    const next = (committed: CommittedState) => listener(this.#toSnapshot(committed))
+    return { unsubscribe: this.#service.watch(this.id, { next }).stop }
   }
 
   changes(options: { afterSeq?: number; signal?: AbortSignal } = {}): AsyncIterable<DurableSnapshot<L>> {
@@ -265,24 +222,24 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     return receipt(await submitInOrder(this.#to, endCommand('terminate', this.#to, reason)))
   }
 
-  async erase(options: { wait?: boolean } = {}): ReturnType<ActorService['erase']> {
+  async erase(options: { wait?: boolean } = {}): Promise<EraseReply> {
     this.#assertNames(callOptions.erase, options)
     const { wait = false } = options
-    return inOrder(this.#to, { address: this.id, wait }, request => this.#service.erase(request))
+    return inOrder(this.#to, { address: this.id, wait }, request => this.#service.api.erase(request))
   }
 
   async retry(): Promise<number> {
-    return (await inOrder(this.#to, { address: this.id }, request => this.#service.api!.retry(request))).begun
+    return (await inOrder(this.#to, { address: this.id }, request => this.#service.api.retry(request))).begun
   }
 
   async quarantine(reason: string): Promise<Receipt> {
     const { api, limits } = this.#service
     const request = { address: this.id, reason: admitReason(this.id, reason, limits) }
-    return inOrder(this.#to, request, given => api!.quarantine(given))
+    return inOrder(this.#to, request, given => api.quarantine(given))
   }
 
   async release(): Promise<Receipt> {
-    return inOrder(this.#to, { address: this.id }, request => this.#service.api!.release(request))
+    return inOrder(this.#to, { address: this.id }, request => this.#service.api.release(request))
   }
 
   async pending(): Promise<readonly PendingWork[]> {
@@ -306,29 +263,26 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   async reset(to: Parameters<ActorHandle<L, S>['reset']>[0]): Promise<Applied<L>> {
     this.#assertNames(callOptions.reset, to)
     const request = { ...to, address: this.#root }
-    return this.#revised(await inOrder(this.#to, request, given => this.#service.revisions.reset(given)))
+    return this.#revised(await inOrder(this.#to, request, given => this.#service.api.reset(given)))
   }
 
   async fork(key: string, from?: Parameters<ActorHandle<L, S>['fork']>[1]): Promise<Applied<L>> {
     this.#assertNames(callOptions.fork, from)
     const request = { ...from, key, address: this.#root }
-    return this.#revised(await inOrder(this.#to, request, given => this.#service.revisions.fork(given)))
+    return this.#revised(await inOrder(this.#to, request, given => this.#service.api.fork(given)))
   }
 
   async upgrade(options: { timeoutMs?: Duration; id?: string } = {}): Promise<Applied<L>> {
     this.#assertNames(callOptions.upgrade, options)
-    const { clock, revisions } = this.#service
     const request = { ...options, address: this.#root, version: this.#to.behavior.version }
-    const deadline = clock.elapsed() + waitForState(this.#to, options).timeoutMs
+    const deadline = new Deadline(this.#to, options)
+    const upgrade = () => this.#service.api.upgrade({ ...request, timeoutMs: Math.ceil(deadline.leftMs()) })
     // The owner waits only a few seconds for each request.
     for (;;) {
       try {
-        const timeoutMs = Math.max(0, Math.ceil(deadline - clock.elapsed()))
-        return this.#revised(
-          await inOrder(this.#to, { ...request, timeoutMs }, given => revisions.upgrade(given), options),
-        )
+        return this.#revised(await inOrder(this.#to, undefined, upgrade, deadline))
       } catch (error) {
-        if (!isWorkInProgress(error) || clock.elapsed() >= deadline) throw error
+        if (!isWorkInProgress(error) || deadline.leftMs() === 0) throw error
       }
     }
   }
@@ -342,9 +296,27 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     throw new InvalidEventError(this.id, 'a root actor to reset, fork or upgrade', 'a child')
   }
 
-  #revised(applied: AppliedCommand): Applied<L> {
-    return { handled: applied.handled, snapshot: this.#toSnapshot(applied), ...receipt(applied) }
+  #revised({ handled, snapshot: view, id, position, durability, duplicate }: AskReply): Applied<L> {
+    const snapshot = this.#toSnapshot(committedIn(view, this.#service.bindings))
+    return { handled, snapshot, id, position, durability, duplicate }
   }
+}
+
+/** The receipt for an applied command. */
+export function receipt(applied: AppliedCommand): Receipt {
+  return {
+    id: applied.commandId,
+    position: applied.position,
+    durability: applied.durability ?? 'disk',
+    duplicate: applied.duplicate,
+  }
+}
+
+/** The receipt for a command that a cluster holds until a member has its actor's code. @throws any other error */
+function heldReceipt({ commandId: id }: Command, error: unknown): Receipt {
+  const held = heldIn(error)
+  if (held === undefined) throw error
+  return { id, position: held.position, durability: 'replicated', duplicate: false, held: true }
 }
 
 /** `snapshot` is not enumerable, so that the result can be copied and logged. @throws any error but `CommandHeldError` */
@@ -365,12 +337,9 @@ async function* converted<Item, Converted>(
   for await (const item of items) yield toSnapshot(item)
 }
 
-/** The state after the command, if that is what the caller waits for. */
-function atOnce<L extends AnyActorLogic>(
-  snapshot: DurableSnapshot<L>,
-  condition: StateCondition<DurableSnapshot<L>> | undefined,
-): DurableSnapshot<L> | undefined {
-  return condition === undefined || condition.matches(snapshot) ? snapshot : undefined
+/** The owner can wait for a state that is named, but not for a predicate. */
+function pathIn(until: unknown): string | undefined {
+  return typeof until === 'string' ? until : undefined
 }
 
 /** A handle's `start` is the input itself; a command's is `{ input }`. */
@@ -390,68 +359,12 @@ function startsWithoutInput({ address, behavior }: Recipient): boolean {
   return behavior.readsInput !== true && behavior.create === undefined && parentOf(address) === undefined
 }
 
-function hasEnded(snapshot: unknown): boolean {
-  return (snapshot as { status: string }).status !== 'active'
-}
-
 /** A child's state, decoded with the child's own definition; the service may know only that of the root. */
 function readBy(logic: ActorLogic, committed: CommittedState): CommittedState {
   const { seq, version, at, state } = committed
   const snapshot = logic.snapshot(logic.decode(state))
-  const { status } = committed.outline ?? committed.snapshot
+  const { status } = outlineOf(committed)
   const converted =
     snapshot.status === status ? snapshot : Object.create(snapshot, { status: { value: status } })
   return { snapshot: converted, seq, version, at, state }
-}
-
-type Published = { readonly id: string; readonly event: ActorEvent }
-
-/**
- * The events that an actor publishes after an id, without gaps. A reader that falls behind continues from the history.
- * @throws InvalidEventError at once for a malformed id
- */
-function eventsOf(
-  address: Address,
-  service: ActorService,
-  { after, signal }: { readonly after?: string; readonly signal?: AbortSignal },
-): AsyncIterable<Published> {
-  const { seq } = parseEventId(address, after ?? '0')
-  // The starting point is the state at the call, even if the first item is requested later.
-  const start = service.getState(address).then(committed => {
-    const lastSeq = committed?.seq ?? 0
-    if (seq > lastSeq) throw new LaterEntryError(address, seq, lastSeq)
-    return after ?? `${lastSeq}`
-  })
-  start.catch(() => {})
-  return read(address, service, start, signal)
-}
-
-async function* read(
-  address: Address,
-  service: ActorService,
-  start: Promise<string>,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<Published> {
-  for (let after = await start; signal?.aborted !== true; ) {
-    const closing = new AbortController()
-    const removeAbortListener = signal && onAbort(signal, () => closing.abort())
-    let id = after
-    const onId = (next: string) => {
-      id = next
-    }
-    try {
-      for await (const event of service.events({ address, after, onId, signal: closing.signal })) {
-        if (id === after) continue
-        after = id
-        yield { id, event: ownCopy(event) }
-      }
-    } catch (error) {
-      const isBehind =
-        error instanceof PerdureError && error.code === 'Overloaded' && error.actorId === address
-      if (!isBehind) throw error
-    } finally {
-      removeAbortListener?.()
-      closing.abort()
-    }
-  }
 }

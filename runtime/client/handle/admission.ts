@@ -1,9 +1,10 @@
 /**
- * Checks what callers pass in: events, inputs, ids, waits. Payloads are encoded and decoded once, so the engine gets the value that a
- * replay will read from the journal.
+ * Checks what callers pass in (events, inputs, ids, waits), and makes commands of it. Payloads are encoded and decoded once, so the engine
+ * gets the value that a replay will read from the journal.
  */
 
 import { type PayloadCopy, takeIncoming } from '../../../actors/codec/codec.js'
+import { toEndCommand, toMessageCommand, toStartCommand } from '../../../actors/contract/command-verbs.js'
 import {
   InvalidEventError,
   InvalidKeyError,
@@ -12,16 +13,112 @@ import {
 } from '../../../actors/errors/errors.js'
 import { DELAY_MS_MAX, type Limits, TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { ActorEvent } from '../../../actors/model/command.js'
-import { COMMAND_ID_CHARS_MAX } from '../../../actors/model/command.js'
+import type { Caller } from '../../../actors/model/caller.js'
+import {
+  type ActorEvent,
+  COMMAND_ID_CHARS_MAX,
+  type MessageCommand,
+  type OperatorCommand,
+  type StartCommand,
+} from '../../../actors/model/command.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import { A_DURATION, type Duration, toMs } from '../../../actors/options/duration.js'
 import type { WarningLogger } from '../../../actors/options/option-names.js'
 import { isReservedType } from '../../../machines/index.js'
-import { mapMaybePromise } from '../../util/map-maybe-promise.js'
+
+/** What a client needs to make commands. */
+export interface Sender {
+  readonly limits: Limits
+  /** For warnings about calls. */
+  readonly logger?: WarningLogger | undefined
+  /** A new, unique command id. */
+  mintId(): string
+  /** Whether the actor has applied a command with this id. False if the runtime cannot be asked that. @throws UnavailableError while it is away */
+  remembers(address: Address, commandId: string): boolean | Promise<boolean>
+}
+
+/** The target of a command, with the definition that checks it. */
+export interface Target<Service = Sender> {
+  readonly address: Address
+  readonly behavior: Behavior
+  readonly service: Service
+}
+
+interface CommandOptions {
+  readonly id?: string
+  readonly trace?: string
+  readonly caller?: Caller
+}
+
+export interface MessageOptions extends CommandOptions {
+  readonly start?: { readonly input: unknown }
+  readonly delayMs?: Duration
+  readonly isCall?: boolean
+}
 
 /** Whether the command was applied before. Then no schema refuses it, though one may have changed or depend on the time. */
-export type IsRepeat = () => boolean | Promise<boolean>
+type IsRepeat = () => boolean | Promise<boolean>
+
+/** Synchronous unless a schema is asynchronous. @throws InvalidEventError, InvalidKeyError, TooLargeError */
+export function startCommand(
+  to: Target,
+  input: unknown,
+  options: CommandOptions,
+): StartCommand | Promise<StartCommand> {
+  const { address, behavior, service } = to
+  const id = commandIdOf(to, options.id)
+  const isRepeat = repeatCheck(to, options.id)
+  return mapMaybePromise(
+    admitInput(address, input, behavior, service.limits, service.logger, isRepeat),
+    input => toStartCommand({ address, id, input, trace: options.trace, caller: options.caller }),
+  )
+}
+
+/** Synchronous unless a schema is asynchronous. @throws InvalidEventError, InvalidKeyError, TooLargeError */
+export function messageCommand(
+  to: Target,
+  event: unknown,
+  options: MessageOptions,
+): MessageCommand | Promise<MessageCommand> {
+  const { address, behavior, service } = to
+  const { limits } = service
+  const { start, trace, isCall, caller } = options
+  const id = commandIdOf(to, options.id)
+  const delayMs = options.delayMs === undefined ? undefined : admitDelay(address, options.delayMs)
+  const isRepeat = repeatCheck(to, options.id)
+  return mapMaybePromise(admitEvent(address, event, behavior, limits, service.logger, isRepeat), event =>
+    start === undefined
+      ? toMessageCommand({ address, id, event, delayMs, trace, isCall, caller })
+      : mapMaybePromise(admitInput(address, start.input, behavior, limits, service.logger, isRepeat), input =>
+          toMessageCommand({ address, id, event, delayMs, trace, isCall, caller, start: { input } }),
+        ),
+  )
+}
+
+/** @throws InvalidEventError, InvalidKeyError, TooLargeError */
+export function endCommand(
+  type: 'terminate' | 'cancel',
+  to: Target,
+  reason: string,
+  { id, trace, caller }: CommandOptions = {},
+): OperatorCommand {
+  const { address, service } = to
+  return toEndCommand(type, {
+    address,
+    id: commandIdOf(to, id),
+    reason: admitReason(address, reason, service.limits),
+    trace,
+    caller,
+  })
+}
+
+function commandIdOf({ address, service }: Target, id: string | undefined): string {
+  return id === undefined ? service.mintId() : admitCommandId(address, id)
+}
+
+function repeatCheck(to: Target, id: string | undefined): IsRepeat | undefined {
+  return id === undefined ? undefined : () => to.service.remembers(to.address, id)
+}
 
 /** @throws InvalidEventError, TooLargeError */
 export function admitEvent(
@@ -147,4 +244,12 @@ function describe(value: unknown): string {
   return value === null || typeof value === 'number' || typeof value === 'boolean'
     ? String(value)
     : typeof value
+}
+
+/** Like `then`, but synchronous for a value that is not a promise. So calls of one turn keep their order. */
+function mapMaybePromise<Input, Output>(
+  value: Input | Promise<Input>,
+  make: (value: Input) => Output | Promise<Output>,
+): Output | Promise<Output> {
+  return value instanceof Promise ? value.then(make) : make(value)
 }

@@ -7,8 +7,7 @@ import { explained } from '../../../actors/errors/wire-error.js'
 import { parentOf } from '../../../actors/model/address.js'
 import type { ActorSnapshot } from '../../../actors/model/logic.js'
 import { admitPayload } from './admission.js'
-import type { Recipient } from './sending.js'
-import type { CommittedState } from './service.js'
+import type { CommittedState, Recipient } from './service.js'
 import type { DurableSnapshot } from './types.js'
 
 /**

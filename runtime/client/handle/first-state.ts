@@ -1,245 +1,305 @@
 /**
- * Waits for the first state that matches a condition. States are tested in order, none skipped: first those in the history, then
- * those that are committed meanwhile.
+ * Waits for the first state of an actor that matches a condition, or that has a workflow's reply to a call. Handles and verbs wait here, on
+ * every transport. States are tested in order, none skipped: first the stored ones, then those that are committed meanwhile.
  *
- * Invariant: following begins before the history is read, so no state falls between the two. A state that arrives live and matches has to wait
- * until the history is tested, since an earlier one may match.
+ * Invariant: watching begins before the stored states are read, so no state falls between the two.
  */
 
-import { type PerdureError, RemovedError, TimeoutError } from '../../../actors/errors/errors.js'
+import { normalize, toErrorValue } from '../../../actors/codec/codec.js'
+import { type ErrorValue, NoReplyError, RemovedError, TimeoutError } from '../../../actors/errors/errors.js'
+import { stepFailed } from '../../../actors/errors/wire-error.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
-import { unreachableError, type Versioned } from '../../engine/step/until.js'
-import type { ActorService, CommittedState } from './service.js'
-import { type WaitOptions, wait } from './wait.js'
+import { readableState, readerOf } from '../../../machines/index.js'
+import { matchesUntil, unreachableError, type Versioned } from '../../engine/step/until.js'
+import {
+  type CommittedState,
+  outlineOf,
+  type Recipient,
+  type StateListener,
+  type StateSource,
+  type Watch,
+} from './service.js'
+import { type Deadline, nothing, type Reached } from './wait.js'
 
-/** A condition, and the form in which the caller gets the state. */
-export interface StateCondition<Found> {
-  toSnapshot(committed: CommittedState): Found
-  matches(found: Found): boolean
-  /** Whether it matches exactly when the actor has ended. */
-  readonly isEnd?: boolean
-  /** Called for a state that does not match: the error if no later state can match; undefined if one may. */
-  never(committed: CommittedState, commandId: string | undefined): PerdureError | undefined
-}
+/** The state that a command has led to. If the command was repeated, it may be a later one. */
+type AppliedState = CommittedState & Pick<AppliedCommand, 'commandId' | 'duplicate'>
 
-/** `StateCondition.never` for a string; `until` is undefined for a predicate. @param of the actor's definition, if it is known */
-export function neverFor(
-  address: Address,
-  until: string | undefined,
-  of: Versioned | undefined,
-): StateCondition<unknown>['never'] {
-  return (committed, commandId) => {
-    const { status, value } = committed.outline ?? committed.snapshot
+const STATE = 'the wait for a state'
+
+/** Matches exactly when the actor has ended, unlike `done`, which may also name a state. */
+export const ENDED = Symbol('ended')
+
+/** What a caller waits for, and the form in which it gets the state. */
+export class Condition<Found> {
+  readonly isForEnd: boolean
+  /** Undefined for a state that does not match. */
+  readonly match: (committed: CommittedState) => Found | undefined
+  readonly #address: Address
+  readonly #path: string | undefined
+  readonly #of: Versioned | undefined
+
+  /** @param of the actor's definition, if it is known @throws InvalidEventError for a malformed condition */
+  constructor(
+    address: Address,
+    until: string | typeof ENDED | ((found: Found) => boolean),
+    convert: (committed: CommittedState) => Found,
+    of?: Versioned,
+  ) {
+    this.#address = address
+    this.#path = typeof until === 'string' ? until : undefined
+    this.#of = of
+    this.isForEnd = until === ENDED
+    if (typeof until === 'function') {
+      this.match = committed => {
+        const found = convert(committed)
+        return until(found) ? found : undefined
+      }
+    } else {
+      const matches = until === ENDED ? hasEnded : matchesUntil(address, until)
+      this.match = committed => (matches(outlineOf(committed)) ? convert(committed) : undefined)
+    }
+  }
+
+  /** Like `match`. @throws PerdureError if no later state can match either */
+  test(committed: CommittedState, commandId?: string): Found | undefined {
+    const found = this.match(committed)
+    if (found === undefined) this.assertReachable(committed, commandId)
+    return found
+  }
+
+  /** For a state that does not match. @throws PerdureError if no later one can */
+  assertReachable(committed: CommittedState, commandId: string | undefined): void {
+    const { status, value } = outlineOf(committed)
     const { version, seq, failure } = committed
     // Reading the error decodes the state, so it is done only when there is one.
     const error = status === 'error' ? committed.snapshot.error : undefined
-    return unreachableError(address, until, { status, value, version, seq, error, failure }, of, commandId)
+    const last = { status, value, version, seq, error, failure }
+    const unreachable = unreachableError(this.#address, this.#path, last, this.#of, commandId)
+    if (unreachable !== undefined) throw unreachable
   }
+}
+
+function hasEnded({ status }: { readonly status: string }): boolean {
+  return status !== 'active'
+}
+
+/** Tests the states that arrive live. What they decide takes effect once the stored states are tested, since an earlier one may match. */
+class Search<Found> implements StateListener {
+  readonly isForEnd: boolean
+  readonly watch: Watch
+  /** Whether the actor is known to exist. Only then does its removal fail the search. */
+  exists = true
+  #liveSeq = Number.POSITIVE_INFINITY
+  #endLive: (() => void) | undefined
+  #areStoredTested = false
+  readonly #address: Address
+  readonly #test: (committed: CommittedState) => Found | undefined
+  readonly #resolve: (found: Found) => void
+  readonly #reject: (error: unknown) => void
+
+  /** @param test undefined for a state that does not end the search; throws to fail it */
+  constructor(
+    { address, service }: Reached<StateSource>,
+    test: (committed: CommittedState) => Found | undefined,
+    resolve: (found: Found) => void,
+    reject: (error: unknown) => void,
+    isForEnd = false,
+  ) {
+    this.#address = address
+    this.#test = test
+    this.#resolve = resolve
+    this.#reject = reject
+    this.isForEnd = isForEnd
+    this.watch = service.watch(address, this)
+  }
+
+  next(committed: CommittedState): void {
+    if (this.#endLive !== undefined) return
+    try {
+      const found = this.#test(committed)
+      if (found !== undefined) this.#end(() => this.#resolve(found), committed.seq)
+    } catch (error) {
+      this.#end(() => this.#reject(error), committed.seq)
+    }
+  }
+
+  lost(error?: unknown): void {
+    if (error === undefined && !this.exists) return
+    if (this.#endLive === undefined) this.#end(() => this.#reject(error ?? new RemovedError(this.#address)))
+  }
+
+  /** False once the search is stopped, and from the live state on that ends it. */
+  needs({ seq }: CommittedState): boolean {
+    return seq < this.#liveSeq
+  }
+
+  /** Takes the result of testing the stored states. Returns a function that stops the search. */
+  afterStored(stored: Promise<Found | undefined>): () => void {
+    stored.then(found => {
+      this.#areStoredTested = true
+      if (found === undefined) this.#endLive?.()
+      else this.#resolve(found)
+    }, this.#reject)
+    return () => {
+      this.#liveSeq = 0
+      this.watch.stop()
+    }
+  }
+
+  #end(end: () => void, seq = this.#liveSeq): void {
+    this.#endLive = end
+    this.#liveSeq = seq
+    if (this.#areStoredTested) end()
+  }
+}
+
+/** The first state that matches after the one that a command has led to, which does not match. */
+export function firstSince<Found>(
+  to: Reached<StateSource>,
+  applied: AppliedState,
+  condition: Condition<Found>,
+  deadline: Deadline,
+  what = STATE,
+): Promise<Found> {
+  const { commandId } = applied
+  const test = (committed: CommittedState) => condition.test(committed, commandId)
+  const testHistory = async (search: Search<Found>) => {
+    let isLast = true
+    for await (const committed of to.service.states(to.address, applied.seq)) {
+      if (!search.needs(committed)) return undefined
+      const found = test(committed)
+      if (found !== undefined) return found
+      isLast = false
+    }
+    // The reply to a repeated command may show a later state than its own. So it is tested only when none follows.
+    if (isLast) condition.assertReachable(applied, commandId)
+    return undefined
+  }
+  return deadline.wait({ what, commandId }, (resolve, reject) => {
+    const search = new Search(to, test, resolve, reject)
+    return search.afterStored(testHistory(search))
+  })
 }
 
 /**
- * The first state that matches, beginning with the current one. The actor may be started during the wait.
- * @param isRetained whether its type has `retainMs`: then an actor that stays missing is taken for deleted
+ * The first state that matches, beginning with the current one. The actor may be started during the wait. If it is still missing after
+ * `askTimeoutMs`, the wait fails where retention may have deleted it, and is logged otherwise.
  */
 export function firstFromNow<Found>(
-  address: Address,
-  service: ActorService,
-  condition: StateCondition<Found>,
-  waiting: WaitOptions,
-  isRetained = false,
+  to: Recipient,
+  condition: Condition<Found>,
+  deadline: Deadline,
 ): Promise<Found> {
-  const presence = new Presence(address, service, isRetained)
-  const first = wait<Found>(waiting, (resolve, reject) => {
-    const search = new StateSearch(condition, waiting.commandId, resolve, reject)
-    const next = (committed: CommittedState) => {
-      presence.found()
-      search.testLive(committed)
+  const { address, service, behavior } = to
+  const { askTimeoutMs } = service.limits
+  const isRetained = Number.isFinite(behavior.retainMs)
+  let isMissing = false
+  let isOver = false
+  /** A child may begin long after its root, so the root must be missing too. */
+  const deletion = async () => {
+    if (!isRetained || !isMissing || (await service.getState(rootOf(address))) !== undefined) return undefined
+    const why = `does not exist after ${askTimeoutMs} ms: retention has deleted it, or it was never started`
+    return isMissing ? new RemovedError(address, why) : undefined
+  }
+  const checkMissing = async () => {
+    const deleted = await deletion()
+    if (deleted !== undefined) throw deleted
+    const message = 'the awaited actor does not exist: waiting until it is started'
+    if (isMissing && !isOver) service.logger?.warn({ actor: address, waitedMs: askTimeoutMs }, message)
+  }
+  const first = deadline.wait<Found>({ what: STATE }, (resolve, reject) => {
+    let cancelAlarm = nothing
+    const test = (committed: CommittedState) => {
+      search.exists = true
+      isMissing = false
+      cancelAlarm()
+      return condition.test(committed)
     }
-    const watch = (condition.isEnd === true && service.watchForEnd) || service.watch
-    const { now, stop } = watch.call(service, address, next, error => {
-      if (error !== undefined) search.fail(error)
-      else if (presence.isPresent) search.fail(new RemovedError(address))
-    })
-    const testCurrent = (committed: CommittedState | undefined) => {
-      if (committed === undefined) presence.notFound(search, waiting.leftMs)
-      else {
-        presence.found()
-        search.testStored(committed)
-      }
-      search.endStored()
+    const testCurrent = (now: CommittedState | undefined) => {
+      if (now !== undefined) return search.needs(now) ? test(now) : undefined
+      isMissing = !search.exists
+      if (isMissing && !isOver && deadline.timeoutMs > askTimeoutMs)
+        cancelAlarm = service.clock.after(askTimeoutMs, () => void checkMissing().catch(reject))
+      return undefined
     }
-    now.then(testCurrent).catch(reject)
+    const search: Search<Found> = new Search(to, test, resolve, reject, condition.isForEnd)
+    search.exists = false
+    const stop = search.afterStored(search.watch.now().then(testCurrent))
     return () => {
-      search.stop()
-      presence.cancelAlarm?.()
+      isOver = true
+      cancelAlarm()
       stop()
     }
   })
-  if (!isRetained || waiting.leftMs < service.limits.askTimeoutMs) return first
-  // The default timeout ends the wait at the same moment.
+  if (!isRetained || deadline.timeoutMs < askTimeoutMs) return first
+  // The default timeout ends the wait at the same moment as the alarm.
   return first.catch(async (error: unknown) => {
-    throw (error instanceof TimeoutError && (await presence.deletion())) || error
+    throw (error instanceof TimeoutError && (await deletion())) || error
   })
 }
 
-/** Whether an awaited actor exists. One that stays missing fails the wait if retention may have deleted it, and is logged otherwise. */
-class Presence {
-  readonly #address: Address
-  readonly #service: ActorService
-  readonly #isRetained: boolean
-  #state: 'unknown' | 'missing' | 'present' = 'unknown'
-  cancelAlarm: (() => void) | undefined
+type CallOutcome = { readonly reply: unknown } | { readonly error: Error }
 
-  constructor(address: Address, service: ActorService, isRetained: boolean) {
-    this.#address = address
-    this.#service = service
-    this.#isRetained = isRetained
-  }
-
-  get isPresent(): boolean {
-    return this.#state === 'present'
-  }
-
-  get #isMissing(): boolean {
-    return this.#state === 'missing'
-  }
-
-  found(): void {
-    this.#state = 'present'
-    this.cancelAlarm?.()
-  }
-
-  notFound(search: Pick<StateSearch<unknown>, 'isOver' | 'fail'>, leftMs: number): void {
-    if (this.#state !== 'unknown') return
-    this.#state = 'missing'
-    const { clock, limits, logger } = this.#service
-    if (search.isOver || leftMs <= limits.askTimeoutMs) return
-    const stillMissing = async () => {
-      const deletion = await this.deletion()
-      if (deletion !== undefined) search.fail(deletion)
-      else if (this.#isMissing && !search.isOver)
-        logger?.warn(
-          { actor: this.#address, waitedMs: limits.askTimeoutMs },
-          'the awaited actor does not exist: waiting until it is started',
-        )
+/**
+ * The reply to a call that was applied. It is part of the workflow's state (machines/workflow/calls.ts), so it is read without the
+ * workflow's code. The history is read only if the present state no longer has the reply, so that many waiting callers cost little.
+ * @throws NoReplyError, TimeoutError, RemovedError, StepFailedError
+ */
+export async function replyToCall(
+  to: Reached<StateSource>,
+  applied: AppliedState,
+  deadline: Deadline,
+): Promise<unknown> {
+  const { address, service } = to
+  const { commandId } = applied
+  const outcomeIn = (committed: CommittedState) =>
+    committed.seq < applied.seq ? undefined : callOutcome(address, commandId, committed)
+  const outcomeUntil = async (now: CommittedState | undefined) => {
+    if (now === undefined) throw new RemovedError(address)
+    const present = outcomeIn(now)
+    if (present === undefined || 'reply' in present) return present
+    for await (const committed of service.states(address, applied.seq)) {
+      const earlier = outcomeIn(committed)
+      if (earlier !== undefined && ('reply' in earlier || committed.failure === undefined)) return earlier
     }
-    this.cancelAlarm = clock.after(
-      limits.askTimeoutMs,
-      () => void stillMissing().catch(error => search.fail(error)),
-    )
+    return present
   }
-
-  /** The error for an actor that is taken for deleted. A child may begin long after its root, so the root must be missing too. */
-  async deletion(): Promise<RemovedError | undefined> {
-    if (!this.#isRetained || !this.#isMissing) return undefined
-    const root = await this.#service.getState(rootOf(this.#address))
-    if (root !== undefined || !this.#isMissing) return undefined
-    return new RemovedError(
-      this.#address,
-      `does not exist after ${this.#service.limits.askTimeoutMs} ms: retention has deleted it, or it was never started`,
+  let outcome = outcomeIn(applied)
+  // The result of a repeated command may have a later state than its own.
+  if (outcome === undefined || ('error' in outcome && applied.duplicate))
+    outcome = await deadline.wait<CallOutcome>(
+      { what: 'the wait for a reply', commandId },
+      (resolve, reject) => {
+        const search = new Search(to, outcomeIn, resolve, reject)
+        return search.afterStored(search.watch.now().then(outcomeUntil))
+      },
     )
-  }
+  if ('error' in outcome) throw outcome.error
+  return outcome.reply
 }
 
-/** The first state that matches after the one a command led to, which does not match. */
-export function firstSince<Found>(
-  address: Address,
-  service: ActorService,
-  condition: StateCondition<Found>,
-  waiting: WaitOptions,
-  applied: AppliedCommand & Pick<CommittedState, 'outline'>,
-): Promise<Found> {
-  return wait<Found>(waiting, (resolve, reject) => {
-    const search = new StateSearch(condition, waiting.commandId, resolve, reject)
-    const stop = service.follow(
-      address,
-      committed => search.testLive(committed),
-      error => search.fail(error ?? new RemovedError(address)),
-    )
-    const testHistory = async () => {
-      let isLast = true
-      for await (const committed of service.states(address, applied.seq)) {
-        if (search.testStored(committed)) return
-        isLast = false
-      }
-      // The reply to a repeated command may show a later state than its own. So it is tested only when none follows.
-      const error = isLast ? condition.never(applied, waiting.commandId) : undefined
-      if (error !== undefined) throw error
-    }
-    testHistory().then(() => search.endStored(), reject)
-    return () => {
-      search.stop()
-      stop()
-    }
+/** What a state at or after a call says about it; undefined while the reply may still come. */
+function callOutcome(address: Address, id: string, committed: CommittedState): CallOutcome | undefined {
+  const { state, seq, failure } = committed
+  const { status } = outlineOf(committed)
+  const call = readerOf(state)?.calls(state).get(id)
+  const none = (why: string, cause?: ErrorValue) => ({
+    error: new NoReplyError(address, id, why, status, cause),
   })
-}
-
-/** Tests the stored states, oldest first, and the live ones that arrive meanwhile and later. */
-class StateSearch<Found> {
-  readonly #condition: StateCondition<Found>
-  readonly #commandId: string | undefined
-  readonly #resolve: (found: Found) => void
-  readonly #reject: (error: unknown) => void
-  /** Ends the wait with the first live state that does so. */
-  #endLive: (() => void) | undefined
-  #liveSeq = Number.POSITIVE_INFINITY
-  #areStoredTested = false
-  isOver = false
-
-  constructor(
-    condition: StateCondition<Found>,
-    commandId: string | undefined,
-    resolve: (found: Found) => void,
-    reject: (error: unknown) => void,
-  ) {
-    this.#condition = condition
-    this.#commandId = commandId
-    this.#resolve = resolve
-    this.#reject = reject
+  if (call?.status === 'replied') return { reply: normalize(call.value) }
+  if (call?.status === 'expired') return none('the workflow replied, but the reply is no longer kept')
+  if (call?.status === 'unanswered')
+    return none('the workflow received the event, and was continued as new or upgraded before it replied')
+  if (status === 'error') {
+    const error = toErrorValue(readableState(state).error)
+    return none(
+      `the workflow has ended without replying, with the error ${error.name}: ${error.message}. ` +
+        'If it is retried, repeat the call under the same id',
+      error,
+    )
   }
-
-  testLive(committed: CommittedState): void {
-    if (this.#endLive !== undefined) return
-    try {
-      this.#endLive = this.#endOf(committed)
-      if (this.#endLive === undefined) return
-      this.#liveSeq = committed.seq
-      if (this.#areStoredTested) this.#endLive()
-    } catch (error) {
-      this.#reject(error)
-    }
-  }
-
-  /** Returns whether no further stored state needs a test. */
-  testStored(committed: CommittedState): boolean {
-    if (this.isOver || committed.seq >= this.#liveSeq) return true
-    const end = this.#endOf(committed)
-    end?.()
-    return end !== undefined
-  }
-
-  endStored(): void {
-    this.#areStoredTested = true
-    this.#endLive?.()
-  }
-
-  /** For an error of the live states, which no longer matters once one of them ends the wait. */
-  fail(error: unknown): void {
-    if (this.#endLive === undefined) this.#reject(error)
-  }
-
-  stop(): void {
-    this.isOver = true
-  }
-
-  #endOf(committed: CommittedState): (() => void) | undefined {
-    const { toSnapshot, matches, never, isEnd } = this.#condition
-    if (isEnd !== true || (committed.outline ?? committed.snapshot).status !== 'active') {
-      const found = toSnapshot(committed)
-      if (matches(found)) return () => this.#resolve(found)
-    }
-    const error = never(committed, this.#commandId)
-    return error && (() => this.#reject(error))
-  }
+  if (status !== 'active') return none(`the workflow has ended without replying, in status '${status}'`)
+  if (call === undefined) return none('the workflow was reset, or the reply is no longer kept')
+  return failure && { error: stepFailed(address, seq, failure) }
 }

@@ -9,9 +9,9 @@
 import { LaterEntryError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
-import type { ActorService, CommittedState } from './service.js'
+import type { ActorService, CommittedState, StateSource } from './service.js'
 
-interface StateListener {
+interface Reader {
   /** If it returns a promise, the next state is not read until that resolves. */
   next(committed: CommittedState): Promise<void> | undefined
   /** The runtime has ended, or the history could not be read. */
@@ -21,8 +21,8 @@ interface StateListener {
 /** Subscribes when it is created, and delivers from `start` until `stop`. */
 export class StateFollower {
   readonly #address: Address
-  readonly #service: ActorService
-  readonly #listener: StateListener
+  readonly #service: StateSource
+  readonly #listener: Reader
   readonly #stops: readonly (() => void)[]
   /** `seq` of the last state delivered, and of the newest entry known to exist. */
   #cursor = 0
@@ -32,18 +32,15 @@ export class StateFollower {
   #isIdle = false
   #isStopped = false
 
-  constructor(address: Address, service: ActorService, listener: StateListener) {
+  constructor(address: Address, service: StateSource, listener: Reader) {
     this.#address = address
     this.#service = service
     this.#listener = listener
-    this.#stops = [
-      service.follow(
-        address,
-        committed => this.#receive(committed),
-        error => error && listener.failed(error),
-      ),
-      service.onEnd(listener.failed),
-    ]
+    const watch = service.watch(address, {
+      next: committed => this.#receive(committed),
+      lost: error => error && listener.failed(error),
+    })
+    this.#stops = [watch.stop, service.onEnd(listener.failed)]
   }
 
   /** @param lastSeq the actor's last entry, if known: saves reading a history that has nothing new. */

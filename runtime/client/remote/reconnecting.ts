@@ -1,31 +1,50 @@
 /**
- * Repeats requests while a runtime cannot be reached, with growing pauses: up to `remoteAwayMsMax`, or for subscriptions without end.
+ * The loop that repeats requests, and opens streams again, while a runtime cannot be reached. Its pauses grow, for up to `remoteAwayMsMax`
+ * or without end.
  *
  * Invariants: a wait ends at once when the client is closed; an error from the runtime itself is never retried.
  */
 
+import { toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import { onAbort } from '../../../actors/util/listeners.js'
+import { ListenerList, onAbort } from '../../../actors/util/listeners.js'
+
+const OUTAGE_WARNING_MS = 60_000
+
+/** Called after a failure. Resolves when the request may be repeated, and throws to give it up. */
+type Recovery = (error: unknown) => Promise<void>
 
 /** One period without a response, for one request or stream. */
 export interface Outage {
   /** There was a response: the next failure begins a new period. */
   answered(): void
-  /** Waits before the next attempt. @throws the error itself if it does not mean that the runtime is away, or the time is over. */
-  waitOut(error: unknown): Promise<void>
+  /** Pauses. @throws the error itself if it does not mean that the runtime is away, or the time is over. */
+  readonly waitOut: Recovery
+}
+
+/** Called after each failure, with whether `remoteAwayMsMax` is over. */
+type OnAway = (error: PerdureError, isOverdue: boolean) => void
+
+const giveUpIfOverdue: OnAway = (error, isOverdue) => {
+  if (isOverdue) throw error
 }
 
 export class Reconnecting {
-  readonly #clock: Clock
-  readonly #limits: Limits
-  readonly #sleeping = new Set<(error: PerdureError) => void>()
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly #logger: WarningLogger | undefined
+  /** Each pause, stream and wait adds one. */
+  readonly #ends = new ListenerList<(error: PerdureError) => void>()
   #over: PerdureError | undefined
+  #warnedAt = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Clock, limits: Limits) {
-    this.#clock = clock
-    this.#limits = limits
+  constructor(clock: Clock, limits: Limits, logger?: WarningLogger) {
+    this.clock = clock
+    this.limits = limits
+    this.#logger = logger
   }
 
   /** The error for all waits and requests once the client is closed. */
@@ -36,20 +55,21 @@ export class Reconnecting {
   /** Ends all waits with the error, also later ones. */
   end(error: PerdureError): void {
     this.#over = error
-    for (const settle of [...this.#sleeping]) settle(error)
+    for (const listener of this.#ends.all()) listener(error)
   }
 
-  /** Repeats the request while the runtime is unreachable. @param onFailed called after each failure. */
-  async retry<Result>(request: () => Promise<Result>, onFailed = () => {}, given?: Outage): Promise<Result> {
-    let outage = given
+  onEnd(listener: (error: PerdureError) => void): () => void {
+    return this.#ends.add(listener)
+  }
+
+  /** Repeats the request for as long as `recover` allows; by default, for one outage. */
+  async retry<Result>(request: () => Promise<Result>, recover = this.outage().waitOut): Promise<Result> {
     for (;;) {
       if (this.#over !== undefined) throw this.#over
       try {
         return await request()
       } catch (error) {
-        onFailed()
-        outage ??= this.outage()
-        await outage.waitOut(error)
+        await recover(error)
       }
     }
   }
@@ -58,21 +78,21 @@ export class Reconnecting {
   async *stream<Item>(
     open: (opening: { readonly signal: AbortSignal; onOpen(): void }) => AsyncIterable<Item>,
     signal: AbortSignal | undefined,
-    outage = this.outage(),
+    outage: Outage,
   ): AsyncGenerator<Item> {
     const isAborted = () => signal?.aborted === true
     while (!isAborted()) {
       const closing = new AbortController()
       const close = () => closing.abort()
       const removeAbortListener = signal && onAbort(signal, close)
-      this.#sleeping.add(close)
+      const stopListening = this.onEnd(close)
       let lost: unknown = streamEnded()
       try {
         yield* open({ signal: closing.signal, onOpen: outage.answered })
       } catch (error) {
         lost = error
       } finally {
-        this.#sleeping.delete(close)
+        stopListening()
         removeAbortListener?.()
         close()
       }
@@ -80,9 +100,20 @@ export class Reconnecting {
     }
   }
 
-  /** @param onAway makes the outage endless: it is called after each failure, and told whether `remoteAwayMsMax` is over */
-  outage(onAway?: (error: PerdureError, isOverdue: boolean) => void): Outage {
-    const { remoteAwayMsMax } = this.#limits
+  /** An outage that is never given up, and is logged once it is overdue. */
+  endless(onAway?: OnAway): Outage {
+    return this.outage((error, isOverdue) => {
+      onAway?.(error, isOverdue)
+      const now = this.clock.elapsed()
+      if (!isOverdue || now - this.#warnedAt < OUTAGE_WARNING_MS) return
+      this.#warnedAt = now
+      const message = 'the runtime is unreachable: subscriptions continue when it is back'
+      this.#logger?.warn({ error: toErrorValue(error) }, message)
+    })
+  }
+
+  outage(onAway: OnAway = giveUpIfOverdue): Outage {
+    const { remoteAwayMsMax } = this.limits
     let since: number | undefined
     let delayMs = RECONNECT_INITIAL_MS
     return {
@@ -93,11 +124,9 @@ export class Reconnecting {
       waitOut: async error => {
         if (this.#over !== undefined) throw this.#over
         if (!isAway(error)) throw error
-        const now = this.#clock.elapsed()
+        const now = this.clock.elapsed()
         since ??= now
-        const isOverdue = now - since >= remoteAwayMsMax
-        if (onAway !== undefined) onAway(error as PerdureError, isOverdue)
-        else if (isOverdue) throw error
+        onAway(error as PerdureError, now - since >= remoteAwayMsMax)
         await this.#sleep(delayMs)
         delayMs = Math.min(2 * delayMs, RECONNECT_MS_MAX)
       },
@@ -108,12 +137,11 @@ export class Reconnecting {
     return new Promise((resolve, reject) => {
       const finish = (settle: () => void) => {
         cancel()
-        this.#sleeping.delete(fail)
+        stopListening()
         settle()
       }
-      const fail = (error: PerdureError) => finish(() => reject(error))
-      const cancel = this.#clock.after(delayMs, () => finish(resolve))
-      this.#sleeping.add(fail)
+      const cancel = this.clock.after(delayMs, () => finish(resolve))
+      const stopListening = this.onEnd(error => finish(() => reject(error)))
     })
   }
 }

@@ -1,5 +1,6 @@
 /** A client of a runtime in another process, and the check that both have the same definitions. */
 
+import type { Api } from '../../../actors/contract/contract.js'
 import type { Description, TypeView } from '../../../actors/contract/views.js'
 import {
   type PerdureError,
@@ -29,11 +30,15 @@ export class RemoteClient extends LocalClient implements Client {
     }
   }
 
+  override get api(): Api {
+    return this.#service.served
+  }
+
   override get handlerDeps(): HandlerDeps {
     const service = this.#service
     return {
       ...super.handlerDeps,
-      reach: () => service.api.describe(),
+      reach: () => this.api.describe(),
       admit: request => admitBuiltIn(request, service, service.bindings),
     }
   }
@@ -54,18 +59,18 @@ export class RemoteClient extends LocalClient implements Client {
  * version an actor runs is known only when its state is read.
  * @throws UnknownTypeError; UnavailableError without a common version; SetupError `InvalidDefinition` for different structures
  */
-export function assertCompatibleDefinitions(held: Bindings, { types, path }: Description): void {
-  for (const type of held.types) {
+export function assertCompatibleDefinitions(bindings: Bindings, { types, path }: Description): void {
+  for (const type of bindings.types) {
     const there = types.find(one => one.type === type)
     if (there === undefined)
       throw new UnknownTypeError(
         type,
         types.map(one => one.type),
       )
-    assertSameStructure(held, there, path)
+    assertSameStructure(bindings, there, path)
     const versions = [there.version, ...there.previous].filter(version => version !== undefined)
-    if (versions.length === 0 || versions.some(version => held.hasVersion(type, version))) continue
-    const ours = held.all.filter(one => one.type === type).map(one => `${type}@${one.version}`)
+    if (versions.length === 0 || versions.some(version => bindings.hasVersion(type, version))) continue
+    const ours = bindings.all.filter(one => one.type === type).map(one => `${type}@${one.version}`)
     throw new UnavailableError(
       `the runtime on ${path} runs ${versions.map(version => `${type}@${version}`).join(', ')}, this client was ` +
         `given ${ours.join(', ')}: give both the same definition, or list the other's version under 'previous'`,
@@ -77,11 +82,11 @@ export function assertCompatibleDefinitions(held: Bindings, { types, path }: Des
 
 /** A state cannot be decoded, nor a predicate evaluated, with a definition of another structure. */
 function assertSameStructure(
-  held: Bindings,
+  bindings: Bindings,
   { type, fingerprints, stateHashes }: TypeView,
   path: string,
 ): void {
-  for (const { version, fingerprint, outline } of held.all.filter(one => one.type === type)) {
+  for (const { version, fingerprint, outline } of bindings.all.filter(one => one.type === type)) {
     const there = fingerprints[version]
     if (there === fingerprint) continue
     // Activities, retries and deadlines may differ. A runtime of an earlier release reports only fingerprints.

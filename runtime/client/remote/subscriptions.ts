@@ -1,318 +1,318 @@
 /**
- * Subscriptions to the states and events of an actor in another process. Listeners of the same actor's states share one subscription.
+ * Follows actors through a transport, across restarts of their runtime. Listeners of the same actor's states share one feed, which is opened
+ * again after the last state whenever it ends or is lost.
  *
- * Invariants: each listener gets every state after the one that was present when it was added, in order, once; until that state is known,
- * later ones are held back.
+ * Invariants: each listener gets every state after the one that was current when it was added, in order, once. A subscription that is begun
+ * before a read or a command shows everything that these do not show yet.
  */
 import { types } from 'node:util'
 import { toErrorValue } from '../../../actors/codec/codec.js'
+import { hasFailedTimer } from '../../../actors/contract/views.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import type { CommittedState, OnLost, Watch } from '../handle/service.js'
-import { type Outage, streamEnded } from './reconnecting.js'
+import type { StateView } from '../handle/encoded-state.js'
+import type { CommittedState, StateListener, StateSource, Watch } from '../handle/service.js'
+import { nothing } from '../handle/wait.js'
+import { Barrier } from './barrier.js'
+import { type Outage, type Reconnecting, streamEnded } from './reconnecting.js'
+import type { FeedListener, FeedRequest, Transport } from './transport.js'
 
-export interface WatchListener {
-  /** First the current state, undefined if the actor does not exist; then each state after it, or undefined if it was removed. */
-  next(committed: CommittedState | undefined): void
-  failed(error: unknown): void
+interface SubscriptionDeps {
+  readonly transport: Transport
+  readonly reconnecting: Reconnecting
+  readonly logger?: HostLogger
+  /** Whether waits outlast any outage, as listeners do. Otherwise they fail after `remoteAwayMsMax`. */
+  readonly waitsOutlastOutages: boolean
+  /** Whether `stateIn` needs more of a view than a `StateView`. */
+  readonly needsWholeViews: boolean
+  stateIn(view: StateView): CommittedState
 }
 
-export interface SubscriptionSource {
-  /** The current state, undefined if the actor does not exist. Asks again during an outage while `isWanted`. */
-  now(isWanted: () => boolean): Promise<CommittedState | undefined>
-  /** The current state and each one after it, over restarts of the runtime, until the returned function is called. */
-  watch(listener: WatchListener): () => void
-  /** Called with the reason when the subscription has to be given up, if a listener has no `onLost`. */
-  onFailed(error: unknown): void
-  readonly logger: HostLogger
-}
+export class Subscriptions implements StateSource {
+  readonly clock: Clock
+  readonly limits: Limits
+  /** Closed for an actor until its subscriptions are established. */
+  readonly barrier: Barrier
+  readonly #deps: SubscriptionDeps
+  readonly #feeds = new Map<Address, SharedFeed>()
+  /** Those that may skip the states before the actor's end. */
+  readonly #feedsForEnd = new Map<Address, SharedFeed>()
+  readonly #eventStreams = new Set<AbortController>()
 
-interface Listener {
-  readonly notify: (committed: CommittedState) => void
-  readonly onLost: OnLost | undefined
-  /** Rejects the listener's wait for the current state. */
-  reject(error: unknown): void
-  /** The listener gets states after this entry; undefined while that is not known. */
-  after: number | undefined
-  /** States held back until then, in order. */
-  held: CommittedState[]
-}
-
-const nothing = () => {}
-
-export class SharedSubscription {
-  readonly #source: SubscriptionSource
-  readonly #onEmpty: () => void
-  readonly #listeners = new Set<Listener>()
-  #stop = nothing
-  /** Resolves the first listener's wait for the current state, which will not come any more. */
-  #giveUp = nothing
-  /** Resolves with the state after which the source delivers. A listener that joins must not begin before it. */
-  #begun: Promise<unknown> | undefined
-  #isOver = false
-
-  /** @param onEmpty called when the last listener is gone. */
-  constructor(source: SubscriptionSource, onEmpty: () => void) {
-    this.#source = source
-    this.#onEmpty = onEmpty
+  constructor(deps: SubscriptionDeps) {
+    this.#deps = deps
+    this.clock = deps.reconnecting.clock
+    this.limits = deps.reconnecting.limits
+    this.barrier = new Barrier(this.clock)
+    this.onEnd(() => {
+      for (const feed of [...this.#feeds.values(), ...this.#feedsForEnd.values()]) feed.close()
+    })
   }
 
-  /** The listener gets every state after the one that `now` resolves to. */
-  add(notify: (committed: CommittedState) => void, onLost?: OnLost): Watch {
-    const listener: Listener = { notify, onLost, reject: nothing, after: undefined, held: [] }
-    const isFirst = this.#listeners.size === 0
-    this.#listeners.add(listener)
+  get size(): number {
+    return this.#feeds.size + this.#feedsForEnd.size + this.#eventStreams.size
+  }
+
+  onEnd(listener: (error: PerdureError) => void): () => void {
+    return this.#deps.reconnecting.onEnd(listener)
+  }
+
+  /** @param admit called before a further feed is opened */
+  watch(address: Address, listener: StateListener, admit = nothing): Watch {
+    const isForEnd =
+      listener.isForEnd === true && this.#deps.transport.isCluster === true && !this.#feeds.has(address)
+    const feeds = isForEnd ? this.#feedsForEnd : this.#feeds
+    let feed = feeds.get(address)
+    if (feed === undefined) {
+      admit()
+      const request = { address, isForEnd, isBare: !this.#deps.needsWholeViews }
+      feed = new SharedFeed(
+        request,
+        this.#deps,
+        () => this.#endless(address),
+        () => feeds.delete(address),
+      )
+      feeds.set(address, feed)
+    }
+    const watch = feed.add(listener)
+    this.barrier.closeUntil(address, watch.now())
+    return watch
+  }
+
+  async *states(address: Address, after: number): AsyncGenerator<CommittedState> {
+    const { transport, reconnecting, stateIn, waitsOutlastOutages } = this.#deps
+    await (waitsOutlastOutages ? this.barrier.established(address) : this.barrier.passed(address))
+    const outage = () => (waitsOutlastOutages ? reconnecting.endless() : reconnecting.outage())
+    const now = await reconnecting.retry(() => transport.get({ address }), outage().waitOut)
+    if (now === undefined || now.seq <= after) return
+    if (now.seq === after + 1 && !hasFailedTimer(now)) return yield stateIn(now)
+    let cursor = after
+    const open = (opening: object) => transport.changes({ address, after: cursor, ...opening })
+    for await (const view of reconnecting.stream(open, undefined, outage())) {
+      cursor = view.seq
+      yield stateIn(view)
+      if (cursor >= now.seq) return
+    }
+  }
+
+  /** Events that are emitted while the stream is opened again are missed, but not those of this client's commands, which wait for it. */
+  followEvents(address: Address, listener: (event: ActorEvent) => void): () => void {
+    const { transport, reconnecting, logger } = this.#deps
+    const ending = new AbortController()
+    let opened = nothing
+    const opening = () => {
+      opened()
+      this.barrier.closeUntil(address, new Promise<void>(resolve => (opened = resolve)))
+    }
+    const { answered, waitOut } = this.#endless(address)
+    const outage: Outage = {
+      answered: () => {
+        answered()
+        opened()
+      },
+      waitOut: error => {
+        opening()
+        if (!(error instanceof PerdureError) || error.code !== 'Overloaded') return waitOut(error)
+        const message = 'events of an actor were dropped: they arrived faster than the listener read them'
+        logger?.warn({ error: toErrorValue(error) }, message)
+        return waitOut(streamEnded())
+      },
+    }
+    const read = async () => {
+      const events = reconnecting.stream(how => transport.events({ address, ...how }), ending.signal, outage)
+      for await (const event of events) notify(listener, event, logger)
+    }
+    opening()
+    this.#eventStreams.add(ending)
+    read().catch(error => {
+      opened()
+      if (!ending.signal.aborted && reconnecting.over === undefined) logFailed(address, error, logger)
+    })
+    return () => {
+      ending.abort()
+      opened()
+      this.#eventStreams.delete(ending)
+    }
+  }
+
+  /** A subscription is never given up, but the calls that it delays fail in their time. */
+  #endless(address: Address): Outage {
+    return this.#deps.reconnecting.endless((error, isOverdue) => {
+      this.barrier.failOverdue(address, this.limits.remoteAwayMsMax, error)
+      if (isOverdue && !this.#deps.waitsOutlastOutages) this.#feeds.get(address)?.failWaits(error)
+    })
+  }
+}
+
+interface Subscriber {
+  readonly listener: StateListener
+  /** Rejects its wait for the current state. */
+  reject(error: unknown): void
+  /** It gets the states after this entry; undefined while that is not known. */
+  after: number | undefined
+  /** The states that have arrived until then, in order. */
+  readonly buffered: CommittedState[]
+}
+
+/** The states of one actor, for all listeners in this client. */
+class SharedFeed {
+  readonly #request: FeedRequest
+  readonly #deps: SubscriptionDeps
+  readonly #newOutage: () => Outage
+  readonly #onClose: () => void
+  readonly #subscribers = new Set<Subscriber>()
+  /** `seq` of the last state that has arrived, 0 if the actor does not exist; undefined before the first message. */
+  #after: number | undefined
+  /** The first message: the state with which the feed has begun. */
+  #first: Promise<CommittedState | undefined> | undefined
+  #resolveFirst: (committed?: CommittedState) => void = nothing
+  #closeFeed = nothing
+  #isClosed = false
+
+  constructor(request: FeedRequest, deps: SubscriptionDeps, newOutage: () => Outage, onClose: () => void) {
+    this.#request = request
+    this.#deps = deps
+    this.#newOutage = newOutage
+    this.#onClose = onClose
+  }
+
+  add(listener: StateListener): Watch {
+    const subscriber: Subscriber = { listener, reject: nothing, after: undefined, buffered: [] }
+    this.#subscribers.add(subscriber)
     const now = new Promise<CommittedState | undefined>((resolve, reject) => {
-      listener.reject = reject
-      const known = isFirst ? this.#begin(listener) : this.#join(listener)
-      if (isFirst) this.#begun = known
+      subscriber.reject = reject
+      const known = this.#first === undefined ? this.#begin(subscriber) : this.#join(subscriber)
       known.then(resolve, error => this.#fail(error))
     })
-    // A listener may ignore the current state.
-    now.catch(nothing)
-    return { stop: () => this.#remove(listener), now }
+    const stop = () => {
+      if (this.#subscribers.delete(subscriber) && this.#subscribers.size === 0) this.close()
+    }
+    return { now: () => now, stop }
   }
 
   /** Fails the listeners that wait for something. The others go on. */
   failWaits(error: PerdureError): void {
-    for (const listener of [...this.#listeners]) {
-      if (listener.onLost === undefined) continue
-      listener.reject(error)
-      listener.onLost(error)
+    for (const { listener, reject } of [...this.#subscribers]) {
+      if (listener.lost === undefined) continue
+      reject(error)
+      listener.lost(error)
     }
   }
 
-  end(): void {
-    this.#isOver = true
-    this.#stop()
-    this.#giveUp()
-    // A remaining reference to this object must not keep the source alive.
-    this.#stop = nothing
-    this.#giveUp = nothing
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#closeFeed()
+    this.#resolveFirst()
+    // A remaining reference to this object must not keep the transport's feed alive.
+    this.#closeFeed = nothing
+    this.#onClose()
   }
 
-  #begin(listener: Listener): Promise<CommittedState | undefined> {
-    return new Promise(resolve => {
-      let isBase = true
-      this.#giveUp = () => resolve(undefined)
-      const stop = this.#source.watch({
-        next: committed => {
-          if (!isBase) return committed === undefined ? this.#removed() : this.#receive(committed)
-          isBase = false
-          listener.after = committed?.seq ?? 0
-          resolve(committed)
-        },
-        failed: error => this.#fail(error),
-      })
-      this.#stop = stop
-      if (this.#isOver) stop()
-    })
-  }
-
-  async #join(listener: Listener): Promise<CommittedState | undefined> {
-    await this.#begun
-    const committed = await this.#source.now(() => this.#listeners.has(listener))
-    const after = committed?.seq ?? 0
-    listener.after = after
-    const { held } = listener
-    listener.held = []
-    for (const one of held) if (one.seq > after) this.#notify(listener, one)
-    return committed
-  }
-
-  #receive(committed: CommittedState): void {
-    for (const listener of [...this.#listeners]) {
-      if (listener.after === undefined) listener.held.push(committed)
-      else if (committed.seq > listener.after) this.#notify(listener, committed)
+  /** The first subscriber gets all that follows the first message. */
+  #begin(subscriber: Subscriber): Promise<CommittedState | undefined> {
+    subscriber.after = 0
+    this.#first = new Promise(resolve => (this.#resolveFirst = resolve))
+    const outage = this.#newOutage()
+    const open = () => {
+      if (this.#isClosed) return
+      const { address, isForEnd, isBare } = this.#request
+      try {
+        this.#closeFeed = this.#deps.transport.watch(
+          { address, after: this.#after, isForEnd, isBare },
+          listener,
+        )
+      } catch (error) {
+        listener.lost(error)
+      }
     }
-  }
-
-  /** Another actor may get the address, and counts its entries from the beginning. */
-  #removed(): void {
-    for (const listener of [...this.#listeners]) {
-      if (listener.after !== undefined) listener.after = 0
-      listener.onLost?.()
+    const listener: FeedListener = {
+      answered: outage.answered,
+      next: view => this.#receive(view),
+      ended: open,
+      lost: error => {
+        if (this.#isClosed) return
+        if (!isRemoved(error, this.#after))
+          return void outage.waitOut(error).then(open, why => this.#fail(why))
+        this.#receive(undefined)
+        open()
+      },
     }
+    open()
+    return this.#first
   }
 
-  #notify(listener: Listener, committed: CommittedState): void {
-    if (this.#isOver || !this.#listeners.has(listener)) return
-    const { logger } = this.#source
-    const failed = (error: unknown) => logger.warn({ error: toErrorValue(error) }, 'a listener threw')
-    try {
-      const returned: unknown = listener.notify(committed)
-      if (types.isPromise(returned)) returned.catch(failed)
-    } catch (error) {
-      failed(error)
-    }
+  /** A further subscriber reads the current state, which must not be older than the one with which the feed has begun. */
+  async #join(subscriber: Subscriber): Promise<CommittedState | undefined> {
+    const { transport, reconnecting, stateIn } = this.#deps
+    const { address } = this.#request
+    await this.#first
+    const get = async () => (this.#subscribers.has(subscriber) ? transport.get({ address }) : undefined)
+    const view = await reconnecting.retry(get, this.#newOutage().waitOut)
+    subscriber.after = view?.seq ?? 0
+    for (const committed of subscriber.buffered.splice(0)) this.#deliver(subscriber, committed)
+    return view && stateIn(view)
   }
 
-  #remove(listener: Listener): void {
-    if (!this.#listeners.delete(listener) || this.#listeners.size > 0) return
-    this.end()
-    this.#onEmpty()
+  #receive(view: StateView | undefined): void {
+    if (this.#isClosed) return
+    const isFirst = this.#after === undefined
+    this.#after = view?.seq ?? 0
+    const committed = view && this.#deps.stateIn(view)
+    if (isFirst) this.#resolveFirst(committed)
+    else
+      for (const subscriber of [...this.#subscribers]) {
+        if (committed !== undefined) this.#deliver(subscriber, committed)
+        else {
+          // Another actor may get the address, and counts its entries from the beginning.
+          subscriber.after &&= 0
+          subscriber.listener.lost?.()
+        }
+      }
+  }
+
+  #deliver(subscriber: Subscriber, committed: CommittedState): void {
+    const { after, buffered, listener } = subscriber
+    if (after === undefined) buffered.push(committed)
+    else if (committed.seq > after && !this.#isClosed && this.#subscribers.has(subscriber))
+      notify(next => listener.next(next), committed, this.#deps.logger)
   }
 
   #fail(error: unknown): void {
-    const listeners = [...this.#listeners]
-    for (const { reject } of listeners) reject(error)
-    if (this.#isOver) return
-    this.end()
-    this.#onEmpty()
-    if (listeners.some(({ onLost }) => onLost === undefined)) this.#source.onFailed(error)
+    const subscribers = [...this.#subscribers]
+    for (const { reject } of subscribers) reject(error)
+    if (this.#isClosed) return
+    this.close()
+    if (subscribers.some(({ listener }) => listener.lost === undefined))
+      logFailed(this.#request.address, error, this.#deps.logger)
     this.failWaits(error instanceof PerdureError ? error : new UnavailableError(String(error)))
   }
 }
 
-export interface EventSubscriptionOptions {
-  /** Opens a stream; `onOpen` is called once it is established. */
-  events(opening: { readonly signal: AbortSignal; readonly onOpen: () => void }): AsyncIterable<ActorEvent>
-  readonly outage: Outage
-  listener(event: ActorEvent): void
-  /** Delays commands to the actor until the stream is established, so that the events they cause are not missed. */
-  hold(opening: Promise<void>): void
-  onFailed(error: unknown): void
-  readonly logger: HostLogger
+/** Whether the error says that the address no longer has an entry that it had. */
+function isRemoved(error: unknown, after = 0): boolean {
+  return (
+    error instanceof PerdureError && error.code === 'NotFound' && after > 0 && error.details?.atSeq === after
+  )
 }
 
-/** Delivers events to one listener. Reopens the stream after a lost connection; events emitted in between are missed. */
-export class EventSubscription {
-  readonly #options: EventSubscriptionOptions
-  readonly #ending = new AbortController()
-  /** Called once the stream being opened is established or given up. */
-  #opened = () => {}
-
-  constructor(options: EventSubscriptionOptions) {
-    this.#options = options
-    this.#opening()
-    this.#run().catch(error => {
-      const wasEnded = this.#ending.signal.aborted
-      this.end()
-      if (!wasEnded) options.onFailed(error)
-    })
-  }
-
-  end(): void {
-    this.#ending.abort()
-    this.#opened()
-  }
-
-  async #run(): Promise<void> {
-    const { signal } = this.#ending
-    const { events, outage } = this.#options
-    const onOpen = () => {
-      outage.answered()
-      this.#opened()
-    }
-    for (;;) {
-      let lost: unknown = streamEnded()
-      try {
-        for await (const event of events({ signal, onOpen })) this.#notify(event)
-      } catch (error) {
-        lost = error
-      }
-      if (signal.aborted) return
-      this.#opening()
-      await outage.waitOut(this.#translated(lost))
-      if (signal.aborted) return
-    }
-  }
-
-  /** When events were dropped because the listener was too slow, the stream is just opened again. */
-  #translated(lost: unknown): unknown {
-    if (!(lost instanceof PerdureError) || lost.code !== 'Overloaded') return lost
-    this.#options.logger.warn(
-      { error: toErrorValue(lost) },
-      'events of an actor were dropped: they arrived faster than the listener read them',
-    )
-    return streamEnded()
-  }
-
-  #opening(): void {
-    this.#opened()
-    this.#options.hold(
-      new Promise(resolve => {
-        this.#opened = resolve
-      }),
-    )
-  }
-
-  #notify(event: ActorEvent): void {
-    const { listener, logger } = this.#options
-    const failed = (error: unknown) => logger.warn({ error: toErrorValue(error) }, 'a listener threw')
-    try {
-      const returned: unknown = listener(event)
-      if (types.isPromise(returned)) returned.catch(failed)
-    } catch (error) {
-      failed(error)
-    }
+function notify<Item>(listener: (item: Item) => unknown, item: Item, logger: HostLogger | undefined): void {
+  const failed = (error: unknown) => logger?.warn({ error: toErrorValue(error) }, 'a listener threw')
+  try {
+    const returned = listener(item)
+    if (types.isPromise(returned)) returned.catch(failed)
+  } catch (error) {
+    failed(error)
   }
 }
 
-interface Waiter {
-  readonly since: number
-  reject(error: unknown): void
-}
-
-/**
- * Delays reads of an actor, and commands to it, until subscriptions that began earlier are established. Otherwise a state could be missed,
- * since subscriptions and requests use different connections.
- */
-export class SubscriptionBarrier {
-  readonly #open = new Map<Address, Set<Promise<void>>>()
-  readonly #waiters = new Map<Address, Set<Waiter>>()
-  readonly #clock: Clock
-
-  constructor(clock: Clock) {
-    this.#clock = clock
-  }
-
-  /** Delays later calls until `opening` has settled. */
-  hold(address: Address, opening: Promise<unknown>): void {
-    const held = this.#open.get(address) ?? new Set()
-    this.#open.set(address, held)
-    const done = () => {
-      held.delete(over)
-      if (held.size === 0 && this.#open.get(address) === held) this.#open.delete(address)
-    }
-    const over: Promise<void> = opening.then(done, done)
-    held.add(over)
-  }
-
-  isHeld(address: Address): boolean {
-    return this.#open.has(address)
-  }
-
-  /** Resolves once everything that began before this call is established. @throws what `failOverdue` is given */
-  async passed(address: Address): Promise<void> {
-    const held = this.#open.get(address)
-    if (held === undefined) return
-    const waiters = this.#waiters.get(address) ?? new Set()
-    this.#waiters.set(address, waiters)
-    const waiter: Waiter = { since: this.#clock.elapsed(), reject: nothing }
-    waiters.add(waiter)
-    try {
-      await new Promise((resolve, reject) => {
-        waiter.reject = reject
-        void Promise.all(held).then(resolve)
-      })
-    } finally {
-      waiters.delete(waiter)
-      if (waiters.size === 0) this.#waiters.delete(address)
-    }
-  }
-
-  /** Like `passed`, but waits for as long as it takes. */
-  async established(address: Address): Promise<void> {
-    await Promise.all(this.#open.get(address) ?? [])
-  }
-
-  /** Fails the calls that have waited that long, since the runtime is still away. */
-  failOverdue(address: Address, waitMs: number, error: PerdureError): void {
-    const now = this.#clock.elapsed()
-    for (const { since, reject } of this.#waiters.get(address) ?? []) if (now - since >= waitMs) reject(error)
-  }
+function logFailed(actor: Address, error: unknown, logger: HostLogger | undefined): void {
+  logger?.error(
+    { actor, error: toErrorValue(error) },
+    'a subscription has failed: its listeners are not called again',
+  )
 }

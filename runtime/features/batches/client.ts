@@ -17,11 +17,16 @@ import { withMs } from '../../../actors/options/duration.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { LocalActorHandle } from '../../client/handle/actor-handle.js'
-import { admitEvent, admitInput, admitReason } from '../../client/handle/admission.js'
+import {
+  admitEvent,
+  admitInput,
+  admitReason,
+  endCommand,
+  messageCommand,
+} from '../../client/handle/admission.js'
 import { durableSnapshot } from '../../client/handle/durable-snapshot.js'
 import { lazyBehavior, noRuntime } from '../../client/handle/lazy-behavior.js'
-import { endCommand, messageCommand, type Recipient } from '../../client/handle/sending.js'
-import type { ActorService, CommittedState } from '../../client/handle/service.js'
+import type { ActorService, CommittedState, Recipient } from '../../client/handle/service.js'
 import type { ActorHandle, DurableSnapshot, Sendable } from '../../client/handle/types.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import {
@@ -249,7 +254,7 @@ async function appliedUnchecked(
     return handled ? 'applied' : 'unhandled'
   }
   if ('retry' in operation) await api.retry({ address })
-  else if ('upgrade' in operation) await service.revisions.upgrade({ address, version: behavior.version, id })
+  else if ('upgrade' in operation) await service.api.upgrade({ address, version: behavior.version, id })
   else await service.submit(endCommand('terminate', to, operation.terminate, { id }))
   return 'applied'
 }

@@ -109,7 +109,7 @@ export class ConsumerGroups {
   }
 
   async #endOffset(type: string): Promise<string> {
-    for await (const { offset } of this.#service.eventLog({ type })) return offset
+    for await (const { offset } of this.#service.api.eventLog({ type })) return offset
     throw new UnavailableError('the stream of events has ended')
   }
 }

@@ -140,13 +140,12 @@ export class GroupConsumer implements Consumer {
     const session = this.#open(await this.#sync(0))
     const stops = [() => session.buffer.close(), service.onEnd(error => this.#fail(session, error))]
     try {
-      const watch = service.watch(
-        address,
-        committed => this.#receive(session, committed),
-        error => error && this.#fail(session, error),
-      )
+      const watch = service.watch(address, {
+        next: committed => this.#receive(session, committed),
+        lost: error => error && this.#fail(session, error),
+      })
       stops.push(watch.stop)
-      this.#receive(session, (await watch.now) ?? session.newest)
+      this.#receive(session, (await watch.now()) ?? session.newest)
       while (await this.#step(session)) {
         // Results of this turn go into one `SYNC`.
         this.isAboutToAct = true

@@ -112,7 +112,7 @@ export class EventBuffer {
     const buffered = this.#pending.get(id)
     if (buffered !== undefined) return buffered.logged
     const { service, source } = this.#deps
-    for await (const page of service.eventLog({ type: source.type, after: offsetBefore(offset), signal }))
+    for await (const page of service.api.eventLog({ type: source.type, after: offsetBefore(offset), signal }))
       if (page.gap || !isAfter(offset, page.offset))
         return page.events.find(one => eventIdOf(one.offset) === id)
     throw logClosed()
@@ -126,7 +126,7 @@ export class EventBuffer {
   async #read(): Promise<void> {
     const { service, source, onPage } = this.#deps
     const { signal } = this.#closing
-    for await (const page of service.eventLog({ type: source.type, after: this.#offset, signal })) {
+    for await (const page of service.api.eventLog({ type: source.type, after: this.#offset, signal })) {
       this.#skipped += parseOffset(page.offset)[0] - parseOffset(this.#offset)[0]
       for (const logged of page.events) this.#add(logged)
       this.#offset = page.offset

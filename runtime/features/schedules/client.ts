@@ -114,7 +114,8 @@ async function planOf<L extends AnyActorLogic>(
       Array.isArray(input) ? 'an array' : typeof input === 'object' ? `a ${kind}` : typeof input,
     )
   const { type } = start
-  if (!service.types.includes(type)) throw new UnknownTypeError(type, service.types)
+  const { types } = service.bindings
+  if (!types.includes(type)) throw new UnknownTypeError(type, types)
   const plan = { pattern: { cron, timeZone }, type, input: { ...input }, missed, overlap }
   await assertStartable(address, plan, start[behavior], service)
   return plan
@@ -206,7 +207,7 @@ export async function admitPlans(
     // The schedule's schema refuses a malformed plan.
     if (plan === undefined || isPlan(plan) !== undefined) continue
     if (plans.slice(0, index).some(earlier => isDeepStrictEqual(earlier, plan))) continue
-    const { types } = service
+    const { types } = service.bindings
     if (!types.includes(plan.type))
       throw new InvalidEventError(address, `a type of ${types.join(', ')}`, `'${plan.type}'`)
     await assertStartable(address, plan, bindings.current(plan.type), service)

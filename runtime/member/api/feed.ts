@@ -9,12 +9,13 @@ import { LaterEntryError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import { type FeedRequest, NO_ACTOR_MESSAGE, stateMessage } from '../../client/cluster/feed-messages.js'
-import type { ActorService, CommittedState } from '../../client/handle/service.js'
+import { NO_ACTOR_MESSAGE, stateMessage } from '../../client/cluster/feeds.js'
+import type { CommittedState, StateSource } from '../../client/handle/service.js'
 import { StateFollower } from '../../client/handle/states.js'
+import type { FeedRequest } from '../../client/remote/transport.js'
 
 export interface FeedDeps {
-  readonly service: ActorService & { readSync(address: Address): CommittedState | undefined }
+  readonly service: StateSource & { readSync(address: Address): CommittedState | undefined }
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
   readonly limits: Limits
@@ -100,10 +101,10 @@ export class Feed {
   }
 
   #sendState(state: CommittedState | undefined): void {
-    const { address, isBare = false } = this.#request
+    const { address, isBare } = this.#request
     this.#isKnown = state !== undefined
     this.#skipped = undefined
-    this.#deps.send(state === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, state, isBare))
+    this.#deps.send(state === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, state, !isBare))
   }
 
   #over(how: () => void): void {

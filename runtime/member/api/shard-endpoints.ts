@@ -17,10 +17,12 @@ import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { BLOBS_VERB, type ClusterClient } from '../../../cluster/index.js'
+import { callByName } from '../../api/common/forwarding-api.js'
 import { type About, LiveApi, type LiveDeps } from '../../api/live-api.js'
 import { QUEUE_VERB } from '../../client/cluster/cluster-queues.js'
-import { END_MESSAGE, errorMessage, type FeedRequest } from '../../client/cluster/feed-messages.js'
+import { END_MESSAGE, errorMessage } from '../../client/cluster/feeds.js'
 import { isFiltered, subjectTypeOf } from '../../client/cluster/shard-requests.js'
+import type { FeedRequest } from '../../client/remote/transport.js'
 import type { HeldForCode } from '../../engine/commit/held-for-code.js'
 import type { QueueMessage } from '../../engine/ports/queues.js'
 import type { Bindings } from '../../engine/step/bindings.js'
@@ -207,8 +209,7 @@ class ShardVerbs {
         'InvalidEvent',
         `unknown verb '${verb}': expected one of ${SHARD_VERBS.join(', ')}, follow`,
       )
-    const call = this.#api[verb] as (request: unknown) => Promise<unknown>
-    return call.call(this.#api, request)
+    return callByName(this.#api, verb, request) as Promise<unknown>
   }
 
   /** The request lacks a restore point that is larger than a message. */

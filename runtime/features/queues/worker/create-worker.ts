@@ -179,7 +179,7 @@ async function connectionTo(options: WorkerOptions, clock: Clock, limits: Limits
     })
     return { api, close: api.close }
   }
-  const [{ openCluster }, { apiOf }] = await Promise.all([
+  const [{ openCluster }, { clusterApi }] = await Promise.all([
     import('../../../client/cluster/connect-cluster.js'),
     import('../../../client/cluster/cluster-api.js'),
   ])
@@ -189,5 +189,5 @@ async function connectionTo(options: WorkerOptions, clock: Clock, limits: Limits
     limits,
     mintId: mintCommandId,
   })
-  return { api: apiOf(client, limits, mintCommandId), close, isCluster: true }
+  return { api: clusterApi(client, { limits, mintId: mintCommandId }), close, isCluster: true }
 }

@@ -17,23 +17,19 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
   return {
     clock: service.clock,
     limits: service.limits,
-    types: service.types,
-    revisions: service.revisions,
+    bindings: service.bindings,
+    api: service.api,
     blobs: service.blobs,
     sendOrder: service.sendOrder,
-    erase: request => service.erase(request),
-    compact: () => service.compact(),
     mintId: () => service.mintId(),
     remembers: (address, id) => service.remembers(address, id),
     submit: command => service.submit(command),
-    follow: (address, listener) => service.follow(address, listener),
     watch(address, listener) {
       const { now, stop } = service.watch(address, listener)
-      return { now: held().then(() => now), stop }
+      const current = now()
+      return { now: () => current.then(state => held().then(() => state)), stop }
     },
     followEvents: (address, listener) => service.followEvents(address, listener),
-    events: request => service.events(request),
-    eventLog: request => service.eventLog(request),
     onEnd: listener => service.onEnd(listener),
     entries: (address, after) => service.entries(address, after),
     list: query => service.list(query),

@@ -2,12 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { forwardingApi } from '../../../../runtime/api/common/forwarding-api.js'
 import { RemoteService } from '../../../../runtime/client/remote/remote-service.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture, gate } from '../../../support/engine-fixture.js'
-import { noBlobs } from '../../../support/no-blobs.js'
+import { verbTransport } from '../../../support/verb-transport.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
@@ -19,26 +18,27 @@ test('the history shows a state that was committed before a slow subscription wa
   const firstRequest = gate()
   let requests = 0
   const remote = new RemoteService({
-    api: {
-      ...forwardingApi(verb => assert.fail(`unexpected request: ${verb}`)),
-      blobs: noBlobs,
-      changes: request => api.changes(request),
-      get: async request => {
-        if (requests++ === 0) await firstRequest.opened
-        return api.get(request)
+    transport: verbTransport(
+      {
+        changes: request => api.changes(request),
+        get: async request => {
+          if (requests++ === 0) await firstRequest.opened
+          return api.get(request)
+        },
       },
-    },
+      service.limits,
+    ),
     bindings,
     clock: service.clock,
     limits: service.limits,
     logger: console,
     mintId: () => service.mintId(),
   })
-  const { now, stop } = remote.watch(local.id, () => {})
-  const read = remote.states(local.id, 2).next()
+  const { now, stop } = remote.watch(local.id, { next: () => {} })
+  const read = remote.states(local.id, 2)[Symbol.asyncIterator]().next()
   await local.send({ type: 'ADD', n: 1 })
   firstRequest.open()
-  const subscribedAfter = (await now)?.seq
+  const subscribedAfter = (await now())?.seq
   stop()
   assert.deepEqual([subscribedAfter, (await read).value?.seq], [3, 3])
 })

@@ -150,7 +150,7 @@ test('doctor warns a week before a letter is dropped, also from the files alone'
   const { runtime, actor, send } = await fixture(t, { deadLetterAgeMsMax: 10 * DAY_MS })
   const { service } = runtime.engine
   const warnings = async () =>
-    (await service.api!.doctor()).filter(({ about }) => about === 'old dead letters')
+    (await service.api.doctor()).filter(({ about }) => about === 'old dead letters')
   // Its letter is awaited, and so is not dropped.
   await actor.send({ type: 'WAIT' })
   await runtime.advance(DAY_MS)

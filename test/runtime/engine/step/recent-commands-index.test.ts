@@ -1,4 +1,5 @@
 /** Ids that have moved from a record to the journal's index. */
+
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { z } from 'zod'
@@ -6,7 +7,6 @@ import { encodedLength } from '../../../../actors/codec/codec.js'
 import type { Api } from '../../../../actors/contract/contract.js'
 import { UnavailableError } from '../../../../actors/errors/errors.js'
 import type { DefinitionOptions } from '../../../../machines/define/define-actor.js'
-import { forwardingApi } from '../../../../runtime/api/common/forwarding-api.js'
 import { RemoteService } from '../../../../runtime/client/remote/remote-service.js'
 import { defineActor, workflow } from '../../../../runtime/index.js'
 import { commitOperation } from '../../../../runtime/shard/offline-operations.js'
@@ -15,8 +15,8 @@ import { mintCommandId, mintLocalCommandId } from '../../../../runtime/util/comm
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { assertRefolds, engineFixture, listeningLogger } from '../../../support/engine-fixture.js'
-import { noBlobs } from '../../../support/no-blobs.js'
 import { filesWith } from '../../../support/stored-text.js'
+import { verbTransport } from '../../../support/verb-transport.js'
 
 type Options = Pick<DefinitionOptions<never, never>, 'keep' | 'reopen' | 'retainMs' | 'rememberIdsMs'>
 
@@ -221,7 +221,7 @@ suite('a generated id', () => {
       throw new UnavailableError('the connection was lost')
     }
     return new RemoteService({
-      api: { ...forwardingApi(verb => assert.fail(`unexpected request: ${verb}`)), blobs: noBlobs, ask },
+      transport: verbTransport({ ask }, service.limits),
       bindings,
       clock: Object.assign(new SystemClock(), { elapsed: () => service.clock.now() }),
       limits: { ...service.limits, remoteAwayMsMax: 24 * 3600_000 },

@@ -1,7 +1,8 @@
 /** The states that an owner pushes to the followers of an actor, live and from its history. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { type FeedRequest, readFeedMessage } from '../../../../runtime/client/cluster/feed-messages.js'
+import { readFeedMessage } from '../../../../runtime/client/cluster/feeds.js'
+import type { FeedRequest } from '../../../../runtime/client/remote/transport.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { Feed } from '../../../../runtime/member/api/feed.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'

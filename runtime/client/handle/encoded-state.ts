@@ -1,5 +1,5 @@
 /**
- * States of actors in another process, decoded with the client's definitions.
+ * States that come from a transport or a verb, decoded with the client's definitions.
  *
  * A state is decoded when its contents are accessed; value, tags and status come beside it. If the client does not have the actor's version,
  * commands work as usual, and only access to the state of an active actor fails.
@@ -12,7 +12,7 @@ import type { ActorSnapshot } from '../../../actors/model/logic.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { endedSnapshot } from '../../../machines/index.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import type { CommittedState, StateOutline } from '../handle/service.js'
+import type { CommittedState, StateOutline } from './service.js'
 
 /** The parts of a view that are needed to decode its state. */
 export type StateView = Pick<
@@ -23,7 +23,7 @@ export type StateView = Pick<
 /** An encoded state and its place in the actor's history. */
 type Stored = Pick<CommittedState, 'seq' | 'version' | 'at' | 'state' | 'failure'>
 
-class RemoteStates implements CommittedState {
+class EncodedState implements CommittedState {
   readonly address: Address
   readonly seq: number
   readonly version: string
@@ -53,7 +53,7 @@ class RemoteStates implements CommittedState {
 
   /** @throws UnavailableError when the client does not have the actor's version. */
   get outline(): StateOutline {
-    this.#assertHeld()
+    this.#assertHasVersion()
     return this.#outline
   }
 
@@ -77,7 +77,7 @@ class RemoteStates implements CommittedState {
     }
   }
 
-  #assertHeld(): void {
+  #assertHasVersion(): void {
     const { type } = idOf(this.address)
     if (this.#outline.status !== 'active' || this.#bindings.readsAnyVersion) return
     if (this.#bindings.hasVersion(type, this.version)) return
@@ -91,26 +91,23 @@ class RemoteStates implements CommittedState {
 }
 
 /** @throws UnavailableError for a view without an encoded state, which Perdure never sends. */
-export function committedIn(view: StateView, bindings: Bindings): RemoteStates {
-  return new RemoteStates(view.id, storedIn(view), outlineOf(view), bindings)
+export function committedIn(view: StateView, bindings: Bindings): EncodedState {
+  return new EncodedState(view.id, storedIn(view), outlineIn(view), bindings)
 }
 
-function storedIn({ id, seq, version, at, state, failure }: StateView): Stored {
+export function storedIn({ id, seq, version, at, state, failure }: StateView): Stored {
   if (state === undefined) throw new UnavailableError('the response contains no encoded state', id, false)
   return { seq, version, at, state, failure }
 }
 
-function outlineOf({ value, status, tags }: StateView): StateOutline {
+export function outlineIn({ value, status, tags }: StateView): StateOutline {
   return { value, status, tags: new Set(tags) }
 }
 
-/** The result of a command, without the state. */
-type Outcome = Pick<
-  AppliedCommand,
-  'commandId' | 'position' | 'durability' | 'duplicate' | 'handled' | 'created'
->
+/** The result of a command as a transport has it: of the snapshot only the outline is certain. */
+export type CommandResult = Omit<AppliedCommand, 'snapshot'> & Stored & { readonly snapshot: StateOutline }
 
-export class RemoteApplied extends RemoteStates implements AppliedCommand {
+export class EncodedApplied extends EncodedState implements AppliedCommand {
   readonly commandId: string
   readonly position: number
   readonly durability: 'disk' | 'replicated'
@@ -118,8 +115,8 @@ export class RemoteApplied extends RemoteStates implements AppliedCommand {
   readonly handled: boolean
   readonly created: boolean
 
-  constructor(address: Address, applied: Outcome & Stored, outline: StateOutline, bindings: Bindings) {
-    super(address, applied, outline, bindings)
+  constructor(address: Address, applied: CommandResult, bindings: Bindings) {
+    super(address, applied, applied.snapshot, bindings)
     this.commandId = applied.commandId
     this.position = applied.position
     this.durability = applied.durability ?? 'replicated'
@@ -129,12 +126,7 @@ export class RemoteApplied extends RemoteStates implements AppliedCommand {
   }
 }
 
-/** @throws UnavailableError as `seenIn` */
-export function appliedIn(
-  reply: Omit<AskReply, 'created'> & { readonly created?: boolean },
-  bindings: Bindings,
-): RemoteApplied {
-  const { id: commandId, snapshot, created = false, ...outcome } = reply
-  const applied = { ...outcome, ...storedIn(snapshot), commandId, created }
-  return new RemoteApplied(snapshot.id, applied, outlineOf(snapshot), bindings)
+/** @throws UnavailableError as `committedIn` */
+export function resultIn({ id: commandId, snapshot, ...outcome }: AskReply): CommandResult {
+  return { ...outcome, ...storedIn(snapshot), commandId, snapshot: outlineIn(snapshot) }
 }

@@ -1,0 +1,12 @@
+/** A transport that has only the given verbs, as a stand-in for a connection that is slow or loses replies. */
+import assert from 'node:assert/strict'
+import type { Api } from '../../actors/contract/contract.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import { forwardingApi } from '../../runtime/api/common/forwarding-api.js'
+import { type Transport, throughVerbs } from '../../runtime/client/remote/transport.js'
+import { noBlobs } from './no-blobs.js'
+
+export function verbTransport(verbs: Partial<Api>, limits: Limits): Transport {
+  const api = { ...forwardingApi(verb => assert.fail(`unexpected request: ${verb}`)), ...verbs }
+  return { ...api, ...throughVerbs(api, limits), blobs: noBlobs }
+}
