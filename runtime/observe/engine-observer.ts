@@ -6,7 +6,7 @@ import type { Command, Outcome } from '../../actors/model/command.js'
 import type { Commit } from '../../actors/model/commit.js'
 import { withTrace } from '../../actors/model/trace-context.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { AttemptObserver, BatchObserver, Difference, Observer } from '../engine/ports/observer.js'
+import type { AttemptObserver, CommitObserver, Difference, Observer } from '../engine/ports/observer.js'
 import type { QueuedActivity } from '../engine/ports/queues.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
@@ -42,8 +42,8 @@ export class EngineObserver implements Observer {
     this.#deps = deps
   }
 
-  batch(): BatchObserver {
-    return new ObservedBatch(this.#deps)
+  commit(): CommitObserver {
+    return new ObservedCommit(this.#deps)
   }
 
   attempt(request: AttemptRequest): AttemptObserver {
@@ -59,7 +59,7 @@ export class EngineObserver implements Observer {
   }
 }
 
-class ObservedBatch implements BatchObserver {
+class ObservedCommit implements CommitObserver {
   readonly isTracing: boolean
   readonly #deps: ObserverDeps
   readonly #counts = new StepCounts()

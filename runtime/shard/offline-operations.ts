@@ -12,11 +12,13 @@ import type { Caller } from '../../actors/model/caller.js'
 import type { Command, OperatorCommand } from '../../actors/model/command.js'
 import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
 import { FIRST_FORMAT } from '../../actors/model/formats.js'
+import type { ActorRecord } from '../../actors/model/record.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { auditRecordOf, erasureRecord } from '../engine/commit/audit-records.js'
-import { Batch } from '../engine/commit/batch.js'
+import { durableState, OpenCommit } from '../engine/commit/open-commit.js'
 import { indexOf } from '../engine/commit/record-index.js'
+import { erasingCommit } from '../engine/maintenance/retention.js'
 import type { ShardFeatures } from '../engine/ports/shard-options.js'
 import { lossesAfter } from '../engine/recovery/lost-attempts.js'
 import { type ActorInstance, revive } from '../engine/step/actor-instance.js'
@@ -112,20 +114,13 @@ function eraseEventsOffline(root: Address, deps: OfflineDeps & OfflineFeatures) 
     const { record } = readActor(address, journal)
     return revive(record, bindings.of(record))
   }
-  const batch = new Batch({
-    cache: { get },
-    bindings,
-    limits,
-    format: FIRST_FORMAT,
-    position: journal.position,
-    now: clock.now(),
-    stamp: Number.NEGATIVE_INFINITY,
-    pending: [],
-    letter: id => journal.deadLetter(id),
-  })
-  deps.eraseEvents([root], batch.forErasure, journal)
-  const { entries, records, settledLetters } = batch.toCommit()
-  return { bases: batch.bases, entries, records, settledLetters }
+  const base = { position: journal.position, pending: [], state: durableState(journal, get) }
+  // The journal may be in event time, so the groups keep their own time.
+  const open = new OpenCommit({ bindings, limits, time: 'event' }, base, clock.now(), FIRST_FORMAT)
+  const bases: ActorRecord[] = []
+  deps.eraseEvents([root], erasingCommit(open, bases), journal)
+  const { entries, records, settledLetters } = open.toCommit()
+  return { bases, entries, records, settledLetters }
 }
 
 function applyOffline(command: Command, position: number, { journal, limits }: OfflineDeps): Application {

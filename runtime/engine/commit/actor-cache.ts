@@ -4,7 +4,6 @@
  * capacity shrinks gradually.
  */
 
-import { toErrorValue } from '../../../actors/codec/codec.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
@@ -165,19 +164,5 @@ export class ActorCache {
         { address },
       )
     return folded
-  }
-}
-
-/** The actor as last committed. Undefined if it does not exist, or cannot be loaded, which is logged. */
-export function activated(
-  cache: ActorCache,
-  address: Address,
-  { clock, logger }: Pick<ShardOptions, 'clock' | 'logger'>,
-): ActorInstance | undefined {
-  try {
-    return cache.get(address, clock.now())
-  } catch (error) {
-    logger.warn({ actor: address, error: toErrorValue(error) }, 'could not load an actor')
-    return undefined
   }
 }

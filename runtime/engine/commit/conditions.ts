@@ -1,15 +1,18 @@
-/** Checks the condition of a command (`onlyIf`) against its actor as it is immediately before the step. */
+/** Checks what a sender has asked for (`onlyIf`, `until`) against the actor as it is immediately before the step. */
 
 import { NotStartedError, PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, parentOf } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
 import type { Command } from '../../../actors/model/command.js'
 import { listedActor, matches } from '../../../journal/index.js'
 import { runDeterministically } from '../../../machines/index.js'
 import { type ActorInstance, copiedSnapshot } from '../step/actor-instance.js'
-import type { OlderIds } from '../step/application.js'
 import { repetition } from '../step/recent-commands.js'
+import { assertKnownState, versionedChild } from '../step/until.js'
+import type { OpenCommit } from './open-commit.js'
 import { indexOf } from './record-index.js'
+import { refusedBy } from './unapplied.js'
 
 export class ConditionNotMetError extends PerdureError {
   constructor(actorId: string) {
@@ -22,18 +25,35 @@ export class ConditionNotMetError extends PerdureError {
  * why the actor no longer matches.
  */
 export function unmetCondition(
-  actor: ActorInstance | undefined,
+  open: OpenCommit,
   command: Command,
-  limits: Limits,
-  olderId?: OlderIds,
+  onlyIf: NonNullable<Command['onlyIf']>,
 ): PerdureError | undefined {
-  const { onlyIf, target } = command
-  if (onlyIf === undefined) return undefined
-  if (actor === undefined) return new NotStartedError(target)
-  if (repetition(actor, command, olderId) !== undefined) return undefined
-  const listed = listedActor(actor.record, indexOf(actor))
-  const current = onlyIf.where === undefined ? listed : { ...listed, attributes: attributesOf(actor, limits) }
-  return matches(onlyIf, current) ? undefined : new ConditionNotMetError(target)
+  const { target } = command
+  try {
+    const actor = open.actor(target)
+    if (actor === undefined) return new NotStartedError(target)
+    if (repetition(actor, command, open.olderId) !== undefined) return undefined
+    const listed = listedActor(actor.record, indexOf(actor))
+    const current =
+      onlyIf.where === undefined
+        ? listed
+        : { ...listed, attributes: attributesOf(actor, open.options.limits) }
+    return matches(onlyIf, current) ? undefined : new ConditionNotMetError(target)
+  } catch (error) {
+    return refusedBy(error, target).error
+  }
+}
+
+/** The refusal of an `until` that names no state of the target child. Only its shard knows a child's states. */
+export function unknownState(open: OpenCommit, target: Address, until: string): PerdureError | undefined {
+  const child = parentOf(target) === undefined ? undefined : open.tryActor(target)
+  try {
+    if (child !== undefined) assertKnownState(target, until, versionedChild(child))
+    return undefined
+  } catch (error) {
+    return error as PerdureError
+  }
 }
 
 /** As the definition computes them now. The record has those of its last step, which may have run under other code. */
@@ -52,8 +72,6 @@ function attributesOf({ record, binding }: ActorInstance, limits: Limits): Attri
 }
 
 /** The command as it is stepped and recorded. */
-export function withoutCondition(command: Command): Command {
-  if (command.onlyIf === undefined) return command
-  const { onlyIf: _, ...rest } = command
-  return rest
+export function withoutCondition({ onlyIf: _, ...command }: Command): Command {
+  return command
 }

@@ -7,7 +7,7 @@ import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorErrorReport } from '../ports/hooks.js'
-import type { Application, Applied } from '../step/application.js'
+import type { Applied } from '../step/application.js'
 import type { CustomAction, FailedAttempt } from '../step/draft.js'
 import { policyOf } from '../step/lost-attempts.js'
 
@@ -21,15 +21,17 @@ export interface FailureReport extends Omit<ActorErrorReport, 'actor' | 'error'>
 
 const NONE: readonly never[] = []
 
-/** Empty unless user code has failed. */
-export function failuresIn(command: Command, application: Application): readonly FailureReport[] {
-  if (application.kind === 'startFailed') {
-    const report = deadLetterFailure(command, application.error)
-    const message = 'an actor could not be started: its code failed'
-    return [{ ...report, message, fields: { event: report.event } }]
+export function startFailure(command: Command, error: ErrorValue): FailureReport {
+  const report = deadLetterFailure(command, error)
+  return {
+    ...report,
+    message: 'an actor could not be started: its code failed',
+    fields: { event: report.event },
   }
-  if (application.kind === 'dropped' && isOfAction(command)) return [undelivered(command)]
-  if (application.kind !== 'applied') return NONE
+}
+
+/** The failures of an activity whose result was stepped, and of the step itself. */
+export function stepFailures(command: Command, application: Applied): readonly FailureReport[] {
   const { entry, thrown, endedIn } = application
   // A command held in quarantine is reported when it is stepped.
   if (entry.outcome === 'held') return NONE
@@ -71,7 +73,7 @@ export function isOfAction({ kind, sender, commandId }: Command): boolean {
   return kind === 'message' && sender !== undefined && /\.a\d+$/.test(commandId)
 }
 
-function undelivered(command: Command): FailureReport {
+export function undeliveredFailure(command: Command): FailureReport {
   const event = commandAsEvent(command).type
   const message = `'${event}' was not delivered: the child ${command.target} no longer exists`
   const error = { name: 'Error', message }

@@ -1,13 +1,15 @@
 /**
- * Commands that wait during a deploy, because the shard's owner lacks the code of their actor. Each is stored once, like a dead
- * letter but with `heldFor`, so it moves with the shard and is part of checkpoints, backups and erasures. This class is the index of
- * them, and the inbox that delivers them again: when a host with the code starts, or when they have waited too long.
+ * Commands that are held because the shard's owner lacks the code of their actor.
+ *
+ * In a cluster each is stored once, like a dead letter but with `heldFor`, so it moves with the shard and is part of checkpoints, backups
+ * and erasures. This class is the index of them, and the inbox that delivers them again: when a host with the code starts, or when they
+ * have waited too long. An embedded runtime holds only the pending commands that it finds at its start; they stay in that list.
  *
  * Invariants:
  * - The commands for a root actor and its children are stepped in the order in which they came.
  * - The commit that steps a held command removes its letter.
  * - While commands are being released, nothing else is taken from the inbox.
- * - The index includes the batches that are not durable yet, and is read again if they are rolled back.
+ * - The index includes the commits that are not durable yet, and is read again if they are rolled back.
  */
 
 import { encodedLength, toErrorValue } from '../../../actors/codec/codec.js'
@@ -20,6 +22,7 @@ import {
 import { type Address, rootOf, typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit, DeadLetter, MissingCode } from '../../../actors/model/commit.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { CommandOutcome, Delivery, Inbox } from '../../../actors/ports/inbox.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
@@ -29,7 +32,10 @@ import type { ShardOptions } from '../ports/shard-options.js'
 import { mayReopen } from '../step/create-actor.js'
 import { commandHash } from '../step/recent-commands.js'
 import { isDeadLetterCommand } from './dead-letters.js'
-import { isInRecord, refusedBy } from './outcomes.js'
+import type { Extension } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
+import { withoutDeployFields } from './stepper.js'
+import { isInRecord, refuse, refusedBy } from './unapplied.js'
 
 interface Held {
   /** Of its letter, once that is durable. */
@@ -53,24 +59,20 @@ export interface HeldSummary extends MissingCode {
   readonly until: number
 }
 
-/** The target of a command, as the batch sees it. */
-export interface Target {
+interface Target {
   readonly record: ActorRecord | undefined
   /** Whether it is known to have its code. */
   readonly isLoaded: boolean
 }
 
-/** What a batch does with a command instead of stepping it. */
-export type Hold =
-  | { readonly kind: 'held'; readonly letter?: DeadLetter; readonly outcome: CommandOutcome }
-  | { readonly kind: 'refused'; readonly error: PerdureError }
-
 const RELEASE_COMMANDS_MAX = 256
 const RELEASE_BYTES_MAX = 4 * 1024 * 1024
 const OUTCOMES_MAX = 10_000
 
-export class HeldForCode implements Inbox {
+export class HeldForCode implements Extension, Inbox {
   readonly #options: ShardOptions
+  /** Those that every commit stores as pending, until a runtime with their version starts. */
+  #inPending: readonly Command[] = []
   /** By root, oldest first. */
   readonly #queues = new Map<Address, Set<Held>>()
   readonly #internalCounts = new Map<Address, number>()
@@ -106,11 +108,41 @@ export class HeldForCode implements Inbox {
             (!bindings.hasVersion(type, version) ||
               bindings.stateOf(type, version)?.missingActors !== undefined),
         )
-    this.load()
+    this.#load()
   }
 
-  /** Reads the index from the journal: at the start, and after a rollback. */
-  load(): void {
+  /** Holds those of the journal's pending commands that cannot be held when they are stepped, and returns the others. Call it once, at the start. */
+  sortPending(): readonly Command[] {
+    const { journal, logger, deploy, format = () => CURRENT_FORMAT } = this.#options
+    const pending = journal.pending()
+    if (deploy !== undefined && format() >= FORMAT_OF.heldForCode) return pending
+    const held = new Set(pending.filter(command => this.#lacksVersion(command)))
+    this.#inPending = [...held]
+    if (held.size > 0)
+      logger.warn(
+        { commands: held.size },
+        "commands wait for a version that is not registered: list it under 'previous' in the definition",
+      )
+    return pending.filter(command => !held.has(command))
+  }
+
+  /** Asks are not held: their senders get an error immediately. */
+  #lacksVersion(command: Command): boolean {
+    if (command.kind === 'message' && command.ask !== undefined) return false
+    const version =
+      command.kind === 'operator' && command.order.type === 'spawn'
+        ? command.order.version
+        : this.#targetOf(command.target).record?.version
+    return version !== undefined && !this.#options.bindings.hasVersion(typeOf(command.target), version)
+  }
+
+  /** False if it holds nothing and never will, so that it need not be attached. */
+  get isNeeded(): boolean {
+    return this.#options.deploy !== undefined || this.total > 0
+  }
+
+  /** Reads the index from the journal. */
+  #load(): void {
     for (const held of [...this.#queues.values()].flatMap(queue => [...queue])) this.#remove(held)
     this.#stored.clear()
     this.#uncommitted.replace([])
@@ -118,12 +150,17 @@ export class HeldForCode implements Inbox {
     this.#released = new Set()
     this.#lastRead = undefined
     for (const letter of this.#newLetters()) this.#store(this.#add(letter), letter.id)
-    this.#release()
+    this.#deliverNext()
   }
 
   /** The number of the journal's letters that are held commands. */
   get count(): number {
     return this.#stored.size
+  }
+
+  /** Also counts those that are stored as pending. */
+  get total(): number {
+    return this.#stored.size + this.#inPending.length
   }
 
   isHeld(letterId: string): boolean {
@@ -148,7 +185,7 @@ export class HeldForCode implements Inbox {
   waitError(address: Address): PerdureError | undefined {
     if (!this.isActive) return undefined
     const [oldest] = this.#queues.get(rootOf(address)) ?? []
-    const code = oldest?.code ?? this.#missingCode({ target: address }, this.#durable(address))
+    const code = oldest?.code ?? this.#missingCode({ target: address }, this.#targetOf(address))
     if (code === undefined || (oldest === undefined && !this.#isExpected(code))) return undefined
     // Without an `actorId`, clients repeat the request as for a shard that has no owner.
     return new UnavailableError(
@@ -166,30 +203,38 @@ export class HeldForCode implements Inbox {
     )
   }
 
-  /** Undefined if the command is to be stepped. */
-  hold(
-    command: Command,
-    delivery: Delivery | undefined,
-    target: () => Target,
-    { position, at }: Pick<DeadLetter, 'position' | 'at'>,
-  ): Hold | undefined {
-    if (!mayWait(command, delivery)) return undefined
+  hold(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
+    if (!this.isActive || open.format < FORMAT_OF.heldForCode || !mayWait(command, delivery)) return false
     const key = this.#size > 0 || this.#outcomes !== undefined ? keyOf(command) : undefined
-    const outcome = key === undefined ? undefined : this.#repeatedOutcome(key)
-    if (outcome !== undefined) return { kind: 'held', outcome }
-    const missing = this.#missingCode(command, target())
+    const repeated = key === undefined ? undefined : this.#repeatedOutcome(key)
+    if (repeated !== undefined) {
+      open.reply(delivery, repeated)
+      return true
+    }
+    const target = this.#targetOf(command.target, open)
+    const missing = this.#missingCode(command, target)
     const isAwaited = delivery !== undefined && delivery.wantsNoReply !== true
     // The code of an existing actor has run before, so it may come back although no member has it now.
     const mayCome =
-      missing !== undefined && (this.#isExpected(missing) || (!isAwaited && target().record !== undefined))
-    const code = (mayCome ? missing : undefined) ?? this.#codeAhead(command)
-    if (code === undefined) return undefined
+      missing !== undefined && (this.#isExpected(missing) || (!isAwaited && target.record !== undefined))
+    const code = mayCome ? missing : this.#codeAhead(command)
+    if (code !== undefined) this.#holdOrRefuse(command, delivery, code, open)
+    return code !== undefined
+  }
+
+  #holdOrRefuse(command: Command, delivery: Delivery | undefined, code: MissingCode, open: OpenCommit): void {
+    const { position, now: at } = open
     const { deployCommandsMax, deployBytesMax } = this.#options.limits
     if (this.#size >= deployCommandsMax || this.#bytes >= deployBytesMax) {
       const [unit, max] =
         this.#size >= deployCommandsMax ? ['', deployCommandsMax] : [' (bytes)', deployBytesMax]
       const queue = `the queue of commands that wait for a member with ${nameOf(code)}${unit}`
-      return { kind: 'refused', error: new OverloadedError(queue, max, command.target) }
+      return refuse(
+        open,
+        withoutDeployFields(command),
+        delivery,
+        new OverloadedError(queue, max, command.target),
+      )
     }
     const { attempts: _, ...original } = command
     const error = new CommandHeldError(
@@ -200,16 +245,28 @@ export class HeldForCode implements Inbox {
     )
     const letter = { position, at, command: original, error: toErrorValue(error), heldFor: code }
     this.#uncommitted.push(this.#add(letter))
-    return { kind: 'held', letter, outcome: { ok: false, error } }
+    open.deadLetters.push(letter)
+    open.reply(delivery, { ok: false, error })
   }
 
-  /** Called when a released command is stepped. False if it is a second copy, or was erased meanwhile. */
-  take(letterId: string): boolean {
-    const held = this.#stored.get(letterId)
-    return held !== undefined && this.#released.has(letterId) && this.#remove(held)
+  /** Removes the letter of a released command. False if the command is a second copy, or was erased meanwhile. */
+  release(id: string, open: OpenCommit): boolean {
+    const held = this.#stored.get(id)
+    if (held === undefined || !this.#released.has(id) || !this.#remove(held)) return false
+    open.resolvedLetters.set(id, { id, how: 'redriven' })
+    return true
+  }
+
+  beforeCommit(open: OpenCommit): void {
+    open.heldPending = notRemovedBy(open.removals, this.#inPending)
+  }
+
+  rolledBack(): void {
+    this.#load()
   }
 
   committed({ deadLetters, settledLetters, removals }: Commit): void {
+    this.#inPending = notRemovedBy(removals, this.#inPending)
     if (this.#stored.size === 0 && this.#uncommitted.size === 0) return
     const added = deadLetters.filter(({ heldFor }) => heldFor !== undefined).length
     const letters = added === 0 ? [] : [...this.#newLetters()]
@@ -225,7 +282,7 @@ export class HeldForCode implements Inbox {
       ? [...this.#stored.values()].filter(({ target }) => removals.roots.includes(rootOf(target)))
       : []
     for (const { id } of [...settledLetters, ...erased]) this.#forget(id!)
-    this.#release()
+    this.#deliverNext()
   }
 
   shift(): Delivery | undefined {
@@ -289,9 +346,13 @@ export class HeldForCode implements Inbox {
     )
   }
 
-  #durable(address: Address): Target {
+  /** The actor after the steps of `open`; without that, as it is durable. */
+  #targetOf(address: Address, open?: OpenCommit): Target {
+    const loaded = open?.tryActor(address)
+    if (loaded !== undefined) return { record: loaded.record, isLoaded: true }
     try {
-      return { record: this.#options.journal.read(address)?.record, isLoaded: false }
+      const record = open ? open.base.state.record(address) : this.#options.journal.read(address)?.record
+      return { record, isLoaded: false }
     } catch {
       // The record is damaged, which the step will report.
       return { record: undefined, isLoaded: false }
@@ -368,7 +429,7 @@ export class HeldForCode implements Inbox {
   }
 
   /** Delivers the next commands that can be stepped, once those before are committed. */
-  #release(): void {
+  #deliverNext(): void {
     if (this.#released.size > 0 || this.#isOver) return
     this.#ready.replace([])
     const letters = this.#releasable()
@@ -410,7 +471,7 @@ export class HeldForCode implements Inbox {
         }
         if (
           held.at > expiredUntil &&
-          this.#missingCode(letter.command, this.#durable(held.target)) !== undefined
+          this.#missingCode(letter.command, this.#targetOf(held.target)) !== undefined
         )
           break
         letters.push(letter)
@@ -456,7 +517,7 @@ export class HeldForCode implements Inbox {
         if (at + limits.deployWaitMsMax > clock.now()) break
         this.#candidates.add(rootOf(target))
       }
-      this.#release()
+      this.#deliverNext()
     })
   }
 }
@@ -483,9 +544,8 @@ function nameOf({ type, version }: MissingCode): string {
   return version === undefined ? `the type '${type}'` : `${type}@${version}`
 }
 
-/** The command as it is stepped and recorded. */
-export function withoutDeployFields(command: Command): Command {
-  if (command.heldAs === undefined && command.callerVersion === undefined) return command
-  const { heldAs: _, callerVersion: __, ...rest } = command
-  return rest
+function notRemovedBy(removals: Commit['removals'], commands: readonly Command[]): readonly Command[] {
+  return removals === undefined
+    ? commands
+    : commands.filter(({ target }) => !removals.roots.includes(rootOf(target)))
 }

@@ -28,9 +28,9 @@ import type { CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import { defined } from '../../../actors/util/defined.js'
 import { isInWindow, isReservedType } from '../../../machines/index.js'
 import { actionCommandId, actionFailure, type FailureReport } from '../commit/failure-report.js'
-import type { Taken } from '../inbox/command-sources.js'
+import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
-import type { Act, CustomAction } from '../step/draft.js'
+import type { CustomAction } from '../step/draft.js'
 
 const running = new AsyncLocalStorage<Sender | undefined>()
 senders.ofAction = () => running.getStore()
@@ -68,8 +68,14 @@ export class ActionSends {
     this.#deps = deps
   }
 
-  /** Call before the replies of a commit. */
-  begin(acts: readonly Act[]): void {
+  /** Call before the replies of a durable commit. Sends the earlier replies that have waited for its commands. */
+  begin({ taken, acts }: OpenCommit): void {
+    if (this.#queued.size > 0)
+      for (const { command } of taken) {
+        const replies = this.#queued.get(command)?.replies
+        this.#queued.delete(command)
+        if (replies !== undefined && --replies.open === 0) release(replies)
+      }
     for (const act of acts) if ('run' in act) this.#replies.set(rootOf(act.address), { open: 1, waiting: [] })
   }
 
@@ -110,16 +116,6 @@ export class ActionSends {
         replies.cancelTimer = clock.after(limits.askTimeoutMs, () =>
           release(replies, 'it was applied, but the events that its actions have sent are not stored yet'),
         )
-  }
-
-  /** Call with the commands of a durable commit. */
-  committed(taken: readonly Taken[]): void {
-    if (this.#queued.size === 0) return
-    for (const { command } of taken) {
-      const replies = this.#queued.get(command)?.replies
-      this.#queued.delete(command)
-      if (replies !== undefined && --replies.open === 0) release(replies)
-    }
   }
 
   end(): void {

@@ -9,15 +9,9 @@
  */
 
 import { joined } from '../../../actors/codec/split-bytes.js'
-import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
-import type {
-  ActorEvent,
-  Command,
-  InvocationToken,
-  MemberSession,
-  Outcome,
-} from '../../../actors/model/command.js'
+import type { Command, InvocationToken, MemberSession, Outcome } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import {
   type ActorRecord,
@@ -29,12 +23,13 @@ import {
   type Task,
   taskAt,
 } from '../../../actors/model/record.js'
-import type { Clock } from '../../../actors/ports/clock.js'
 import { itemIn } from '../../../actors/util/shared-list.js'
 import { ByTask } from '../../util/by-task.js'
-import type { Observer } from '../ports/observer.js'
+import type { Host } from '../commit/extension.js'
 import type { Queues } from '../ports/queues.js'
-import type { PoisonLock } from '../recovery/poison-lock.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import type { LostAttempts } from '../recovery/lost-attempts.js'
+import { PoisonLock } from '../recovery/poison-lock.js'
 import {
   type AttemptReport,
   type AttemptRequest,
@@ -51,41 +46,18 @@ import {
 import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
 import { taskSource } from '../step/policies.js'
 import { Attempt, type AttemptDeps } from './attempt.js'
+import type { Followers } from './followers.js'
 import { NO_GRACE } from './grace.js'
 import { type SlotPool, SlotPools } from './slot-pools.js'
 import { Suspects } from './suspects.js'
 
-export interface RunnerDeps extends Pick<AttemptDeps, 'logger' | 'hooks'> {
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly blobs: AttemptDeps['blobs']
-  /** Puts a command into the inbox. Space for it was reserved when the attempt began. */
-  submit(command: Command): void
-  /** The actor as last committed. */
-  read(address: Address): ActorWork | undefined
-  live(address: Address, event: ActorEvent): void
-  /** Whether the deadlines of invocations are in the clock's time. */
-  readonly hasDeadlines: boolean
-  /** The actor with the losses of earlier processes counted in its attempts. */
-  counted(committed: ActorWork): ActorWork
-  /** Whether the cluster knows that this member session has ended. */
-  isGone(at: MemberSession): boolean
-  /**
-   * Submits the operation that marks the attempts of another member as lost. It is applied after all commands that the member has
-   * sent.
-   */
-  lose(operation: Command): void
-  /** Whether attempts may begin here now. Only the owner of a shard begins its attempts. */
-  mayBegin(): boolean
-  /** Called when an attempt begins, for metrics. */
-  began?(request: AttemptRequest): void
-  /** The member's name, if failures may record it. */
-  member?(): string | undefined
-  /** Decides which shard of the process may begin suspected attempts. */
-  readonly suspectsLock: PoisonLock
-  readonly queues: Pick<Queues, 'note' | 'activate' | 'isElsewhere'>
-  readonly observer?: Observer
+export interface RunnerOptions extends ShardOptions {
+  readonly followers: Followers
+  /** Serializes, among the shards of a process, the restart of activities suspected of crashes. Absent for a single shard. */
+  readonly suspectsLock?: PoisonLock
 }
+
+type RunnerHost = Host & { readonly queues: Queues }
 
 /** A task has one attempt at a time: that of an earlier record is removed before another is queued. */
 type Attempts = ByTask<Attempt>
@@ -100,20 +72,28 @@ class Request implements AttemptRequest {
   readonly deadlineAt: number
   readonly trace: string | undefined
 
-  constructor(invocation: Invocation, token: InvocationToken, source: ActivitySource, hasDeadline: boolean) {
+  constructor(
+    invocation: Invocation,
+    token: InvocationToken,
+    source: ActivitySource,
+    { time }: ShardOptions,
+  ) {
     this.token = token
     this.task = taskAt(invocation, token.task)!
     const actor = { address: token.actor, incarnation: token.incarnation }
     this.idempotencyKey = idempotencyKeyOf(actor, invocation, token.task)
     this.source = source
     this.src = invocation.src
-    this.deadlineAt = hasDeadline ? invocation.deadlineAt : Number.POSITIVE_INFINITY
+    // In event time the deadline is not in the clock's time.
+    this.deadlineAt = time === 'event' ? Number.POSITIVE_INFINITY : invocation.deadlineAt
     this.trace = invocation.trace
   }
 }
 
 export class ActivityRunner {
-  readonly #deps: RunnerDeps
+  readonly #options: RunnerOptions
+  readonly #host: RunnerHost
+  readonly #lostAttempts: LostAttempts
   readonly #attemptDeps: AttemptDeps
   /** Attempts that run, and those that have ended but are still in the committed record. */
   readonly #attempts = new Map<Address, Attempts>()
@@ -130,27 +110,30 @@ export class ActivityRunner {
   readonly #interrupted = new Set<Address>()
   #idleListener: (() => void) | undefined
 
-  constructor(deps: RunnerDeps) {
-    this.#deps = deps
-    this.#pools = new SlotPools(deps.limits)
+  constructor(options: RunnerOptions, host: RunnerHost, lostAttempts: LostAttempts) {
+    const { clock, limits, logger, hooks, followers, journal } = options
+    this.#options = options
+    this.#host = host
+    this.#lostAttempts = lostAttempts
+    this.#pools = new SlotPools(limits)
     this.#suspects = new Suspects({
-      clock: deps.clock,
-      limits: deps.limits,
-      lock: deps.suspectsLock,
-      submit: command => deps.submit(command),
+      clock,
+      limits,
+      logger,
+      lock: options.suspectsLock ?? new PoisonLock(),
+      submit: command => host.submit(command),
       isPending: token => this.#findCurrent(token) !== undefined,
       isQueued: token => this.#pools.of(token.actor).isQueued(token),
-      warn: (fields, message) => deps.logger.warn(fields, message),
     })
     this.#attemptDeps = {
-      clock: deps.clock,
-      limits: deps.limits,
-      logger: deps.logger,
-      hooks: deps.hooks,
-      blobs: deps.blobs,
-      emit: (attempt, event) => deps.live(attempt.request.token.actor, event),
+      clock,
+      limits,
+      logger,
+      hooks,
+      blobs: options.blobs ?? journal.blobs,
+      emit: (attempt, event) => followers.notifyLive(attempt.request.token.actor, event),
       storedState: address => {
-        const state = deps.read(address)?.record.state
+        const state = host.read(address)?.record.state
         return state && joined(state)
       },
       ended: (attempt, outcome) => this.#ended(attempt, outcome),
@@ -174,9 +157,12 @@ export class ActivityRunner {
     return this.#pools.all().reduce((sum, pool) => sum + pool.waiting, 0)
   }
 
-  /** Whether the runner accepts attempts of further actors. */
+  /** Whether the runner accepts attempts of further actors. Results that wait to be stepped are bounded too. */
   hasSpace(kind: PoolKind): boolean {
-    return this.#pools.hasSpace(kind, this.#suspects.size)
+    return (
+      this.#pools.hasSpace(kind, this.#suspects.size) &&
+      this.#host.waiting.inside < this.#options.limits.dispatchQueueMax
+    )
   }
 
   /** Whether a queue overflowed and is empty again, so that the records must be scanned. */
@@ -196,14 +182,14 @@ export class ActivityRunner {
    * @param before the actor before the commit, if its lists are long
    */
   reconcile(committed: ActorWork, now: number, before?: ActorWork): void {
-    const counted = this.#deps.counted(committed)
+    const counted = this.#lostAttempts.counted(committed)
     const isOrdinary =
       before !== undefined && counted === committed && committed.record.quarantine === undefined
     const changes = isOrdinary ? this.#changesSince(before, committed) : undefined
     if (changes === undefined) this.run(counted, now)
     else this.#runChanged(committed, changes, now)
     if (isOrdinary) this.#reconciled.add(committed.record)
-    this.#deps.queues.note(committed, changes)
+    this.#host.queues.note(committed, changes)
   }
 
   /** Undefined if the unchanged tasks may need attention too. */
@@ -213,7 +199,7 @@ export class ActivityRunner {
   }
 
   /** As `reconcile`, for an actor whose lost attempts are already counted. */
-  run(instance: ActorWork, now: number): void {
+  run(instance: ActorWork, now = this.#options.clock.now()): void {
     const { address, invocations, quarantine } = instance.record
     const attempts = this.#attempts.get(address)
     if (attempts === undefined && invocations.length === 0) return
@@ -300,7 +286,7 @@ export class ActivityRunner {
       const index = indexes?.[at] ?? at
       const task = taskAt(invocation, index)!
       const { state, away } = task
-      if (state === 'offered' && !isStopping) this.#deps.queues.activate()
+      if (state === 'offered' && !isStopping) this.#host.queues.activate()
       if (state !== 'ready' && state !== 'started' && !(state === 'offered' && isStopping)) continue
       const begun = attempts?.get(invocation.epoch, index)
       if (begun !== undefined) {
@@ -313,7 +299,7 @@ export class ActivityRunner {
 
   /** A stopped invocation waits for the outcomes of its attempts, also of those that run nowhere. */
   #endUnbegun(token: InvocationToken, trace: string | undefined): void {
-    if (!this.#stopping && this.#deps.mayBegin()) this.#submit(token, STOPPED, trace)
+    if (!this.#stopping && this.#mayBegin) this.#submit(token, STOPPED, trace)
   }
 
   #begin(
@@ -332,7 +318,7 @@ export class ActivityRunner {
 
   /** The operation that a ready attempt needs instead of being run. An earlier process may have claimed what is now for workers only. */
   #operationBefore({ policy }: ActivitySource, { input }: Task): 'unclaim' | 'attempt' | undefined {
-    if (this.#deps.queues.isElsewhere(policy, input)) return 'unclaim'
+    if (this.#host.queues.isElsewhere(policy, input)) return 'unclaim'
     return policy.once ? 'attempt' : undefined
   }
 
@@ -344,17 +330,19 @@ export class ActivityRunner {
 
   /** Submits the operation that counts the attempts of that member as lost, if its session has ended. */
   #loseIfGone(target: Address, at: MemberSession): void {
-    if (this.#stopping || !this.#deps.isGone(at)) return
+    // A shard without a cluster has no other members, so their sessions have ended.
+    if (this.#stopping || this.#options.isGone?.(at) === false) return
     const operation = memberGoneCommand(target, at)
     if (this.#lossOperations.has(operation.commandId)) return
     this.#lossOperations.add(operation.commandId)
-    this.#deps.lose(operation)
+    if (this.#options.onGone === undefined) this.#host.submit(operation)
+    else this.#options.onGone(operation)
   }
 
   /** Submits an operation about an attempt: that it begins, has a heartbeat or is handed off. */
   #submitOperation(report: AttemptReport, trace: string | undefined): void {
     if (!this.#stopping || report.type === 'beat' || report.type === 'handOff')
-      this.#deps.submit(reportCommand(report, trace))
+      this.#host.submit(reportCommand(report, trace))
   }
 
   /** Starts the attempt if a slot is free and no other attempt waits; otherwise queues it. */
@@ -370,7 +358,7 @@ export class ActivityRunner {
     if (this.#stopping && (this.#isStopped || task.state !== 'started')) return
     const pool = this.#pools.of(token.actor)
     if (pool.waiting > 0 || !pool.hasFreeSlot) pool.push(token)
-    else this.#startUnlessLate(new Request(invocation, token, source, this.#deps.hasDeadlines), now)
+    else this.#startUnlessLate(new Request(invocation, token, source, this.#options), now)
   }
 
   #fill(pool: SlotPool): void {
@@ -378,28 +366,31 @@ export class ActivityRunner {
       const token = pool.shift()
       if (token === undefined) return
       const request = this.#findCurrent(token)
-      if (request !== undefined) this.#startUnlessLate(request, this.#deps.clock.now())
+      if (request !== undefined) this.#startUnlessLate(request, this.#options.clock.now())
     }
   }
 
   /** The attempt as the record has it now. It may have been cancelled while it was queued. */
   #findCurrent(token: InvocationToken): AttemptRequest | undefined {
-    const committed = this.#deps.read(token.actor)
-    const instance = committed && this.#deps.counted(committed)
+    const committed = this.#host.read(token.actor)
+    const instance = committed && this.#lostAttempts.counted(committed)
     if (instance === undefined || instance.record.incarnation !== token.incarnation) return undefined
     if (instance.record.quarantine !== undefined) return undefined
     const invocation = invocationIn(instance.record.invocations, token)
     const task = invocation && taskAt(invocation, token.task)
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
     if (invocation.isStopping === true) return undefined
-    const source = taskSource(instance.binding.logic.source(invocation.src))
-    return source?.kind === 'activity'
-      ? new Request(invocation, token, source, this.#deps.hasDeadlines)
-      : undefined
+    const source = this.#activityOf(instance, invocation)
+    return source && new Request(invocation, token, source, this.#options)
+  }
+
+  /** Only the owner of a shard begins its attempts. */
+  get #mayBegin(): boolean {
+    return this.#options.isStillOwned?.() !== false
   }
 
   #startUnlessLate(request: AttemptRequest, now: number): void {
-    if (!this.#deps.mayBegin()) return
+    if (!this.#mayBegin) return
     if (now < request.deadlineAt) this.#start(request, now)
     else {
       this.#submit(request.token, TOO_LATE, request.trace)
@@ -409,13 +400,13 @@ export class ActivityRunner {
 
   #start(request: AttemptRequest, now: number): void {
     const { actor } = request.token
-    const attempt = new Attempt(request, this.#attemptDeps, this.#deps.observer?.attempt(request))
+    const attempt = new Attempt(request, this.#attemptDeps, this.#options.observer?.attempt(request))
     const attempts = this.#attempts.get(actor) ?? new ByTask<Attempt>()
     attempts.set(request.token, attempt)
     this.#attempts.set(actor, attempts)
     this.#runningCount++
     this.#pools.of(actor).running++
-    this.#deps.began?.(request)
+    this.#options.onAttempt?.(request)
     attempt.start(now)
   }
 
@@ -430,12 +421,14 @@ export class ActivityRunner {
   /** Successes are stored without it: they are most of what is written. */
   #withMember(outcome: Outcome): Outcome {
     if (outcome.status !== 'error') return outcome
-    const worker = this.#deps.member?.()
-    return worker === undefined ? outcome : { ...outcome, worker }
+    const { member: worker, format } = this.#options
+    return worker === undefined || (format?.() ?? 0) < FORMAT_OF.workerNames
+      ? outcome
+      : { ...outcome, worker }
   }
 
   #submit(token: InvocationToken, outcome: Outcome, trace: string | undefined): void {
-    this.#deps.submit(resultOf(token, outcome, trace))
+    this.#host.submit(resultOf(token, outcome, trace))
   }
 
   #release({ request }: Attempt): void {

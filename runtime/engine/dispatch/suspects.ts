@@ -9,10 +9,9 @@
  * or its time is over.
  */
 
-import type { Limits } from '../../../actors/limits/limits.js'
 import { isBuiltIn } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, Outcome } from '../../../actors/model/command.js'
-import type { Clock } from '../../../actors/ports/clock.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import type { PoisonLock } from '../recovery/poison-lock.js'
 import { nameOf, resultOf, type Suspect, trialCommand } from '../step/attempt-commands.js'
 import { SUSPECT_CRASHES } from '../step/lost-attempts.js'
@@ -22,9 +21,7 @@ const SUSPECT_GROUPS_MAX = 8
 /** Time before the next group starts. It doubles with each further attempt, up to `suspectAloneMsMax`. */
 const ISOLATION_INITIAL_MS = 1_000
 
-export interface SuspectsDeps {
-  readonly clock: Clock
-  readonly limits: Limits
+interface SuspectsDeps extends Pick<ShardOptions, 'clock' | 'limits' | 'logger'> {
   /** Shared by all shards of the process, since a crash ends all of them. */
   readonly lock: PoisonLock
   submit(command: Command): void
@@ -32,7 +29,6 @@ export interface SuspectsDeps {
   isPending(token: InvocationToken): boolean
   /** Whether its operation is committed and it waits for a slot. */
   isQueued(token: InvocationToken): boolean
-  warn(fields: object, message: string): void
 }
 
 /** How many activities a log line names. */
@@ -128,7 +124,7 @@ export class Suspects {
   #giveUp(suspect: Suspect): void {
     const { token, trace } = suspect
     const deaths = deathsOf(suspect)
-    this.#deps.warn(
+    this.#deps.logger.warn(
       { activity: labelOf(suspect), deaths },
       'an activity failed permanently because the process ended each time it ran',
     )
@@ -138,7 +134,7 @@ export class Suspects {
   #logGroup(group: readonly Suspect[]): void {
     const activities = group.slice(0, NAMES_MAX).map(labelOf)
     const fields = { activities, count: group.length, deaths: this.#deaths }
-    this.#deps.warn(
+    this.#deps.logger.warn(
       fields,
       'these activities were running each time the process ended: they are retried first, in small groups, to find the one that crashes it',
     )

@@ -1,5 +1,5 @@
 /**
- * Selects the commands of the next batch: first due timers and retries, then internal commands (results, started attempts),
+ * Selects the commands of the next commit: first due timers and retries, then internal commands (results, started attempts),
  * then the inbox. So a full inbox never delays internal commands. Commands of an inbox that delivers only once are taken
  * again from here if their commit fails.
  *
@@ -7,7 +7,7 @@
  */
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { RecordIndex } from '../../../actors/model/commit.js'
+import type { Commit } from '../../../actors/model/commit.js'
 import type { Delivery, Inbox } from '../../../actors/ports/inbox.js'
 import { Queue } from '../../util/queue.js'
 import type { ShardOptions } from '../ports/shard-options.js'
@@ -22,10 +22,11 @@ export interface Taken {
 
 type Read = (address: Address) => ActorInstance | undefined
 
-type SourcesDeps = Pick<ShardOptions, 'journal' | 'inbox' | 'limits' | 'time'>
+type SourcesDeps = Pick<ShardOptions, 'journal' | 'limits' | 'time'>
 
 export class CommandSources {
   readonly #inbox: Inbox
+  readonly #read: Read
   readonly #internal = new Queue<Command>()
   readonly #due = new Queue<Command>()
   /** Deliveries to take again and those of the engine, before any new ones of the inbox. */
@@ -35,7 +36,8 @@ export class CommandSources {
   readonly #time: 'wall' | 'event'
   #isDueFetched = false
 
-  constructor({ journal, inbox, limits, time = 'wall' }: SourcesDeps) {
+  constructor({ journal, limits, time = 'wall' }: SourcesDeps, inbox: Inbox, read: Read) {
+    this.#read = read
     this.#inbox = inbox
     this.#time = time
     this.#timers = new DueActors('timer', journal, limits)
@@ -62,10 +64,6 @@ export class CommandSources {
 
   take(): Taken | undefined {
     return this.takeInternal() ?? this.takeExternal()
-  }
-
-  takeExternalFirst(): Taken | undefined {
-    return this.takeExternal() ?? this.takeInternal()
   }
 
   takeInternal(): Taken | undefined {
@@ -98,7 +96,7 @@ export class CommandSources {
   }
 
   /**
-   * Takes back the commands of a failed batch. Returns the deliveries whose senders must be notified. Those with a read
+   * Takes back the commands of a failed commit. Returns the deliveries whose senders must be notified. Those with a read
    * position are kept and taken again, since a later command would mark them as read.
    */
   putBack(taken: readonly Taken[]): readonly Delivery[] {
@@ -108,18 +106,16 @@ export class CommandSources {
     return deliveries.filter(one => one.place === undefined)
   }
 
-  /** Fetches the commands that are due. */
-  replenish(now: number, read: Read): void {
-    if (this.#due.size > 0 || this.#isDueFetched) return
-    if (!this.#isDue(now)) return
-    for (const command of this.#timers.commands(now, read)) this.#due.push(command)
-    for (const command of this.#retries.commands(now, read)) this.#due.push(command)
-    this.#isDueFetched = this.#due.size > 0
+  /** Whether commands are due that were not fetched yet. */
+  isDue(now: number): boolean {
+    return !this.#isDueFetched && this.nextAt <= now
   }
 
-  note(index: RecordIndex): void {
-    this.#timers.note(index)
-    this.#retries.note(index)
+  fetchDue(now: number): void {
+    if (this.#due.size > 0 || !this.isDue(now)) return
+    for (const command of this.#timers.commands(now, this.#read)) this.#due.push(command)
+    for (const command of this.#retries.commands(now, this.#read)) this.#due.push(command)
+    this.#isDueFetched = this.#due.size > 0
   }
 
   /** Whether all due commands have been taken. */
@@ -127,26 +123,21 @@ export class CommandSources {
     return this.#isDueFetched && this.#due.size === 0
   }
 
-  /** All due commands are committed. */
-  committed(): void {
+  /** @param hasAllDue whether all due commands are committed with it */
+  committed({ records }: Commit, hasAllDue: boolean): void {
+    for (const { index } of records) {
+      this.#timers.note(index.timerDueAt)
+      this.#retries.note(index.retryDueAt)
+    }
+    if (!hasAllDue) return
     this.#isDueFetched = false
     this.#timers.refresh()
     this.#retries.refresh()
-  }
-
-  /** Whether any command waits. A host that is stopping accepts no new work, so due commands do not count. */
-  hasWork(now: number, accepts: boolean): boolean {
-    if (this.size > 0) return true
-    return accepts && !this.#isDueFetched && this.#isDue(now)
   }
 
   /** Time when the next command is due; Infinity if there is none. */
   get nextAt(): number {
     if (this.#time === 'event') return Number.POSITIVE_INFINITY
     return Math.min(this.#timers.nextAt, this.#retries.nextAt)
-  }
-
-  #isDue(now: number): boolean {
-    return this.nextAt <= now
   }
 }

@@ -7,7 +7,6 @@
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { RecordIndex } from '../../../actors/model/commit.js'
 import { dueAtOf, type Invocation, type Timer, taskAt } from '../../../actors/model/record.js'
 import { compareSortKeys, type TimerSortKey } from '../../../actors/model/sort-key.js'
 import { carried } from '../../../actors/model/trace-context.js'
@@ -42,14 +41,13 @@ export class DueActors {
     return this.#nextAt
   }
 
-  /** Called after a record was committed. */
-  note(index: RecordIndex): void {
-    const dueAt = this.#kind === 'timer' ? index.timerDueAt : index.retryDueAt
+  /** Called with the due time of a record that was committed. */
+  note(dueAt: number | undefined): void {
     if (dueAt !== undefined && dueAt < this.#nextAt) this.#nextAt = dueAt
   }
 
   /**
-   * The commands that are due. Call it once for each batch, and then `refresh` when the batch is durable: otherwise the
+   * The commands that are due. Call it once for each commit, and then `refresh` when that is durable: otherwise the
    * same commands are returned again.
    */
   commands(now: number, read: (address: Address) => ActorInstance | undefined): readonly Command[] {
@@ -84,7 +82,7 @@ export class DueActors {
     if (this.#nextAt <= now) this.#nextAt = now + this.#limits.idleMsMax
   }
 
-  /** Called after the batch with the due commands is committed. */
+  /** Called after the due commands are committed. */
   refresh(): void {
     const { size } = this.#unloadable
     const nextAt =

@@ -12,6 +12,7 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { AttributeIndexProgress, ListedActor } from '../../../actors/ports/journal.js'
 import { runDeterministically } from '../../../machines/index.js'
+import type { Extension } from '../commit/extension.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { revive, snapshotOf } from '../step/actor-instance.js'
 
@@ -27,7 +28,7 @@ const PAUSE_MS = 5
 /** Longest interval between checks whether the backfill can start. */
 const WAIT_MS_MAX = 60_000
 
-export class AttributeBackfill {
+export class AttributeBackfill implements Extension {
   readonly #deps: BackfillDeps
   readonly #since: number
   /** Definitions still to backfill. */

@@ -12,15 +12,11 @@ import { NO_LIMIT } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
+import type { Extension, Host } from '../commit/extension.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { DeadLetterAges } from './dead-letter-ages.js'
 
 type LimiterDeps = Pick<ShardOptions, 'journal' | 'clock' | 'limits' | 'logger' | 'time'>
-
-interface LimiterHost {
-  submit(command: Command): void
-  readonly waiting: { readonly inside: number }
-}
 
 /** Stored letters read in one turn. Each may have the size of a payload. */
 const READ_LETTERS = 32
@@ -65,9 +61,9 @@ class Quota {
   }
 }
 
-export class DeadLetterLimiter {
+export class DeadLetterLimiter implements Extension {
   readonly #deps: LimiterDeps
-  readonly #host: LimiterHost
+  readonly #host: Host
   readonly #ages: DeadLetterAges
   /** Undefined unless the user has set a limit. */
   readonly #all: Quota | undefined
@@ -85,7 +81,7 @@ export class DeadLetterLimiter {
   #cancelTimer: (() => void) | undefined
   #state: 'waiting' | 'scheduled' | 'stopped' = 'waiting'
 
-  constructor(deps: LimiterDeps, host: LimiterHost) {
+  constructor(deps: LimiterDeps, host: Host) {
     const { journal, clock, limits, time } = deps
     const { deadLettersMax, deadLetterBytesMax, deadLetterAgeMsMax: ageMs } = limits
     this.#deps = deps

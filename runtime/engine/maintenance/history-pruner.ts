@@ -12,8 +12,9 @@ import { type Address, parentOf } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ListedActor, TimeSliced } from '../../../actors/ports/journal.js'
+import type { Host } from '../commit/extension.js'
 import type { ShardOptions } from '../ports/shard-options.js'
-import { revive } from '../step/actor-instance.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { entriesOf } from '../step/history.js'
 import { VerifyingReplay } from '../verify/verify.js'
 
@@ -27,7 +28,7 @@ const PAGE_ACTORS = 256
 
 export class HistoryPruner {
   readonly #deps: ShardOptions
-  readonly #wake: () => void
+  readonly #host: Pick<Host, 'wake'>
   readonly #mayRemove: () => boolean
   /** With the incarnation that the actor had when its fold began. */
   readonly #bases: { readonly base: ActorRecord; readonly incarnation: number }[] = []
@@ -36,22 +37,24 @@ export class HistoryPruner {
   #isDue = false
   #hasWarned = false
 
-  constructor(deps: ShardOptions, wake: () => void, mayRemove: () => boolean) {
+  constructor(deps: ShardOptions, host: Pick<Host, 'wake'>, mayRemove: () => boolean) {
     this.#deps = deps
-    this.#wake = wake
+    this.#host = host
     this.#mayRemove = mayRemove
-    if (deps.journal.position > 0 && deps.bindings.all.some(({ keep }) => keep !== undefined))
-      this.#passAfter(deps.limits.settleAfterMs)
+    if (deps.journal.position > 0) this.#passAfter(deps.limits.settleAfterMs)
   }
 
   get hasBases(): boolean {
     return this.#bases.length > 0
   }
 
-  /** An actor with `keep` has a new entry. */
-  noteGrowth(): void {
-    this.#isDue = true
-    if (this.#cancel === undefined) this.#passAfter(this.#deps.limits.retentionSweepMs)
+  /** Called after these actors were committed. */
+  note(committed: Iterable<ActorInstance>): void {
+    for (const { binding } of committed) {
+      if (binding.behavior.keep === undefined) continue
+      this.#isDue = true
+      if (this.#cancel === undefined) this.#passAfter(this.#deps.limits.retentionSweepMs)
+    }
   }
 
   /** The bases found since the last call, except those of actors that were removed meanwhile, or that an erasure prunes further. */
@@ -96,7 +99,7 @@ export class HistoryPruner {
     if (!isDone) this.#cancel = clock.after(REST_MS * shards, () => this.#slice(pass, worked))
     else if (this.#isDue)
       this.#passAfter(Math.max(REST_MS, limits.retentionSweepMs, worked * PAUSE_FACTOR * shards))
-    if (this.hasBases) this.#wake()
+    if (this.hasBases) this.#host.wake()
   }
 
   /** The bases are added to a commit that may be full already. */

@@ -3,28 +3,35 @@
  * (history-pruner.ts). Since removals are part of commits, every copy of the journal applies the same ones, and no
  * command waits for their rows to be deleted.
  *
- * Invariant: it decides while no commit is in flight, so the journal and the batch together show every actor as it is.
+ * Invariant: it decides while no commit is being written, so the journal and the open commit together show every actor as it is.
  */
 
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
-import type { Commit, Removals } from '../../../actors/model/commit.js'
+import type { Commit } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { warnOnce } from '../../../actors/options/option-names.js'
 import type { EndedActor } from '../../../actors/ports/journal.js'
+import { invariant } from '../../../actors/util/invariant.js'
 import type { ActorCache } from '../commit/actor-cache.js'
 import { erasureRecord } from '../commit/audit-records.js'
-import type { Batch } from '../commit/batch.js'
-import type { ShardOptions } from '../ports/shard-options.js'
+import type { Extension, Host } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import type { ErasingCommit, ShardOptions } from '../ports/shard-options.js'
+import { revive } from '../step/actor-instance.js'
+import { applyCommand } from '../step/apply-command.js'
+import { hold } from '../step/held-commands.js'
 import { HistoryPruner } from './history-pruner.js'
 
-/** Time between two batches of removals while more actors have expired, and between two sweeps while actors keep expiring. */
-const BATCH_MS = 5
+/** Time between two groups of removals while more actors have expired, and between two sweeps while actors keep expiring. */
+const GROUP_MS = 5
 const BUSY_SWEEP_MS = 250
 /** Backpressure: with this many removals waiting for the journal's writer, only as many actors are removed as end. */
 const UNAPPLIED_MAX = 2_048
+
+const NONE: readonly never[] = []
 
 interface Erasure {
   readonly root: Address
@@ -35,11 +42,16 @@ interface Erasure {
   readonly reject: (error: unknown) => void
 }
 
-export class Retention {
-  readonly pruner: HistoryPruner
+interface RetentionHost extends Pick<Host, 'wake'> {
+  readonly cache: ActorCache
+  readonly heldForCode: { hasCommandsFor(root: Address): boolean }
+}
+
+export class Retention implements Extension {
   readonly #deps: ShardOptions
-  readonly #wake: () => void
-  readonly #cache: ActorCache
+  readonly #host: RetentionHost
+  /** Undefined unless a definition has `keep`. */
+  readonly #pruner: HistoryPruner | undefined
   /** Retention time in ms, by type. */
   readonly #retainMs: ReadonlyMap<string, number>
   /**
@@ -59,16 +71,16 @@ export class Retention {
   /** `Journal.removedSince`, read at the first sweep and then kept up to date here. */
   #removedSince: number | undefined
   #waiting: Erasure[] = []
-  #inFlight: Erasure[] = []
-  /** Of the consumer groups that `prepare` has changed in the last batch. */
-  #groupBases: readonly ActorRecord[] = []
+  #committing: Erasure[] = []
+  /** Whether the last commit has changed consumer groups. */
+  #hasChangedGroups = false
 
   /** The longest retention among a type's versions applies, and `rememberIdsMs` extends it. In event time nothing is deleted. */
-  constructor(deps: ShardOptions, cache: ActorCache, wake: () => void) {
+  constructor(deps: ShardOptions, host: RetentionHost) {
     this.#deps = deps
-    this.#cache = cache
-    this.#wake = wake
-    this.pruner = new HistoryPruner(deps, wake, () => this.#mayRemove)
+    this.#host = host
+    const isPruning = deps.bindings.all.some(({ keep }) => keep !== undefined)
+    this.#pruner = isPruning ? new HistoryPruner(deps, host, () => this.#mayRemove) : undefined
     const longest = new Map<string, number>()
     const behaviors = deps.time === 'event' ? [] : deps.bindings.all
     for (const { type, retainMs = Number.POSITIVE_INFINITY, rememberIdsMs = 0 } of behaviors)
@@ -78,15 +90,9 @@ export class Retention {
     this.#nextAt = this.#retainMs.size === 0 ? Number.POSITIVE_INFINITY : deps.clock.now()
   }
 
-  /** Time of the next search for expired actors; Infinity if nothing expires. */
-  get nextAt(): number {
-    return this.#nextAt
-  }
-
-  /** Whether `offer` should be called, even if no command was stepped. */
-  get wantsCommit(): boolean {
-    if (this.#waiting.length > 0 || this.pruner.hasBases) return true
-    return this.#retainMs.size > 0 && this.#nextAt <= this.#deps.clock.now()
+  /** At once for an erasure or a pruned history; otherwise at the next search for expired actors. */
+  get commitDueAt(): number {
+    return this.#waiting.length > 0 || this.#pruner?.hasBases ? Number.NEGATIVE_INFINITY : this.#nextAt
   }
 
   /** @throws UnavailableError while a member of the cluster would ignore an erasure. */
@@ -104,7 +110,7 @@ export class Retention {
     return new Promise((resolve, reject) => {
       this.assertCanErase(root)
       this.#waiting.push({ root, caller, resolve, reject })
-      this.#wake()
+      this.#host.wake()
     })
   }
 
@@ -112,77 +118,77 @@ export class Retention {
   eraseEvents(root: Address): Promise<boolean> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ root, caller: undefined, isOnlyOfEvents: true, resolve, reject })
-      this.#wake()
+      this.#host.wake()
     })
   }
 
-  /** Call with each batch just before its commit is made, and then `offer`. */
-  prepare(batch: Pick<Batch, 'forErasure' | 'bases'>): void {
-    this.#groupBases = batch.bases
-    if (this.#waiting.length === 0) return
+  /** Decides what the commit removes. */
+  beforeCommit(open: OpenCommit): void {
+    const groupBases = this.#waiting.length === 0 ? NONE : this.#eraseEvents(open)
+    this.#hasChangedGroups = groupBases.length > 0
+    if (this.#retainMs.size > 0)
+      for (const { record } of open.instances.values()) if (record.status !== 'active') this.#ended++
+    if (this.commitDueAt > this.#deps.clock.now() && groupBases.length === 0) return
+    // What an actor has sent is stepped first: it may start or stop children.
+    const busy = new Set(
+      open.pending.toArray().flatMap(({ sender }) => (sender === undefined ? [] : rootOf(sender))),
+    )
+    this.#committing = this.#waiting.filter(({ root }) => !busy.has(root))
+    this.#waiting = this.#waiting.filter(({ root }) => busy.has(root))
+    for (const address of open.instances.keys()) busy.add(rootOf(address))
+    const expired = this.#expired(open.instances.size).filter(
+      ({ address }) => !busy.has(address) && !this.#host.heldForCode.hasCommandsFor(address),
+    )
+    for (const actor of expired) warnOfUndelivered(actor, this.#deps)
+    const erased = this.#committing.filter(({ isOnlyOfEvents }) => isOnlyOfEvents !== true)
+    const roots = [...erased.map(({ root }) => root), ...expired.map(({ address }) => address)]
+    const bases = [...(this.#pruner?.take(groupBases) ?? []), ...groupBases]
+    const isErasure = erased.length + groupBases.length > 0 || this.#isErasureDue
+    if (roots.length + bases.length > 0 || isErasure) open.removals = { roots, bases, isErasure }
+    else for (const { resolve } of this.#committing.splice(0)) resolve(false)
+    if (this.#format >= FORMAT_OF.audit)
+      for (const { root, caller } of erased) open.audit.push(erasureRecord(root, caller, open.now))
+  }
+
+  /** Returns the records to which the histories of consumer groups are pruned. */
+  #eraseEvents(open: OpenCommit): readonly ActorRecord[] {
     const { features, journal } = this.#deps
     const roots = this.#waiting.map(({ root }) => root)
+    const bases: ActorRecord[] = []
     try {
-      features.eraseEvents(roots, batch.forErasure, journal)
+      features.eraseEvents(roots, erasingCommit(open, bases), journal)
     } catch (error) {
       for (const { reject } of this.#waiting.splice(0)) reject(error)
     }
+    return bases
   }
 
-  /** The removals for a commit that is about to be written. */
-  offer(
-    { records, pending, audit = [], at }: Commit,
-    hasHeldCommands: (root: Address) => boolean,
-  ): Pick<Commit, 'removals' | 'audit'> | undefined {
-    if (this.#retainMs.size > 0)
-      for (const { record } of records) if (record.status !== 'active') this.#ended++
-    if (!this.wantsCommit && this.#groupBases.length === 0) return undefined
-    // What an actor has sent is stepped first: it may start or stop children.
-    const busy = new Set(pending.flatMap(({ sender }) => (sender === undefined ? [] : rootOf(sender))))
-    this.#inFlight = this.#waiting.filter(({ root }) => !busy.has(root))
-    this.#waiting = this.#waiting.filter(({ root }) => busy.has(root))
-    for (const { record } of records) busy.add(rootOf(record.address))
-    const expired = this.#expired(records.length).filter(
-      ({ address }) => !busy.has(address) && !hasHeldCommands(address),
-    )
-    for (const actor of expired) warnOfUndelivered(actor, this.#deps)
-    const erased = this.#inFlight.filter(({ isOnlyOfEvents }) => isOnlyOfEvents !== true)
-    const roots = [...erased.map(({ root }) => root), ...expired.map(({ address }) => address)]
-    const groupBases = this.#groupBases
-    const bases = [...this.pruner.take(groupBases), ...groupBases]
-    const isErasure = erased.length + groupBases.length > 0 || this.#isErasureDue
-    if (roots.length + bases.length === 0 && !isErasure) {
-      for (const { resolve } of this.#inFlight.splice(0)) resolve(false)
-      return undefined
-    }
-    const removals = { roots, bases, isErasure }
-    if (erased.length === 0 || this.#format < FORMAT_OF.audit) return { removals }
-    const erasures = erased.map(({ root, caller }) => erasureRecord(root, caller, at))
-    return { removals, audit: [...audit, ...erasures] }
-  }
-
-  committed({ roots, isErasure }: Removals): void {
+  committed({ removals }: Commit, open: OpenCommit): void {
+    this.#pruner?.note(open.instances.values())
+    if (removals === undefined) return
+    const { roots, isErasure } = removals
+    const { cache } = this.#host
     if (isErasure) this.#removedSince = Number.POSITIVE_INFINITY
     else if (roots.length > 0 && this.#removedSince === Number.POSITIVE_INFINITY)
       this.#removedSince = this.#deps.clock.now()
     // The children of an expired root have ended, and the cache holds no ended children.
-    for (const root of roots) this.#cache.forgetState(root)
-    for (const { root, isOnlyOfEvents, resolve } of this.#inFlight.splice(0)) {
-      if (isOnlyOfEvents !== true) this.#cache.drop(root)
-      resolve(this.#groupBases.length > 0)
+    for (const root of roots) cache.forgetState(root)
+    for (const { root, isOnlyOfEvents, resolve } of this.#committing.splice(0)) {
+      if (isOnlyOfEvents !== true) cache.drop(root)
+      resolve(this.#hasChangedGroups)
     }
   }
 
-  /** The commit was not written. Expired actors and old entries are found again later. */
-  lost(error: unknown): void {
+  /** Expired actors and old entries are found again later. */
+  rolledBack(_position: number, error: Error): void {
     this.#reached.clear()
-    for (const { reject } of this.#inFlight.splice(0)) reject(error)
+    for (const { reject } of this.#committing.splice(0)) reject(error)
   }
 
   stop(): void {
-    this.pruner.stop()
-    this.#inFlight.push(...this.#waiting.splice(0))
-    this.lost(new UnavailableError('the runtime ended during the erasure: run it again'))
+    this.#pruner?.stop()
+    for (const { reject } of [...this.#committing.splice(0), ...this.#waiting.splice(0)])
+      reject(new UnavailableError('the runtime ended during the erasure: run it again'))
   }
 
   /** Whether actors expired in a period that has ended. Periods count from 1970. */
@@ -210,30 +216,54 @@ export class Retention {
     const wanted =
       journal.backlog().removed < UNAPPLIED_MAX ? Math.max(stepped, Math.ceil(allowed)) : this.#ended
     this.#ended = Math.max(0, Math.min(this.#ended, UNAPPLIED_MAX) - limits.retentionShareMax)
-    const batchSize = Math.min(limits.retentionShareMax, Math.max(1, wanted))
-    const found = this.#mayRemove ? this.#find(now, batchSize) : []
+    const groupSize = Math.min(limits.retentionShareMax, Math.max(1, wanted))
+    const found = this.#mayRemove ? this.#find(now, groupSize) : []
     this.#sweepMs = Math.min(limits.retentionSweepMs, found.length > 0 ? BUSY_SWEEP_MS : 2 * this.#sweepMs)
     this.#lastAt = now
     this.#nextAt =
-      now + (found.length >= batchSize ? BATCH_MS * Math.max(1, hosts?.() ?? 1) : Math.max(1, this.#sweepMs))
-    if (found.length < batchSize) this.#unread = undefined
+      now + (found.length >= groupSize ? GROUP_MS * Math.max(1, hosts?.() ?? 1) : Math.max(1, this.#sweepMs))
+    if (found.length < groupSize) this.#unread = undefined
     return found
   }
 
-  #find(now: number, batchSize: number): EndedActor[] {
+  #find(now: number, groupSize: number): EndedActor[] {
     const { journal, limits } = this.#deps
     if (now >= this.#rescanAt) {
       this.#reached.clear()
       this.#rescanAt = now + limits.retentionSweepMs
     }
     return [...this.#retainMs].flatMap(([type, retainMs]) => {
-      const ended = journal.ended(type, now - retainMs, batchSize, this.#reached.get(type))
+      const ended = journal.ended(type, now - retainMs, groupSize, this.#reached.get(type))
       if (ended.length === 0) return []
       this.#unread ??= this.#deps.features.firstUnread(this.#deps)
       const unread = this.#unread.get(type) ?? Number.POSITIVE_INFINITY
       this.#reached.set(type, (ended.find(({ position }) => position >= unread) ?? ended.at(-1)!).at)
       return ended.filter(one => one.position < unread && !one.hasActiveChild)
     })
+  }
+}
+
+/** @param bases collects the records to which histories are pruned */
+export function erasingCommit(open: OpenCommit, bases: ActorRecord[]): ErasingCommit {
+  return {
+    rewrite(command, change) {
+      const before = open.actor(command.target)
+      const base = before && change(before)
+      if (before === undefined || base === undefined) return false
+      // The entry is needed also while the actor is quarantined.
+      const apply = base.quarantine === undefined ? applyCommand : hold
+      const application = apply(revive(base, before.binding), command, open.stepDeps())
+      invariant(application.kind === 'applied', 'the command of an erasure makes an entry')
+      open.add(application)
+      bases.push(base)
+      return true
+    },
+    dropLetters(stored, matches) {
+      const { resolvedLetters, deadLetters } = open
+      for (const { id } of stored.filter(matches))
+        if (!resolvedLetters.has(id)) resolvedLetters.set(id, { id, how: 'dropped' })
+      for (const letter of deadLetters.splice(0)) if (!matches(letter)) deadLetters.push(letter)
+    },
   }
 }
 

@@ -2,7 +2,7 @@
  * The interface through which the engine reports to metrics and traces. An observer influences nothing, except that it may add a trace
  * context to a command. Without an observer the engine reads no clock, allocates nothing and stores nothing for it.
  *
- * Invariant: what is reported of a batch counts only once the batch is `committed`; before that, nothing has happened.
+ * Invariant: what is reported of an open commit counts only once it is `committed`; before that, nothing has happened.
  */
 
 import type { Address } from '../../../actors/model/address.js'
@@ -14,8 +14,8 @@ import type { AttemptRequest } from '../step/attempt-commands.js'
 import type { QueuedActivity } from './queues.js'
 
 export interface Observer {
-  /** A batch begins. If neither `committed` nor `lost` follows, the process has ended. */
-  batch(): BatchObserver
+  /** A commit is opened. If neither `committed` nor `lost` follows, the process has ended. */
+  commit(): CommitObserver
   /** An attempt begins. */
   attempt(request: AttemptRequest): AttemptObserver
   /** An attempt has left its queue after that long. */
@@ -24,7 +24,7 @@ export interface Observer {
   verified?(entries: number, difference: Difference | undefined): void
 }
 
-export interface BatchObserver {
+export interface CommitObserver {
   /** Without tracing, the baggage of commands is not stored. */
   readonly isTracing?: boolean
   /** A command is about to be stepped. Returns the command to step and store. */
@@ -34,11 +34,11 @@ export interface BatchObserver {
   /** No more commands for now, until `resumed`. */
   paused(): void
   resumed(): void
-  /** All commands of the batch are stepped; the commit follows. */
+  /** All its commands are stepped; it is sent next. */
   committing(): void
-  /** The batch is durable. `commit` is undefined when there was nothing to store; `bytes`: an estimate of the batch's size. */
+  /** It is durable. `commit` is undefined when there was nothing to store; `bytes`: an estimate of its size. */
   committed(commit: Commit | undefined, bytes: number): void
-  /** The batch will never be durable. Its commands may be stepped again in another one. */
+  /** It will never be durable. Its commands may be stepped again in another one. */
   lost(reason: string): void
 }
 

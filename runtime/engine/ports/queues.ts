@@ -114,17 +114,17 @@ export interface QueueHost {
   deliver(delivery: Delivery): void
 }
 
-/** The actors of a batch that is not committed yet. */
+/** The actors of an open commit. */
 export interface Steps {
   /** After each entry. */
   readonly stepped: readonly ActorWork[]
   /** After their last entries. */
   readonly instances: ReadonlyMap<Address, ActorWork>
-  /** Before the batch, for those with long lists. Their offers are taken from the changes of their commit. */
+  /** Before the commit, for those with long lists. Their offers are taken from the changes of their commit. */
   readonly predecessors: ReadonlyMap<Address, ActorWork>
 }
 
-/** One shard's part in queues and limits. */
+/** One shard's part in queues and limits. It is an `Extension` of the shard. */
 export interface Queues {
   /** Whether records are being read, after which attempts may begin. */
   readonly isScanning: boolean
@@ -141,12 +141,12 @@ export interface Queues {
    * Takes the offers of the entries from index `from` on. Returns whether claims for them may be delivered before the next
    * turn of the event loop, in which case the commit should wait for that turn.
    */
-  noteSteps(steps: Steps, from: number): boolean
+  afterSteps(steps: Steps, from: number): boolean
   /** Called when the entries after that position were discarded. */
-  discardAfter(position: number): void
+  rolledBack(position: number): void
   /** Called after an actor was committed. @param changes since the last call, if its lists are long */
   note(actor: ActorWork, changes?: readonly InvocationChange[]): void
   poll(request: PollRequest): Promise<readonly LeasedTask[]>
   receive(message: QueueMessage): Promise<SyncReply | undefined>
-  close(): void
+  stop(): void
 }

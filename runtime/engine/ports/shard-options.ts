@@ -84,11 +84,11 @@ export interface ShardFeatures {
   /** By actor type, the position from which consumer groups still need entries. */
   firstUnread(options: ShardOptions): ReadonlyMap<string, number>
   /** Removes the events of these roots from consumer groups. */
-  eraseEvents(roots: readonly Address[], batch: ErasingBatch, journal: Journal): void
+  eraseEvents(roots: readonly Address[], commit: ErasingCommit, journal: Journal): void
 }
 
-/** The batch whose commit has an erasure. No other commit is in flight. */
-export interface ErasingBatch {
+/** The open commit that has an erasure. No other commit is being written. */
+export interface ErasingCommit {
   /** Applies a command to a changed record of its target, which becomes the base of its history. False if `change` returns undefined. */
   rewrite(command: Command, change: (before: ActorInstance) => ActorRecord | undefined): boolean
   /** Drops the letters that match, of the stored ones and of its own. */

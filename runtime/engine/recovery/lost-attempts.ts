@@ -2,7 +2,7 @@
  * Attempts that were lost when earlier processes ended, until each actor has counted them in its record. One mark in the
  * shard's commits stands for very many actors, instead of an entry for each.
  *
- * An actor counts its losses by the operation `recover`, an entry like any other. It is applied in the first batch that
+ * An actor counts its losses by the operation `recover`, an entry like any other. It is applied in the first commit that
  * contains the actor, before the actor's other commands. Until then, attempts are run as if the operation had been applied.
  *
  * Invariants
@@ -20,6 +20,8 @@ import type { Commit, Loss } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
 import { type ActorRecord, firstPosition, type Invocation, type Task } from '../../../actors/model/record.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
+import type { Extension } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { currentTask } from '../step/apply-result.js'
 import { type ActorWork, policyOf, withLosses } from '../step/lost-attempts.js'
@@ -41,7 +43,7 @@ export function lossesAfter(journal: LossesDeps['journal'], entries: number): re
     )
 }
 
-export class LostAttempts {
+export class LostAttempts implements Extension {
   /** Everything up to this position was begun by an earlier process; 0 when nothing was lost with it. */
   readonly until: number
   /** Marks of earlier processes, oldest first. */
@@ -51,7 +53,7 @@ export class LostAttempts {
   #durable: Address | undefined
   /** The address up to which attempts have begun. */
   #begun: Address = ''
-  /** The values that the commit in flight contains. */
+  /** The values that the commit being written contains. */
   #offered: { readonly to: Address | undefined; readonly isCleanStop: boolean } | undefined
   /** The earlier marks before some were removed, until the removal is durable. */
   #dropping: readonly Loss[] | undefined
@@ -108,7 +110,7 @@ export class LostAttempts {
   }
 
   /** Whether the actor has losses to count. */
-  holds(actor: ActorWork): boolean {
+  hasLosses(actor: ActorWork): boolean {
     const { record } = actor
     if (record.status !== 'active' || !this.#concerns(record)) return false
     return itemsOf(record.invocations).some(
@@ -124,9 +126,14 @@ export class LostAttempts {
       .map(({ src }) => `${record.address} ${src}`)
   }
 
+  beforeStep(command: Command, open: OpenCommit): Command | undefined {
+    const actor = this.isOver ? undefined : open.tryActor(command.target)
+    return actor && this.before(command, actor)
+  }
+
   /** The operation to apply before a command of the actor; undefined when it has nothing to count. */
   before(command: Command, actor: ActorWork): OperatorCommand | undefined {
-    if (!this.holds(actor) || this.#isOwn(command)) return undefined
+    if (!this.hasLosses(actor) || this.#isOwn(command)) return undefined
     if (!this.#isOutcomeOf(command, actor)) return this.operation(actor.record)
     this.#passed.add(command.target)
     return undefined
@@ -269,6 +276,10 @@ export class LostAttempts {
     return (this.#isArriving || this.#isLeaving) && this.#isCleanStop !== this.#isLeaving
   }
 
+  beforeCommit(open: OpenCommit): void {
+    open.losses = this.offer(open.position).losses
+  }
+
   /** The marks to store with the next commit. @param position of its last entry */
   offer(position: number): Pick<Commit, 'losses'> {
     if (!this.#isChanged || this.#offered !== undefined) return {}
@@ -282,7 +293,6 @@ export class LostAttempts {
     return { losses }
   }
 
-  /** The commit is durable. */
   committed(): void {
     if (this.#offered === undefined) return
     this.#durable = this.#offered.to
@@ -292,7 +302,7 @@ export class LostAttempts {
   }
 
   /** The commit failed: its marks are offered again, and removed ones are kept until their removal is requested again. */
-  lost(): void {
+  rolledBack(): void {
     if (this.#offered === undefined) return
     this.#offered = undefined
     this.#earlier = this.#dropping ?? this.#earlier

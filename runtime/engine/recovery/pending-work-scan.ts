@@ -1,28 +1,39 @@
 /**
- * Scans all actors with pending work and dispatches it, in small portions between batches of commands: after a start, when
+ * Scans all actors with pending work and dispatches it, in small portions between the turns of the loop: after a start, when
  * nothing is running, and whenever there was more work than the dispatch queue could hold. Built-in actors have a scan of their own.
  *
  * Reads ahead a bounded number of records. Invariant: an actor is dispatched as last committed.
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, BUILT_IN_PREFIX, isBuiltIn } from '../../../actors/model/address.js'
-import type { Command } from '../../../actors/model/command.js'
 import type { Loss } from '../../../actors/model/commit.js'
 import { type ActorRecord, taskAt } from '../../../actors/model/record.js'
-import type { Journal, StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
+import type { StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
+import type { Extension, Host } from '../commit/extension.js'
+import type { ShardOptions } from '../ports/shard-options.js'
 import type { PoolKind } from '../step/attempt-commands.js'
-import type { Bindings } from '../step/bindings.js'
 import type { ActorWork } from '../step/lost-attempts.js'
 import type { LostAttempts } from './lost-attempts.js'
+
+interface ScanDeps extends Pick<ShardOptions, 'journal' | 'bindings' | 'limits' | 'logger' | 'time'> {
+  readonly host: Pick<Host, 'read' | 'submit'>
+  readonly lostAttempts: LostAttempts
+  /** See `ActivityRunner`. */
+  readonly runner: {
+    hasSpace(kind: PoolKind): boolean
+    wantsMore(kind: PoolKind): boolean
+    takeOverflow(kind: PoolKind): boolean
+    run(counted: ActorWork): void
+  }
+}
 
 const TURNS_PER_PAGE = 4
 /** How many activities a log line names. */
 const NAMES_MAX = 8
 
-export class PendingWorkScan {
+export class PendingWorkScan implements Extension {
   readonly #deps: ScanDeps
   readonly #lostAttempts: LostAttempts
   readonly #builtIn: BuiltInScan
@@ -36,27 +47,26 @@ export class PendingWorkScan {
   /** Earlier marks that some record still depends on. */
   readonly #needed = new Set<Loss>()
 
-  constructor(lostAttempts: LostAttempts, deps: ScanDeps) {
+  constructor(deps: ScanDeps) {
     this.#deps = deps
-    this.#lostAttempts = lostAttempts
-    this.#builtIn = new BuiltInScan(lostAttempts, deps, stored => this.#actorOf(stored))
+    this.#lostAttempts = deps.lostAttempts
+    this.#builtIn = new BuiltInScan(deps)
     this.#isWantedAgain = deps.journal.position > 0
     this.#stage = this.#isWantedAgain ? 'before' : 'recovered'
   }
 
   /** Whether `advance` could make progress now. */
   get canAdvance(): boolean {
-    if (this.#deps.wantsMore('users') || this.#builtIn.canAdvance) return true
+    if (this.#deps.runner.wantsMore('users') || this.#builtIn.canAdvance) return true
     if (this.#isAtEnd) return this.#isRecovery || this.#isWantedAgain
-    return this.#canRead || (this.#mayBegin(this.#first) && this.#deps.hasSpace('users'))
+    return this.#canRead || (this.#mayBegin(this.#first) && this.#deps.runner.hasSpace('users'))
   }
 
-  /** Called after these actors were committed. */
-  note(committed: Iterable<ActorWork>): void {
-    for (const { record } of committed) {
+  committed({ records }: { readonly records: readonly Pick<ActorWork, 'record'>[] }): void {
+    for (const { record } of records) {
       if (this.#ahead.has(record.address)) this.#ahead.set(record.address, { record })
       else if (this.#lostAttempts.takePassed(record.address))
-        this.#deps.submit(this.#lostAttempts.operation(record))
+        this.#deps.host.submit(this.#lostAttempts.operation(record))
     }
   }
 
@@ -67,9 +77,9 @@ export class PendingWorkScan {
 
   /** As `leave`, when nothing is running: the next process repeats the same attempts, and none counts as lost. */
   leaveCleanly(): void {
-    const { countsWaiting, journal } = this.#deps
-    // Where waits start when a record is committed, the next start must count losses to start them.
-    if (countsWaiting || journal.pendingWork().next(1).length === 0) return
+    const { time, journal } = this.#deps
+    // In event time waits start when a record is committed, so the next start must count losses to start them.
+    if (time === 'event' || journal.pendingWork().next(1).length === 0) return
     this.leave()
     this.#lostAttempts.leave()
   }
@@ -85,13 +95,13 @@ export class PendingWorkScan {
    * removed.
    */
   advance(isQuiet: boolean): void {
-    if (this.#deps.takeOverflow('users')) this.#isWantedAgain = true
+    if (this.#deps.runner.takeOverflow('users')) this.#isWantedAgain = true
     if (this.#isAtEnd) this.#next(isQuiet)
     this.#builtIn.advance(this.#sliceSize)
     this.#read()
     let left = this.#sliceSize
     for (let first = this.#first; first !== undefined && this.#mayBegin(first); first = this.#first) {
-      if (left-- === 0 || !this.#deps.hasSpace('users')) return
+      if (left-- === 0 || !this.#deps.runner.hasSpace('users')) return
       const stored = this.#ahead.get(first)!
       this.#ahead.delete(first)
       this.#begin(stored)
@@ -137,11 +147,11 @@ export class PendingWorkScan {
   #logLost(page: readonly StoredRecord[]): void {
     this.#hasLoggedLost = true
     const activities = page.flatMap(stored => {
-      const actor = stored.stale === undefined ? this.#actorOf(stored) : undefined
+      const actor = stored.stale === undefined ? actorOf(stored, this.#deps) : undefined
       return actor === undefined ? [] : this.#lostAttempts.lostWith(actor)
     })
     if (activities.length > 0 && activities.length <= NAMES_MAX && page.length < this.#sliceSize)
-      this.#deps.warn({ activities }, 'the previous process ended while these activities were running')
+      this.#deps.logger.warn({ activities }, 'the previous process ended while these activities were running')
   }
 
   #mayBegin(address: Address | undefined): boolean {
@@ -154,32 +164,21 @@ export class PendingWorkScan {
     const { isMarking } = this.#lostAttempts
     if (this.#isRecovery && isMarking) this.#lostAttempts.begin(stored.record.address)
     if (isBuiltIn(stored.record.address)) return this.#builtIn.begin(stored)
-    const actor = this.#actorOf(stored)
+    const actor = actorOf(stored, this.#deps)
     if (actor === undefined) return
     const counted = this.#lostAttempts.counted(actor)
-    if (!this.#isRecovery || !this.#lostAttempts.holds(actor)) return this.#deps.run(counted)
+    if (!this.#isRecovery || !this.#lostAttempts.hasLosses(actor)) return this.#deps.runner.run(counted)
     const { record } = actor
     if (!isMarking || this.#isToBeCounted(record, counted.record))
-      return this.#deps.submit(this.#lostAttempts.operation(record))
+      return this.#deps.host.submit(this.#lostAttempts.operation(record))
     for (const invocation of record.invocations)
       for (const loss of this.#lostAttempts.needed(record, invocation)) this.#needed.add(loss)
-    this.#deps.run(counted)
-  }
-
-  #actorOf({ record, stale }: StoredRecord): ActorWork | undefined {
-    if (stale !== undefined) return this.#deps.read(record.address)
-    try {
-      return { record, binding: this.#deps.bindings.of(record) }
-    } catch (error) {
-      const fields = { actor: record.address, error: toErrorValue(error) }
-      this.#deps.warn(fields, 'could not resume the pending work of an actor')
-      return undefined
-    }
+    this.#deps.runner.run(counted)
   }
 
   /**
    * Whether the actor must count its losses before its work is dispatched: when a loss ends an attempt permanently or
-   * returns it to its queue, or the oldest mark must be removed.
+   * returns it to its queue, or the oldest mark must be removed. In event time also when it has waits, which only a commit starts.
    */
   #isToBeCounted(record: ActorRecord, counted: ActorRecord): boolean {
     const after = itemsOf(counted.invocations)
@@ -188,7 +187,7 @@ export class PendingWorkScan {
         this.#lostAttempts.needsOldest(record, invocation) ||
         itemsOf(invocation.tasks).some(
           ({ state }, index) =>
-            ((state === 'waiting' || state === 'elsewhere') && this.#deps.countsWaiting) ||
+            ((state === 'waiting' || state === 'elsewhere') && this.#deps.time === 'event') ||
             (state !== 'offered' && taskAt(after[at]!, index)!.state === 'offered') ||
             (state !== 'parked' && taskAt(after[at]!, index)!.state === 'parked'),
         ),
@@ -216,27 +215,21 @@ export class PendingWorkScan {
 class BuiltInScan {
   readonly #deps: ScanDeps
   readonly #lostAttempts: LostAttempts
-  readonly #actorOf: (stored: StoredRecord) => ActorWork | undefined
   #cursor: WorkCursor | undefined
   #isWanted: boolean
   /** Whether the scan has found an actor, and waits until attempts may begin. */
   #isArriving = false
 
-  constructor(
-    lostAttempts: LostAttempts,
-    deps: ScanDeps,
-    actorOf: (stored: StoredRecord) => ActorWork | undefined,
-  ) {
+  constructor(deps: ScanDeps) {
     this.#deps = deps
-    this.#lostAttempts = lostAttempts
-    this.#actorOf = actorOf
+    this.#lostAttempts = deps.lostAttempts
     this.#isWanted = deps.journal.position > 0
   }
 
   get canAdvance(): boolean {
-    if (this.#deps.wantsMore('builtIn')) return true
+    if (this.#deps.runner.wantsMore('builtIn')) return true
     if (this.#cursor === undefined && !this.#isWanted) return false
-    return this.#deps.hasSpace('builtIn') && (!this.#isArriving || this.#lostAttempts.arrive())
+    return this.#deps.runner.hasSpace('builtIn') && (!this.#isArriving || this.#lostAttempts.arrive())
   }
 
   again(): void {
@@ -245,7 +238,7 @@ class BuiltInScan {
 
   /** Dispatches up to `limit` actors. */
   advance(limit: number): void {
-    if (this.#deps.takeOverflow('builtIn')) this.#isWanted = true
+    if (this.#deps.runner.takeOverflow('builtIn')) this.#isWanted = true
     if (!this.canAdvance) return
     if (this.#cursor === undefined) this.#isWanted = false
     this.#cursor ??= this.#deps.journal.pendingWork(BUILT_IN_PREFIX)
@@ -264,30 +257,27 @@ class BuiltInScan {
    * miss the loss of this attempt.
    */
   begin(stored: StoredRecord): void {
-    const actor = this.#actorOf(stored)
+    const actor = actorOf(stored, this.#deps)
     if (actor === undefined) return
-    if (this.#lostAttempts.holds(actor)) this.#deps.submit(this.#lostAttempts.operation(actor.record))
-    else this.#deps.run(this.#lostAttempts.counted(actor))
+    if (this.#lostAttempts.hasLosses(actor))
+      this.#deps.host.submit(this.#lostAttempts.operation(actor.record))
+    else this.#deps.runner.run(this.#lostAttempts.counted(actor))
   }
 }
 
-/** What the scans for pending work need of their shard. */
-export interface ScanDeps {
-  readonly journal: Journal
-  readonly bindings: Bindings
-  readonly limits: Limits
-  /** The actor as last committed; rebuilt from its entries if the record is damaged. */
-  read(address: Address): ActorWork | undefined
-  /** Whether waits start when a record is committed. Then an actor with waits must count its losses at once. */
-  readonly countsWaiting: boolean
-  /** Whether there is space for the work of more actors and for its results. */
-  hasSpace(kind: PoolKind): boolean
-  /** Whether the dispatch queue overflowed and has space again. */
-  wantsMore(kind: PoolKind): boolean
-  /** As `wantsMore`, but resets the overflow. */
-  takeOverflow(kind: PoolKind): boolean
-  /** Runs the pending work of an actor whose losses are counted. */
-  run(counted: ActorWork): void
-  submit(command: Command): void
-  warn(fields: object, message: string): void
+/** Without loading its state, unless its record is damaged and must be rebuilt. */
+function actorOf(
+  { record, stale }: StoredRecord,
+  { host, bindings, logger }: ScanDeps,
+): ActorWork | undefined {
+  if (stale !== undefined) return host.read(record.address)
+  try {
+    return { record, binding: bindings.of(record) }
+  } catch (error) {
+    logger.warn(
+      { actor: record.address, error: toErrorValue(error) },
+      'could not resume the pending work of an actor',
+    )
+    return undefined
+  }
 }

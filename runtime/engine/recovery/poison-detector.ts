@@ -21,214 +21,200 @@
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Delivery } from '../../../actors/ports/inbox.js'
-import { Queue } from '../../util/queue.js'
-import { Batch, type BatchDeps } from '../commit/batch.js'
-import { poisonError } from '../commit/dead-letters.js'
-import { isOfAction } from '../commit/failure-report.js'
-import { PendingCommands } from '../commit/pending-commands.js'
-import type { CommandSources, Taken } from '../inbox/command-sources.js'
-import { type DeadLetterReader, PoisonLetters } from './poison-letters.js'
+import { required } from '../../../actors/util/invariant.js'
+import type { Extension } from '../commit/extension.js'
+import { ENDED, failWithUnknownOutcome } from '../commit/lost-commits.js'
+import type { Stepper } from '../commit/stepper.js'
+import type { CommandSources } from '../inbox/command-sources.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { type PoisonLetters, poisonError } from './poison-letters.js'
 import { PoisonLock } from './poison-lock.js'
 
-interface DetectorBatch {
-  readonly batch: Batch
-  readonly taken: readonly Taken[]
+export interface DetectorOptions extends Pick<ShardOptions, 'journal' | 'limits' | 'wasKilled'> {
+  /** Serializes poison detection among the shards of a process. Absent for a single shard. */
+  readonly poisonLock?: PoisonLock
 }
 
-export class PoisonDetector {
-  readonly poisonLetters: PoisonLetters
-  readonly #limits: Limits
-  /** Keyed by the marked command object, because two commands may share an id and both senders need a reply. */
-  readonly #deliveries = new Map<Command, Delivery>()
+interface Progress {
   /** Number of commands still to be admitted with a mark. */
-  #left: number
+  left: number
   /** Number of commands at the front of the pending list that must be stepped one by one. */
-  #suspects: number
+  suspects: number
   /** Whether the first suspect is marked for this attempt; without suspects, whether the pending commands are. */
-  #isMarked = false
-  /** Restores the state before the last batch, if its commit fails. */
-  #undo = () => {}
-  #last: Batch | undefined
-  /** Commands that the last batch stepped or marked again. Their deliveries are kept until it is committed. */
-  #stepped: Command[] = []
+  isMarked: boolean
+  /** Keyed by the marked command object, because two commands may share an id and both senders need a reply. */
+  readonly deliveries: Map<Command, Delivery>
+}
 
-  readonly #poisonLock: PoisonLock
+export class PoisonDetector implements Extension {
+  readonly #limits: Limits
+  readonly #lock: PoisonLock
+  readonly #letters: PoisonLetters
+  #progress: Progress
+  /** The progress before its last commit, until that is durable. No other commit is sent meanwhile. */
+  #before: Progress | undefined
 
-  /**
-   * @param wasKilled whether the previous process was killed
-   * @param pending the commands it left pending
-   */
-  constructor(
-    wasKilled: boolean,
+  /** Undefined unless the previous process was killed, or has left marked commands. @param pending the commands that it left */
+  static ifNeeded(
+    options: DetectorOptions,
     pending: readonly Command[],
-    limits: Limits,
-    letters: DeadLetterReader,
-    poisonLock = new PoisonLock(),
+    letters: PoisonLetters,
+  ): PoisonDetector | undefined {
+    const suspects = pending.some(isMarked) ? pending.length : 0
+    const wasKilled = options.wasKilled ?? options.journal.wasKilled
+    return wasKilled || suspects > 0 ? new PoisonDetector(options, suspects, letters) : undefined
+  }
+
+  private constructor(
+    { limits, poisonLock = new PoisonLock() }: DetectorOptions,
+    suspects: number,
+    letters: PoisonLetters,
   ) {
-    this.poisonLetters = new PoisonLetters(letters, limits)
     this.#limits = limits
-    this.#poisonLock = poisonLock
-    this.#suspects = pending.some(one => one.attempts !== undefined) ? pending.length : 0
-    if (this.#suspects > 0) poisonLock.suspect(this)
-    this.#left = wasKilled || this.#suspects > 0 ? limits.commitCommandsMax : 0
+    this.#lock = poisonLock
+    this.#letters = letters
+    this.#progress = { left: limits.commitCommandsMax, suspects, isMarked: false, deliveries: new Map() }
+    if (suspects > 0) poisonLock.suspect(this)
   }
 
   get isActive(): boolean {
-    return this.#left > 0 || this.#suspects > 0 || this.#isMarked
+    const { left, suspects, isMarked } = this.#progress
+    return left > 0 || suspects > 0 || isMarked
   }
 
   /** Whether another shard holds the poison lock. If so, `wake` is called when it is released. */
   isBlocked(wake: () => void): boolean {
-    return this.isActive && !this.#poisonLock.mayProceed(this, wake)
+    return this.isActive && !this.#lock.mayProceed(this, wake)
   }
 
-  /** Call when the host stops. */
-  end(): void {
-    this.#poisonLock.over(this)
+  /** Fills a new commit, which either marks commands or steps marked ones. It must be sent at once. */
+  fill(stepper: Stepper, sources: CommandSources): void {
+    this.#lock.take(this)
+    this.#before = { ...this.#progress, deliveries: new Map(this.#progress.deliveries) }
+    if (this.#progress.suspects > 0) this.#stepSuspect(stepper)
+    else if (this.#progress.isMarked) this.#stepMarked(stepper)
+    else this.#admit(stepper, sources)
   }
 
-  /** Deliveries of admitted commands that have no reply yet. They must be failed if the host stops. */
+  committed(): void {
+    if (this.#before === undefined) return
+    this.#before = undefined
+    if (this.#progress.suspects === 0 && !this.#progress.isMarked) this.#lock.over(this)
+  }
+
+  rolledBack(): void {
+    this.#progress = this.#before ?? this.#progress
+    this.#before = undefined
+  }
+
+  stop(): void {
+    failWithUnknownOutcome(this.waiting, ENDED)
+    this.#lock.over(this)
+  }
+
+  /** Deliveries of admitted commands that have no reply yet. */
   get waiting(): readonly Delivery[] {
-    return [...new Set(this.#deliveries.values())]
-  }
-
-  /** The next batch, which either marks commands or steps marked ones. */
-  next(deps: BatchDeps, sources: CommandSources): DetectorBatch {
-    this.#forgetStepped()
-    this.#poisonLock.take(this)
-    const [left, suspects, isMarked] = [this.#left, this.#suspects, this.#isMarked]
-    this.#undo = () => {
-      this.#left = left
-      this.#suspects = suspects
-      this.#isMarked = isMarked
-    }
-    const built = this.#buildBatch(deps, sources)
-    this.#last = built.batch
-    return built
-  }
-
-  #buildBatch(deps: BatchDeps, sources: CommandSources): DetectorBatch {
-    if (this.#suspects > 0) return { batch: this.#stepSuspect(deps), taken: [] }
-    return this.#isMarked ? { batch: this.#stepMarked(deps), taken: [] } : this.#admit(deps, sources)
-  }
-
-  /** Call when a commit is durable. Its batch carries the replies for the commands it stepped. */
-  committed(batch: Batch): void {
-    if (batch !== this.#last) return
-    this.#forgetStepped()
-    if (this.#suspects === 0 && !this.#isMarked) this.#poisonLock.over(this)
-  }
-
-  #forgetStepped(): void {
-    for (const command of this.#stepped) this.#deliveries.delete(command)
-    this.#stepped = []
-  }
-
-  /** Restores the state before the last batch, if that is among the failed ones. */
-  undo(lost: readonly Batch[]): void {
-    if (this.#last === undefined || !lost.includes(this.#last)) return
-    this.#last = undefined
-    this.#stepped = []
-    this.#undo()
-  }
-
-  #undoing(more: () => void): void {
-    const undo = this.#undo
-    this.#undo = () => {
-      undo()
-      more()
-    }
+    return [...new Set([...(this.#before?.deliveries.values() ?? []), ...this.#progress.deliveries.values()])]
   }
 
   /** Commits commands as pending, marked, before any of them is stepped. */
-  #admit(deps: BatchDeps, sources: CommandSources): DetectorBatch {
-    const taken: Taken[] = []
-    const pending = new PendingCommands(deps.pending)
-    const { commitCommandsMax, pendingBytesMax } = this.#limits
+  #admit(stepper: Stepper, sources: CommandSources): void {
+    const { open } = stepper
+    const { pending, taken } = open
+    const { commitCommandsMax, pendingBytesMax, soloCommandsMax } = this.#limits
     while (pending.size < commitCommandsMax && pending.bytes < pendingBytesMax / 2) {
       const one = sources.take()
       if (one === undefined) break
       taken.push(one)
       pending.push(one.command)
     }
-    if (taken.length + deps.pending.length === 0) return { batch: new Batch(deps), taken }
-    const batch = changingPending(deps, [])
-    for (const { delivery } of taken) if (delivery !== undefined) batch.consumeOffset(delivery)
-    // A command that is held for its actor's code is not stepped, so it cannot crash.
-    const admitted = taken.filter(one => !isForwarded(one, batch) && !batch.holds(one.command, one.delivery))
-    const stepped = admitted.filter(one => one.delivery?.refusal === undefined)
-    const commands = [...deps.pending, ...stepped.map(toPending)].map(marked)
-    const [head] = commands
-    if (head !== undefined && commands.length <= this.#limits.soloCommandsMax) {
-      this.#suspects = commands.length
-      commands[0] = marked(head)
+    if (pending.size === 0) return
+    this.#progress.left -= pending.size
+    clearPending(stepper)
+    for (const { delivery } of taken) if (delivery !== undefined) open.consume(delivery)
+    // The event of a custom action is admitted with the next commit. A command that is held is not stepped, so it cannot crash.
+    const admitted = taken.filter(one => !stepper.forward(one) && !stepper.hold(one.command, one.delivery))
+    const commands = open.base.pending.map(one => this.#mark(one))
+    for (const { command, delivery } of admitted) {
+      if (delivery?.refusal !== undefined) continue
+      // Its step may happen in another process, which has no delivery.
+      const stored = delivery?.wantsNoReply === true ? { ...command, unheard: true as const } : command
+      commands.push(this.#mark(stored, delivery && withoutOffset(delivery)))
     }
-    for (const [index, { delivery }] of stepped.entries())
-      if (delivery !== undefined)
-        this.#deliveries.set(commands[deps.pending.length + index]!, withoutOffset(delivery))
-    this.#undoing(() => {
-      for (const command of commands) this.#deliveries.delete(command)
-    })
-    this.#isMarked = head !== undefined
-    this.#left -= deps.pending.length + taken.length
-    batch.pending.replace([...commands, ...batch.pending.toArray()])
-    return { batch: admitting(batch, admitted), taken }
+    const [head] = commands
+    if (head !== undefined && commands.length <= soloCommandsMax) {
+      this.#progress.suspects = commands.length
+      commands[0] = this.#mark(head)
+    }
+    this.#progress.isMarked = head !== undefined
+    pending.replace([...commands, ...pending.toArray()])
+    // A refused command is never stepped, so it cannot crash. Refuse it now: the next process would not know why.
+    for (const { command, delivery } of admitted)
+      if (delivery?.refusal !== undefined) stepper.reject(delivery, delivery.refusal)
+      // Count losses now, so that a result still matches the record's attempt if it crashes the process.
+      else stepper.prepare(command)
   }
 
   /** Steps as many as fit in one commit. The rest stay pending and marked, ahead of newly sent commands. */
-  #stepMarked(deps: BatchDeps): Batch {
-    const batch = changingPending(deps, [])
-    const left = new Queue<Command>()
-    left.replace(deps.pending)
-    const stepped: Command[] = []
-    for (let next = left.shift(); next !== undefined; next = batch.isFull ? undefined : left.shift()) {
-      batch.apply(next, this.#deliveries.get(next))
-      stepped.push(next)
+  #stepMarked(stepper: Stepper): void {
+    const { open } = stepper
+    clearPending(stepper)
+    let count = 0
+    for (const command of open.base.pending) {
+      if (open.isFull) break
+      stepper.take(command, this.#takeDelivery(command))
+      count++
     }
-    this.#stepped = stepped
-    const rest = left.toArray()
-    this.#isMarked = rest.some(one => one.attempts !== undefined)
-    if (rest.length === 0) batch.cascade(this.#limits.commitCommandsMax)
-    else batch.pending.replace([...rest, ...batch.pending.toArray()])
-    return batch
+    const rest = open.base.pending.slice(count)
+    this.#progress.isMarked = rest.some(isMarked)
+    if (rest.length === 0) stepper.takePending(this.#limits.commitCommandsMax)
+    else open.pending.replace([...rest, ...open.pending.toArray()])
   }
 
-  #stepSuspect(deps: BatchDeps): Batch {
-    const [head, ...rest] = deps.pending as [Command, ...Command[]]
-    const isExhausted = this.#isExhausted(head)
-    if (!this.#isMarked && !isExhausted) {
-      this.#isMarked = true
-      return changingPending(deps, [this.#marked(head), ...rest])
+  /** Marks the first suspect; or steps or abandons it, and marks the next. */
+  #stepSuspect(stepper: Stepper): void {
+    const { open } = stepper
+    const progress = this.#progress
+    open.changesPending = true
+    const [first, ...rest] = open.base.pending
+    const head = required(first, 'suspects are pending')
+    if (!progress.isMarked && !this.#isExhausted(head)) {
+      progress.isMarked = true
+      return open.pending.replace([this.#mark(head), ...rest])
     }
-    const batch = changingPending(deps, rest)
-    this.#suspects--
-    batch.released = []
+    open.pending.replace(rest)
+    const released: Command[] = []
+    stepper.released = released
     // A command admitted by an earlier process has no delivery here.
-    if (this.#isMarked) batch.apply(head, this.#deliveries.get(head))
+    const delivery = this.#takeDelivery(head)
+    if (progress.isMarked) stepper.take(head, delivery)
     else {
-      batch.abandon(head, poisonError(head))
-      this.poisonLetters.forget()
+      stepper.abandon(head, poisonError(head))
+      this.#letters.forget()
     }
-    this.#stepped.push(head)
     // Commands released from quarantine are suspects too. No client waits for them.
-    const released = batch.released.map((one): Command => ({ ...one, unheard: true }))
-    this.#suspects += released.length
-    const [next, ...others] = [...released, ...batch.pending.toArray()]
-    batch.pending.replace(next === undefined ? [] : [next, ...others])
-    this.#isMarked = this.#suspects > 0 && next !== undefined && !this.#isExhausted(next)
-    if (this.#isMarked) batch.pending.replace([this.#marked(next!), ...others])
-    return batch
+    progress.suspects += released.length - 1
+    const pending = [
+      ...released.map((one): Command => ({ ...one, unheard: true })),
+      ...open.pending.toArray(),
+    ]
+    const [next] = pending
+    progress.isMarked = progress.suspects > 0 && next !== undefined && !this.#isExhausted(next)
+    if (progress.isMarked && next !== undefined) pending[0] = this.#mark(next)
+    open.pending.replace(pending)
   }
 
-  /** Marks a command and associates its delivery with the marked copy. */
-  #marked(command: Command): Command {
-    const again = marked(command)
-    const delivery = this.#deliveries.get(command)
-    if (delivery === undefined) return again
-    this.#deliveries.set(again, delivery)
-    this.#stepped.push(command)
-    this.#undoing(() => this.#deliveries.delete(again))
-    return again
+  /** A copy that counts one more attempt. The delivery moves to it. */
+  #mark(command: Command, delivery = this.#takeDelivery(command)): Command {
+    const marked = { ...command, attempts: (command.attempts ?? 0) + 1 }
+    if (delivery !== undefined) this.#progress.deliveries.set(marked, delivery)
+    return marked
+  }
+
+  #takeDelivery(command: Command): Delivery | undefined {
+    const delivery = this.#progress.deliveries.get(command)
+    this.#progress.deliveries.delete(command)
+    return delivery
   }
 
   #isExhausted(command: Command): boolean {
@@ -236,26 +222,11 @@ export class PoisonDetector {
   }
 }
 
-/** The event of a custom action becomes pending, and is admitted with the next batch. */
-function isForwarded({ command, delivery }: Taken, batch: Batch): boolean {
-  if (delivery !== undefined || !isOfAction(command)) return false
-  batch.forward(command)
-  return true
-}
-
-function admitting(batch: Batch, taken: readonly Taken[]): Batch {
-  for (const { command, delivery } of taken) {
-    // A refused command is never stepped, so it cannot crash. Refuse it now: the next process would not know why.
-    if (delivery?.refusal !== undefined) batch.reject(delivery, delivery.refusal)
-    // Count losses now, so that a result still matches the record's attempt if it crashes the process.
-    else batch.countLosses(command)
-  }
-  return batch
-}
-
-/** The command as stored for a step that may happen in another process. */
-function toPending({ command, delivery }: Taken): Command {
-  return delivery?.wantsNoReply === true ? { ...command, unheard: true } : command
+/** Makes the commit as if nothing had been pending; the detector puts back what stays. */
+function clearPending({ open }: Stepper): void {
+  open.pending.replace([])
+  open.sizeMax = open.options.limits.commitCommandsMax
+  open.changesPending = true
 }
 
 /** The inbox is already consumed past this offset. Committing it again would rewind the next owner. */
@@ -263,12 +234,6 @@ function withoutOffset({ place: _, ...delivery }: Delivery): Delivery {
   return delivery
 }
 
-function changingPending(deps: BatchDeps, pending: readonly Command[]): Batch {
-  const batch = new Batch({ ...deps, pending })
-  batch.changesPending = true
-  return batch
-}
-
-function marked(command: Command): Command {
-  return { ...command, attempts: (command.attempts ?? 0) + 1 }
+function isMarked({ attempts }: Command): boolean {
+  return attempts !== undefined
 }

@@ -6,17 +6,23 @@
  * If there are more than `lettersReadMax` dead letters, they are searched only after a kill.
  */
 
-import type { StepFailedError } from '../../../actors/errors/errors.js'
+import type { ErrorValue, StepFailedError } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Journal, StoredDeadLetter } from '../../../actors/ports/journal.js'
-import { isPoisonous } from '../commit/dead-letters.js'
+import type { Extension } from '../commit/extension.js'
 import { commandHash } from '../step/recent-commands.js'
 
-export type DeadLetterReader = Pick<Journal, 'countDeadLetters' | 'deadLetter' | 'deadLetters'>
+type DeadLetterReader = Pick<Journal, 'countDeadLetters' | 'deadLetter' | 'deadLetters'>
 
-export class PoisonLetters {
+/** The error for a command whose step keeps killing the process. */
+export function poisonError({ attempts }: Command): ErrorValue {
+  const message = `its step was begun ${attempts} times and never ended; the process was killed each time`
+  return { name: 'Poisonous', message, code: 'Poisonous' }
+}
+
+export class PoisonLetters implements Extension {
   readonly #journal: DeadLetterReader
   readonly #limits: Limits
   /** Dead letter ids by `keyOf` their command. */
@@ -34,7 +40,7 @@ export class PoisonLetters {
   }
 
   /** The error for a known poison command whose actor does not exist; otherwise undefined. */
-  refusal(command: Command): StepFailedError | undefined {
+  refuseStart(command: Command): StepFailedError | undefined {
     const known = this.#read(command.attempts !== undefined)
     if (known.size === 0 || command.sender !== undefined || command.redriven !== undefined) return undefined
     const id = known.get(keyOf(command))
@@ -54,7 +60,8 @@ export class PoisonLetters {
     let last: StoredDeadLetter | undefined
     do {
       const page = this.#journal.deadLetters(last?.id, this.#limits.pageRowsMax, 'rare')
-      for (const letter of page) if (isPoisonous(letter)) yield [keyOf(letter.command), letter.id]
+      for (const letter of page)
+        if (letter.error.name === 'Poisonous') yield [keyOf(letter.command), letter.id]
       last = page.at(-1)
     } while (last !== undefined)
   }

@@ -10,8 +10,8 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
-import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
+import type { Extension, Host } from '../commit/extension.js'
 import type { Difference } from '../ports/observer.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
@@ -30,9 +30,9 @@ type SamplerDeps = Pick<
 /** Knuth's multiplicative hash constant, applied to a commit's position. */
 const SPREAD = 2_654_435_761
 
-export class Sampler {
+export class Sampler implements Extension {
   readonly #deps: SamplerDeps
-  readonly #submit: (command: Command) => void
+  readonly #host: Host
   /** Actors whose difference was already reported. */
   readonly #reported = new Set<Address>()
   /** The candidate among the actors committed since the last sample. */
@@ -42,14 +42,14 @@ export class Sampler {
   #pauseMs: number
   #isOver = false
 
-  constructor(deps: SamplerDeps, submit: (command: Command) => void) {
+  constructor(deps: SamplerDeps, host: Host) {
     this.#deps = deps
-    this.#submit = submit
+    this.#host = host
     this.#pauseMs = deps.limits.verifyEveryMs * this.#hosts
   }
 
   /** Offers the actors of a durable commit as candidates. */
-  note({ records, first }: Commit): void {
+  committed({ records, first }: Commit): void {
     if (records.length === 0 || this.#isOver) return
     const at = (first * SPREAD) >>> 0
     // Reservoir sampling: each commit since the last sample is equally likely.
@@ -161,7 +161,7 @@ export class Sampler {
   #quarantine({ actor, seq }: Difference): void {
     const target = rootOf(actor)
     const reason = `a sample of ${actor} differs at entry ${seq}`
-    this.#submit({
+    this.#host.submit({
       kind: 'operator',
       commandId: `${target}.sampled.${seq}`,
       sender: target,
@@ -169,9 +169,4 @@ export class Sampler {
       order: { type: 'quarantine', reason },
     })
   }
-}
-
-/** Undefined if verification is off. */
-export function samplerFor(options: ShardOptions, submit: (command: Command) => void): Sampler | undefined {
-  return options.verify === undefined ? undefined : new Sampler(options, submit)
 }

@@ -11,12 +11,12 @@ import { auditKeyOf, ERASED } from '../../../actors/model/audit.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { ActorRecord, RecentCommand } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import type { ErasingBatch } from '../../engine/ports/shard-options.js'
+import type { ErasingCommit } from '../../engine/ports/shard-options.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { actorHashOf, type GroupEvent, type GroupState, publisherIn, publisherOf } from './group-actor.js'
 import { groupsIn } from './unread-events.js'
 
-export function eraseEvents(erased: readonly Address[], batch: ErasingBatch, journal: Journal): void {
+export function eraseEvents(erased: readonly Address[], commit: ErasingCommit, journal: Journal): void {
   const roots = new Set(erased)
   const actors = erased.map(actorHashOf)
   // A consumer that finds its event gone, before the erasure has marked it, knows only the hash of its actor.
@@ -25,9 +25,9 @@ export function eraseEvents(erased: readonly Address[], batch: ErasingBatch, jou
     return publisher === undefined ? actors.includes(event.actor as number) : roots.has(publisher)
   }
   for (const group of [...groupsIn(journal)]) {
-    if (roots.has(group) || !batch.rewrite(noChangeOf(group), before => withoutEvents(before, roots)))
+    if (roots.has(group) || !commit.rewrite(noChangeOf(group), before => withoutEvents(before, roots)))
       continue
-    batch.dropLetters(
+    commit.dropLetters(
       journal.deadLetters(undefined, Number.MAX_SAFE_INTEGER, { group, actors }),
       ({ command }) => command.target === group && command.kind === 'message' && isOfErased(command.event),
     )

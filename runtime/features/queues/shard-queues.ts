@@ -123,7 +123,7 @@ export class ShardQueues implements Queues {
     this.#update()
   }
 
-  noteSteps({ stepped, instances, predecessors }: Steps, from: number): boolean {
+  afterSteps({ stepped, instances, predecessors }: Steps, from: number): boolean {
     const index = this.#index
     if (index === undefined || this.#host.refusal !== undefined) return false
     let hasFirst = false
@@ -138,7 +138,7 @@ export class ShardQueues implements Queues {
     return hasFirst && maySync
   }
 
-  discardAfter(position: number): void {
+  rolledBack(position: number): void {
     if (this.#index === undefined) return
     this.#index.removeAfter(position)
     this.#update()
@@ -169,7 +169,7 @@ export class ShardQueues implements Queues {
     return undefined
   }
 
-  close(): void {
+  stop(): void {
     this.#cancelReminder?.()
     this.#coordinator?.close()
   }

@@ -3,9 +3,11 @@ import { test } from 'node:test'
 import type { AuditView } from '../../../../actors/contract/audit.js'
 import type { VerbName } from '../../../../actors/contract/contract.js'
 import { limits } from '../../../../actors/limits/limits.js'
-import { Batch } from '../../../../runtime/engine/commit/batch.js'
+import { durableState, OpenCommit } from '../../../../runtime/engine/commit/open-commit.js'
+import { Stepper } from '../../../../runtime/engine/commit/stepper.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { note, payment, plantedRuntime, requestFor, sampleInput } from '../../../support/contract-requests.js'
+import { MemoryJournal } from '../../../support/memory-journal.js'
 import { filesWith } from '../../../support/stored-text.js'
 
 test('the audit log', async t => {
@@ -93,27 +95,17 @@ test('the audit log', async t => {
 test('neither callers nor records are written while a member reads only format 4', () => {
   const written = (format: number) => {
     const bindings = new Bindings([note])
-    const nothing = () => undefined
-    const batch = new Batch({
-      cache: { get: nothing },
-      letter: nothing,
-      bindings,
-      limits,
-      format,
-      position: 0,
-      now: 1,
-      stamp: 1,
-      pending: [],
-    })
+    const base = { position: 0, pending: [], state: durableState(new MemoryJournal(), () => undefined) }
+    const stepper = new Stepper(new OpenCommit({ bindings, limits }, base, 1, format), [])
     const envelope = { target: 'note/n', caller: { name: 'ann', via: 'http' } } as const
-    batch.apply({ ...envelope, kind: 'start', commandId: 'a', input: undefined })
-    batch.apply({
+    stepper.take({ ...envelope, kind: 'start', commandId: 'a', input: undefined })
+    stepper.take({
       ...envelope,
       kind: 'operator',
       commandId: 'b',
       order: { type: 'terminate', reason: 'why' },
     })
-    const { entries, audit } = batch.toCommit()
+    const { entries, audit } = stepper.open.toCommit()
     return [entries.map(({ command }) => command.caller?.name), audit?.length]
   }
   assert.deepEqual(written(4), [[undefined, undefined], undefined])

@@ -127,24 +127,28 @@ class LazyProcess {
     }
     const journal = { position: shard.position, losses: () => kept, pending: () => [], pendingWork }
     this.lostAttempts = new LostAttempts({ journal: journal as unknown as Journal, limits })
-    this.#walk = new PendingWorkScan(this.lostAttempts, {
+    this.#walk = new PendingWorkScan({
+      lostAttempts: this.lostAttempts,
       journal: journal as unknown as Journal,
       bindings,
       limits,
-      countsWaiting: false,
-      hasSpace: () => true,
-      wantsMore: () => false,
-      takeOverflow: () => false,
-      run: ({ record: { address } }) => {
-        const isLost = this.lostAttempts.holds(shard.instances.get(address)!)
-        assert.ok(
-          !isLost || address <= (this.lostAttempts.reached ?? ''),
-          `${address} begins, and may not yet`,
-        )
+      runner: {
+        hasSpace: () => true,
+        wantsMore: () => false,
+        takeOverflow: () => false,
+        run: ({ record: { address } }) => {
+          const isLost = this.lostAttempts.hasLosses(shard.instances.get(address)!)
+          assert.ok(
+            !isLost || address <= (this.lostAttempts.reached ?? ''),
+            `${address} begins, and may not yet`,
+          )
+        },
       },
-      submit: order => this.#orders.push(order),
-      read: address => shard.instances.get(address),
-      warn: () => assert.fail('nothing to warn of'),
+      host: { submit: order => this.#orders.push(order), read: address => shard.instances.get(address) },
+      logger: {
+        warn: () => assert.fail('nothing to warn of'),
+        error: () => assert.fail('nothing has failed'),
+      },
     })
   }
 
@@ -154,7 +158,7 @@ class LazyProcess {
     if (order !== undefined) this.#shard.apply(order)
     const outcome = this.#shard.apply(command)
     this.#shard.settle()
-    this.#walk.note([this.#shard.instances.get(command.target)!])
+    this.#walk.committed({ records: [this.#shard.instances.get(command.target)!] })
     return outcome
   }
 
@@ -177,7 +181,7 @@ class LazyProcess {
 
   commit(isLost: boolean): readonly Loss[] | undefined {
     const { losses: offered } = this.lostAttempts.offer(this.#shard.position)
-    if (isLost) this.lostAttempts.lost()
+    if (isLost) this.lostAttempts.rolledBack()
     else this.lostAttempts.committed()
     return isLost ? undefined : offered
   }

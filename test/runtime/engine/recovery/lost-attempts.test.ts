@@ -105,7 +105,7 @@ suite('lost attempts', () => {
     lostAttempts.reach('worker/x')
     assert.deepEqual(lostAttempts.offer(1), { losses: [{ until: 1, to: 'worker/x' }] })
     assert.deepEqual(lostAttempts.offer(1), {}, 'it is on its way')
-    lostAttempts.lost()
+    lostAttempts.rolledBack()
     assert.equal(lostAttempts.reached, undefined)
     assert.deepEqual(lostAttempts.offer(1), { losses: [{ until: 1, to: 'worker/x' }] })
     lostAttempts.committed()

@@ -9,7 +9,8 @@ import { type Limits, limits } from '../../../../actors/limits/limits.js'
 import type { Command, Operation } from '../../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
 import type { CommandOutcome } from '../../../../actors/ports/inbox.js'
-import { Batch, type BatchDeps } from '../../../../runtime/engine/commit/batch.js'
+import { durableState, OpenCommit } from '../../../../runtime/engine/commit/open-commit.js'
+import { Stepper } from '../../../../runtime/engine/commit/stepper.js'
 import type { CommandSources } from '../../../../runtime/engine/inbox/command-sources.js'
 import { PoisonDetector } from '../../../../runtime/engine/recovery/poison-detector.js'
 import { PoisonLetters } from '../../../../runtime/engine/recovery/poison-letters.js'
@@ -38,29 +39,36 @@ class Commits {
     this.#limits = bounds
   }
 
-  get deps(): BatchDeps {
-    return {
-      cache: { get: address => this.#instances.get(address) },
-      bindings,
-      limits: this.#limits,
-      format: CURRENT_FORMAT,
-      position: this.#position,
-      now: 1_000,
-      stamp: 1_000,
-      pending: this.pending,
-      letter: () => undefined,
-    }
+  open(): OpenCommit {
+    const state = durableState(new MemoryJournal(), address => this.#instances.get(address))
+    const base = { position: this.#position, pending: this.pending, state }
+    return new OpenCommit({ bindings, limits: this.#limits }, base, 1_000, CURRENT_FORMAT)
   }
 
-  take(batch: Batch): void {
-    const { entries, published, pending } = batch.toCommit()
-    for (const [address, instance] of batch.instances) this.#instances.set(address, instance)
+  /** The next commit, as the detector fills it. */
+  next(detector: PoisonDetector, sources: CommandSources): OpenCommit {
+    const open = this.open()
+    detector.fill(new Stepper(open, []), sources)
+    return open
+  }
+
+  take(open: OpenCommit): void {
+    const { entries, published, pending } = open.toCommit()
+    for (const [address, instance] of open.instances) this.#instances.set(address, instance)
     this.#position += entries.length
     this.pending = pending
     this.applied.push(...entries.map(({ command }) => command.commandId))
     const marked = pending.filter(one => one.attempts !== undefined).length
     this.sizes.push({ published: published.length, pending: pending.length, marked })
   }
+}
+
+function afterKill(pending: readonly Command[], bounds: Limits, letters?: PoisonLetters): PoisonDetector {
+  const journal = new MemoryJournal()
+  const options = { journal, limits: bounds, wasKilled: true }
+  return (
+    PoisonDetector.ifNeeded(options, pending, letters ?? new PoisonLetters(journal, bounds)) ?? assert.fail()
+  )
 }
 
 const adds = (count: number): Command[] =>
@@ -76,8 +84,8 @@ suite('poison detection', () => {
     test(`respects ${Object.keys(bound)} and steps each command once, in order`, () => {
       const bounds = { ...limits, soloCommandsMax: 1, ...bound }
       const commits = new Commits(adds(35), bounds)
-      const careful = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
-      while (commits.pending.length > 0) commits.take(careful.next(commits.deps, nothing).batch)
+      const detector = afterKill(commits.pending, bounds)
+      while (commits.pending.length > 0) commits.take(commits.next(detector, nothing))
       const [marking, ...stepping] = commits.sizes
       assert.deepEqual(marking, { published: 0, pending: 35, marked: 35 })
       const most = bounds.commitMessagesMax === 10 ? 10 : 1
@@ -100,10 +108,10 @@ suite('poison detection', () => {
       return { command: { ...command, event } as Command, delivery: undefined }
     })
     const sources = { take: () => waiting.shift() } as unknown as CommandSources
-    const careful = new PoisonDetector(true, [], bounds, new MemoryJournal())
-    commits.take(careful.next(commits.deps, sources).batch)
+    const detector = afterKill([], bounds)
+    commits.take(commits.next(detector, sources))
     assert.deepEqual([commits.pending.length, waiting.length], [4, 26])
-    while (commits.pending.length > 0) commits.take(careful.next(commits.deps, sources).batch)
+    while (commits.pending.length > 0) commits.take(commits.next(detector, sources))
     assert.deepEqual(
       commits.applied.filter(id => !id.endsWith('.start')),
       adds(4).map(one => one.commandId),
@@ -113,12 +121,12 @@ suite('poison detection', () => {
   test('after a crash between two commits treats the rest as suspects and abandons none', () => {
     const bounds = { ...limits, soloCommandsMax: 1, commitMessagesMax: 10 }
     const commits = new Commits(adds(35), bounds)
-    const first = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
-    for (let n = 0; n < 2; n++) commits.take(first.next(commits.deps, nothing).batch)
+    const first = afterKill(commits.pending, bounds)
+    for (let n = 0; n < 2; n++) commits.take(commits.next(first, nothing))
     assert.equal(commits.pending.length, 25)
-    const second = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
+    const second = afterKill(commits.pending, bounds)
     while (commits.pending.length > 0) {
-      commits.take(second.next(commits.deps, nothing).batch)
+      commits.take(commits.next(second, nothing))
       assert.ok(commits.pending.every(one => one.attempts === 1 || one === commits.pending[0]))
     }
     assert.equal(new Set(commits.applied).size, 36)
@@ -133,21 +141,21 @@ suite('poison detection', () => {
       delivery: { command, bytes: 1, settle: () => void answered.push(command.commandId) },
     }))
     const sources = { take: () => waiting.shift() } as unknown as CommandSources
-    const careful = new PoisonDetector(true, [], bounds, new MemoryJournal())
+    const detector = afterKill([], bounds)
     const marks: (number | undefined)[][] = []
     const step = () => {
-      const { batch } = careful.next(commits.deps, sources)
-      commits.take(batch)
-      for (const { delivery, outcome } of batch.replies) delivery.settle(outcome)
+      const open = commits.next(detector, sources)
+      commits.take(open)
+      for (const { delivery, outcome } of open.replies) delivery.settle(outcome)
       marks.push(commits.pending.map(one => one.attempts))
     }
     step()
-    assert.equal(careful.waiting.length, 3)
+    assert.equal(detector.waiting.length, 3)
     while (commits.pending.length > 0) step()
     assert.deepEqual(marks, [[2, 1, 1], [2, 1], [2], []])
     assert.deepEqual(answered, ['add-0', 'add-1', 'add-2'])
     step()
-    assert.deepEqual(careful.waiting, [])
+    assert.deepEqual(detector.waiting, [])
   })
 
   for (const soloCommandsMax of [1, 64])
@@ -159,12 +167,12 @@ suite('poison detection', () => {
         return { command, delivery: { command, bytes: 1, wantsNoReply: true, place, settle: () => {} } }
       })
       const sources = { take: () => waiting.shift() } as unknown as CommandSources
-      const careful = new PoisonDetector(true, [], bounds, new MemoryJournal())
+      const detector = afterKill([], bounds)
       let read = 0
       do {
-        const { batch } = careful.next(commits.deps, sources)
-        commits.take(batch)
-        for (const { sequence } of batch.toCommit().taken ?? []) {
+        const open = commits.next(detector, sources)
+        commits.take(open)
+        for (const { sequence } of open.toCommit().taken ?? []) {
           assert.ok(sequence >= read, `read up to ${read}, then ${sequence} is said`)
           read = sequence
         }
@@ -187,9 +195,9 @@ suite('poison detection', () => {
         return { command, delivery: { command, bytes: 1, place, ...bad, settle } }
       })
       const sources = { take: () => waiting.shift() } as unknown as CommandSources
-      const { batch } = new PoisonDetector(true, [], bounds, new MemoryJournal()).next(commits.deps, sources)
-      for (const { delivery, outcome } of batch.replies) delivery.settle(outcome)
-      const { deadLetters, taken } = batch.toCommit()
+      const open = commits.next(afterKill([], bounds), sources)
+      for (const { delivery, outcome } of open.replies) delivery.settle(outcome)
+      const { deadLetters, taken } = open.toCommit()
       assert.deepEqual(told, [refusal, refusal])
       assert.deepEqual(
         deadLetters.map(({ command }) => command.commandId),
@@ -200,11 +208,11 @@ suite('poison detection', () => {
         taken?.map(one => one.sequence),
         [3],
       )
-      commits.take(batch)
+      commits.take(open)
       // The remaining command kills the process. The next one has only the pending commands, not their
       // deliveries.
-      const next = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
-      while (commits.pending.length > 0) commits.take(next.next(commits.deps, nothing).batch)
+      const next = afterKill(commits.pending, bounds)
+      while (commits.pending.length > 0) commits.take(commits.next(next, nothing))
       assert.deepEqual(commits.applied, ['add-1.start', 'add-1'])
     })
 
@@ -216,14 +224,14 @@ suite('poison detection', () => {
       return { command: delivery.command, delivery }
     })
     const sources = { take: () => waiting.shift() } as unknown as CommandSources
-    commits.take(new PoisonDetector(true, [], limits, new MemoryJournal()).next(commits.deps, sources).batch)
+    commits.take(commits.next(afterKill([], limits), sources))
     assert.equal(commits.pending.length, 2)
-    const next = new PoisonDetector(true, commits.pending, limits, new MemoryJournal())
+    const next = afterKill(commits.pending, limits)
     const letters: string[] = []
     while (commits.pending.length > 0) {
-      const { batch } = next.next(commits.deps, nothing)
-      letters.push(...batch.toCommit().deadLetters.map(({ command }) => command.commandId))
-      commits.take(batch)
+      const open = commits.next(next, nothing)
+      letters.push(...open.toCommit().deadLetters.map(({ command }) => command.commandId))
+      commits.take(open)
     }
     assert.deepEqual(letters, ['add-0'], 'who waited for the other asks again')
   })
@@ -233,26 +241,26 @@ suite('poison detection', () => {
     const commits = new Commits([], bounds)
     const waiting = adds(2).map(command => ({ command, delivery: { command, bytes: 1, settle: () => {} } }))
     const sources = { take: () => waiting.shift() } as unknown as CommandSources
-    const careful = new PoisonDetector(true, [], bounds, new MemoryJournal())
-    commits.take(careful.next(commits.deps, sources).batch)
+    const detector = afterKill([], bounds)
+    commits.take(commits.next(detector, sources))
     const answers = () => {
-      const { batch } = careful.next(commits.deps, sources)
-      const ids = batch.replies.map(({ delivery }) => delivery.command.commandId)
-      return { batch, ids }
+      const open = commits.next(detector, sources)
+      const ids = open.replies.map(({ delivery }) => delivery.command.commandId)
+      return { open, ids }
     }
     const lost = answers()
     assert.deepEqual(lost.ids, ['add-0'])
-    careful.undo([lost.batch])
-    careful.undo([lost.batch])
-    assert.equal(careful.waiting.length, 2)
+    detector.rolledBack()
+    detector.rolledBack()
+    assert.equal(detector.waiting.length, 2)
     const again = answers()
     assert.deepEqual(again.ids, ['add-0'])
-    commits.take(again.batch)
+    commits.take(again.open)
     const last = answers()
     assert.deepEqual(last.ids, ['add-1'])
-    commits.take(last.batch)
-    careful.next(commits.deps, sources)
-    assert.deepEqual([careful.waiting, commits.pending], [[], []])
+    commits.take(last.open)
+    commits.next(detector, sources)
+    assert.deepEqual([detector.waiting, commits.pending], [[], []])
   })
 
   test('steps the commands held in quarantine one by one after the release', () => {
@@ -265,11 +273,11 @@ suite('poison detection', () => {
     })
     const commits = new Commits([first!, order({ type: 'quarantine', reason: 'why' }), ...more], limits)
     const stepAll = () => {
-      const careful = new PoisonDetector(true, commits.pending, limits, new MemoryJournal())
+      const detector = afterKill(commits.pending, limits)
       const made: { stepped: string[]; marks: unknown[] }[] = []
       while (commits.pending.length > 0) {
         const before = commits.applied.length
-        commits.take(careful.next(commits.deps, nothing).batch)
+        commits.take(commits.next(detector, nothing))
         const marks = commits.pending.map(one => one.attempts)
         made.push({ stepped: commits.applied.slice(before), marks })
       }
@@ -287,28 +295,22 @@ suite('poison detection', () => {
 
   test('abandons a command after two solo crashes, but not the command pending behind it', () => {
     const commits = new Commits(adds(2), limits)
-    commits.take(
-      new PoisonDetector(true, commits.pending, limits, new MemoryJournal()).next(commits.deps, nothing)
-        .batch,
-    )
+    commits.take(commits.next(afterKill(commits.pending, limits), nothing))
     assert.deepEqual(
       commits.pending.map(one => one.attempts),
       [2, 1],
     )
-    commits.take(
-      new PoisonDetector(true, commits.pending, limits, new MemoryJournal()).next(commits.deps, nothing)
-        .batch,
-    )
+    commits.take(commits.next(afterKill(commits.pending, limits), nothing))
     assert.deepEqual(
       commits.pending.map(one => one.attempts),
       [3, 1],
     )
-    const last = new PoisonDetector(true, commits.pending, limits, new MemoryJournal())
+    const last = afterKill(commits.pending, limits)
     const letters: string[] = []
     while (commits.pending.length > 0) {
-      const { batch } = last.next(commits.deps, nothing)
-      letters.push(...batch.toCommit().deadLetters.map(({ command }) => command.commandId))
-      commits.take(batch)
+      const open = commits.next(last, nothing)
+      letters.push(...open.toCommit().deadLetters.map(({ command }) => command.commandId))
+      commits.take(open)
     }
     assert.deepEqual(letters, ['add-0'])
     assert.equal(commits.applied.at(-1), 'add-1')
@@ -318,27 +320,24 @@ suite('poison detection', () => {
 suite('a poison command for an actor that was never created', () => {
   const poisoned: Command = { ...adds(1)[0]!, attempts: limits.poisonAttemptsMax }
   const giveUp = async (journal: MemoryJournal, bounds = limits) => {
-    const careful = new PoisonDetector(true, [poisoned], bounds, journal)
-    assert.equal(sentAgain(journal, careful.poisonLetters), 'applied')
-    const commit = careful.next(new Commits([poisoned], bounds).deps, nothing).batch.toCommit()
+    const poisonLetters = new PoisonLetters(journal, bounds)
+    const detector = afterKill([poisoned], bounds, poisonLetters)
+    assert.equal(sentAgain(poisonLetters), 'applied')
+    const commit = new Commits([poisoned], bounds).next(detector, nothing).toCommit()
     assert.deepEqual(
       commit.deadLetters.map(({ command, error }) => [command.commandId, error.name]),
       [['add-0', 'Poisonous']],
     )
     await journal.append(commit)
-    return careful.poisonLetters
+    return poisonLetters
   }
-  const sentAgain = (journal: MemoryJournal, poisonLetters: PoisonLetters, given: Partial<Command> = {}) => {
+  const sentAgain = (poisonLetters: PoisonLetters, given: Partial<Command> = {}) => {
     const { attempts: _, ...command } = { ...poisoned, ...given } as Command
-    const batch = new Batch({
-      ...new Commits([], limits).deps,
-      letter: id => journal.deadLetter(id),
-      poisonLetters,
-    })
+    const open = new Commits([], limits).open()
     const delivery = { command, bytes: 1, settle: () => {} }
-    batch.apply(command, delivery)
-    assert.deepEqual(batch.toCommit().deadLetters, [])
-    const [{ outcome } = assert.fail()] = batch.replies
+    new Stepper(open, [poisonLetters]).take(command, delivery)
+    assert.deepEqual(open.toCommit().deadLetters, [])
+    const [{ outcome } = assert.fail()] = open.replies
     return outcome.ok ? 'applied' : outcome.error.code
   }
 
@@ -346,16 +345,16 @@ suite('a poison command for an actor that was never created', () => {
     const journal = new MemoryJournal()
     const poisonLetters = await giveUp(journal)
     for (const known of [poisonLetters, new PoisonLetters(journal, limits)]) {
-      assert.equal(sentAgain(journal, known), 'StepFailed')
-      assert.equal(sentAgain(journal, known, { commandId: 'another' }), 'applied')
-      assert.equal(sentAgain(journal, known, { target: 'counter/d' }), 'applied')
+      assert.equal(sentAgain(known), 'StepFailed')
+      assert.equal(sentAgain(known, { commandId: 'another' }), 'applied')
+      assert.equal(sentAgain(known, { target: 'counter/d' }), 'applied')
     }
   })
 
   test('is accepted again once its dead letter is dropped', async () => {
     const journal = new MemoryJournal()
     const poisonLetters = await giveUp(journal)
-    assert.equal(sentAgain(journal, poisonLetters), 'StepFailed')
+    assert.equal(sentAgain(poisonLetters), 'StepFailed')
     const [letter] = journal.deadLetters(undefined, 1)
     const { position } = journal
     await journal.append({
@@ -368,7 +367,7 @@ suite('a poison command for an actor that was never created', () => {
       deadLetters: [],
       settledLetters: [{ id: letter!.id, how: 'dropped' }],
     })
-    assert.equal(sentAgain(journal, poisonLetters), 'applied')
+    assert.equal(sentAgain(poisonLetters), 'applied')
   })
 
   test('is looked up only after a kill if there are more than lettersReadMax letters', async () => {
@@ -376,7 +375,7 @@ suite('a poison command for an actor that was never created', () => {
     const few = { ...limits, lettersReadMax: 0 }
     await giveUp(journal, few)
     const poisonLetters = new PoisonLetters(journal, few)
-    assert.equal(poisonLetters.refusal(adds(1)[0]!), undefined)
-    assert.equal(poisonLetters.refusal({ ...adds(1)[0]!, attempts: 1 })?.code, 'StepFailed')
+    assert.equal(poisonLetters.refuseStart(adds(1)[0]!), undefined)
+    assert.equal(poisonLetters.refuseStart({ ...adds(1)[0]!, attempts: 1 })?.code, 'StepFailed')
   })
 })

@@ -4,8 +4,8 @@ import { UnavailableError } from '../../../../actors/errors/errors.js'
 import { limitsWith } from '../../../../actors/limits/limits.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
 import type { AppliedCommand, CommandOutcome } from '../../../../actors/ports/inbox.js'
-import { HeldReplies } from '../../../../runtime/engine/dispatch/dispatcher.js'
 import { Followers } from '../../../../runtime/engine/dispatch/followers.js'
+import { WaitingReplies } from '../../../../runtime/engine/dispatch/waiting-replies.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
 import { VirtualClock } from '../../../../runtime/testing/virtual-clock.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
@@ -15,7 +15,7 @@ function fixture(bounds: Parameters<typeof limitsWith>[0] = {}) {
   const limits = limitsWith({ recentCommandsMax: 8, untilHeldMs: 100, ...bounds })
   const clock = new VirtualClock(0, new SystemClock())
   const followers = new Followers(error => assert.fail(String(error)))
-  const held = new HeldReplies({ followers, clock, limits })
+  const replies = new WaitingReplies({ followers, clock, limits })
   /** The state value and seq of each reply. */
   const answered: [value: unknown, seq: number][] = []
   const ask = (value: string, seq: number, until: string | null = 'late') => {
@@ -30,7 +30,7 @@ function fixture(bounds: Parameters<typeof limitsWith>[0] = {}) {
       snapshot: stateOf(value),
     }
     const delivery = { command, bytes: 10, settle, ...(until === null ? {} : { until }) }
-    held.reply(delivery, applied as unknown as AppliedCommand)
+    replies.reply(delivery, applied as unknown as AppliedCommand)
   }
   const goTo = (ms: number) => {
     while (clock.ring(ms));

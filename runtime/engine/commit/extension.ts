@@ -1,0 +1,56 @@
+/**
+ * How a feature with a state of its own attaches to a shard. `ShardHost` lists the extensions; the loop and the stepper call them in that
+ * order, and know none of them by name. The members are in the order in which a command meets them.
+ */
+
+import type { PerdureError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Commit } from '../../../actors/model/commit.js'
+import type { Delivery } from '../../../actors/ports/inbox.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import type { OpenCommit } from './open-commit.js'
+
+export interface Extension {
+  /** Whether `advance` would make progress. */
+  readonly canAdvance?: boolean
+  /** Does a little work at the beginning of each turn, unless the shard is stopping. @param isQuiet whether no internal command waits */
+  advance?(isQuiet: boolean): void
+
+  /** Returns true if it has held or refused the command, which then is not stepped. */
+  hold?(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean
+  /** Called for a command with `heldAs`, which is stepped only if an extension returns true. */
+  release?(heldAs: string, open: OpenCommit): boolean
+  /** A command that the target must get before this one. */
+  beforeStep?(command: Command, open: OpenCommit): Command | undefined
+  /** Refuses a command whose actor does not exist. It has a dead letter already, and gets no other. */
+  refuseStart?(command: Command): PerdureError | undefined
+  /** Called with the index of the first entry that this turn has added. Returns true if the commit should wait for one more turn. */
+  afterSteps?(open: OpenCommit, from: number): boolean
+
+  /** Whether it needs a commit even without commands, also while the shard is stopping. */
+  readonly wantsCommit?: boolean
+  /** From when it needs a commit even without commands, unless the shard is stopping. */
+  readonly commitDueAt?: number
+  /** May add to the commit. No other commit is being written. */
+  beforeCommit?(open: OpenCommit): void
+  /** The commit is durable and the cache has its actors. It is dispatched next. */
+  committed?(commit: Commit, open: OpenCommit): void
+  /** The disk is full, so everything after that position was discarded. The loop goes on later. */
+  rolledBack?(position: number, error: Error): void
+
+  /** The shard has stopped or failed. */
+  stop?(): void
+}
+
+/** What extensions and the dispatch may ask of their shard. */
+export interface Host {
+  /** Queues an internal command. It is never refused. */
+  submit(command: Command): void
+  /** Schedules a turn of the loop. */
+  wake(): void
+  /** The actor as last committed; undefined if it does not exist or cannot be loaded. */
+  read(address: Address): ActorInstance | undefined
+  /** `inside`: the number of internal commands that wait. */
+  readonly waiting: { readonly inside: number }
+}
