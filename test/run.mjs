@@ -87,7 +87,7 @@ await runFiles({
   queues: queuesOf(jobs),
   silenceMsMax: suite.silenceMinutesMax * 60_000,
   bytesMax: suite.bytesMax,
-  tell: result => summary.take(result),
+  onResult: result => summary.take(result),
 })
 if (!summary.end()) process.exitCode = 1
 writeFileSync(timesPath, JSON.stringify({ ...lastTimes, ...summary.times }, null, 1))

@@ -21,7 +21,7 @@ interface Job {
 type RunFiles = (run: {
   readonly queues: readonly (readonly Job[])[]
   readonly silenceMsMax: number
-  readonly tell: (result: Result) => void
+  readonly onResult: (result: Result) => void
 }) => Promise<void>
 
 const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
@@ -54,7 +54,7 @@ test('a file that fails, exits, hangs or cannot load is reported, and the other 
     runFiles: RunFiles
   }
   const results: Result[] = []
-  await runFiles({ queues: [jobs], silenceMsMax: 10_000, tell: result => results.push(result) })
+  await runFiles({ queues: [jobs], silenceMsMax: 10_000, onResult: result => results.push(result) })
 
   const passed = results.filter(one => one.type === 'passed').map(one => one.path?.join(' › '))
   for (const name of ['passes › well', 'late › still runs', 'last › well again'])

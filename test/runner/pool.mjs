@@ -1,7 +1,8 @@
 /**
- * Runs test files in a pool of processes, each of which requests its next file when it has finished one. Processes are
- * reused because starting one and loading the library takes longer than most files. If a process dies or hangs, its
- * file fails and a new process takes over the rest.
+ * Runs test files in a pool of processes, each of which requests its next file when it has finished one. If a process dies or hangs,
+ * its file fails and a new process takes over the rest.
+ *
+ * `node --test` starts a process for each file, which with the library costs half a second of CPU: minutes for all files.
  */
 import { fork } from 'node:child_process'
 import { resolve } from 'node:path'
@@ -16,20 +17,20 @@ const REPORTER = new URL('reporter.mjs', import.meta.url).href
  * @param queues for each process, the files it may take in order of preference; the lists share their files
  * @param silenceMsMax a file counts as hanging if no test starts or ends for this long
  * @param bytesMax memory at which a process is replaced: starting a child takes time in proportion to it
- * @param tell receives each test result and each line of output
+ * @param onResult receives each test result and each line of output
  */
-export async function runFiles({ queues, silenceMsMax, bytesMax = Infinity, tell }) {
+export async function runFiles({ queues, silenceMsMax, bytesMax = Infinity, onResult }) {
   const taken = new Set()
   await Promise.all(
     queues.map(async queue => {
       while (queue.some(job => !taken.has(job)))
         // Do not replace a process that failed to start, or this would loop forever.
-        if (!(await runProcess({ queue, taken, silenceMsMax, bytesMax, tell }))) return
+        if (!(await runProcess({ queue, taken, silenceMsMax, bytesMax, onResult }))) return
     }),
   )
 }
 
-function runProcess({ queue, taken, silenceMsMax, bytesMax, tell }) {
+function runProcess({ queue, taken, silenceMsMax, bytesMax, onResult }) {
   const execArgv = ['--max-semi-space-size=32', `--test-reporter=${REPORTER}`]
   const child = fork(PROCESS, [], { execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
   /** A process can run each file only once, because modules are cached. */
@@ -43,7 +44,7 @@ function runProcess({ queue, taken, silenceMsMax, bytesMax, tell }) {
 
   for (const stream of [child.stdout, child.stderr])
     createInterface({ input: stream }).on('line', line => {
-      tell({ type: 'written', source: job?.source, line: inSources(line) })
+      onResult({ type: 'written', source: job?.source, line: inSources(line) })
     })
   const kill = why => {
     failure = why
@@ -78,7 +79,7 @@ function runProcess({ queue, taken, silenceMsMax, bytesMax, tell }) {
       kill('leaves something open, which keeps its process from ending')
     } else if (message.type !== 'next') {
       hasFailed ||= message.type === 'failed'
-      tell({ source: job?.source, ...message })
+      onResult({ source: job?.source, ...message })
     }
   })
 
@@ -87,7 +88,7 @@ function runProcess({ queue, taken, silenceMsMax, bytesMax, tell }) {
       clearTimeout(hanging)
       const ended = signal === null ? `its process ended with code ${code}` : `its process ended by ${signal}`
       if (job !== undefined || failure !== undefined || (code !== 0 && !hasFailed))
-        tell({
+        onResult({
           type: 'failed',
           path:
             job !== undefined && begun[0] === job.source ? begun : [job?.source ?? [...sources].join(', ')],

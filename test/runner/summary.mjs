@@ -24,7 +24,7 @@ export class Summary {
   #written = new Map()
   #isWrittenShown
   #log
-  #progress = setInterval(() => this.#sayProgress(), PROGRESS_EVERY_MS).unref()
+  #progress = setInterval(() => this.#printProgress(), PROGRESS_EVERY_MS).unref()
   #began = performance.now()
 
   /**
@@ -59,23 +59,26 @@ export class Summary {
     clearInterval(this.#progress)
     const { passed, failed, skipped, todo } = this.#counts
     if (passed === 0 && failed === 0) this.#fail({ path: ['the run'], why: 'no test passed' })
-    this.#sayNotRun()
-    for (const failure of this.#failures) say(`\n${accountOf(failure)}`)
+    this.#printNotRun()
+    for (const failure of this.#failures) console.log(`\n${accountOf(failure)}`)
     for (const source of new Set(this.#failures.map(({ path }) => path[0]))) {
       const lines = this.#written.get(source) ?? []
-      if (lines.length > 0) say(`\nlast output of ${source}:\n${lines.map(line => `  ${line}`).join('\n')}`)
+      if (lines.length > 0)
+        console.log(`\nlast output of ${source}:\n${lines.map(line => `  ${line}`).join('\n')}`)
     }
     const all = passed + this.#counts.failed + skipped + todo
     const outcome =
       this.#counts.failed === 0 ? `${count(passed)} passed` : `${count(this.#counts.failed)} failed`
     const notRun = skipped > 0 ? `, ${count(skipped)} skipped` : ''
-    say(`\n${count(all)} tests in ${count(this.#files.size)} files, ${outcome}${notRun}, in ${this.#time()}`)
-    say(`# tests ${all}\n# pass ${passed}\n# fail ${this.#counts.failed}\n# skipped ${skipped}`)
+    console.log(
+      `\n${count(all)} tests in ${count(this.#files.size)} files, ${outcome}${notRun}, in ${this.#time()}`,
+    )
+    console.log(`# tests ${all}\n# pass ${passed}\n# fail ${this.#counts.failed}\n# skipped ${skipped}`)
     return this.#failures.length === 0
   }
 
   /** Names each test in the log. On the terminal, many with the same reason share a line. */
-  #sayNotRun() {
+  #printNotRun() {
     const byReason = new Map()
     for (const { type, path, why } of this.#notRun) {
       const line = `${type}: ${nameOf(path)}${why && ` (${why})`}`
@@ -84,12 +87,14 @@ export class Summary {
       byReason.set(reason, [...(byReason.get(reason) ?? []), line])
     }
     for (const [reason, lines] of byReason)
-      say(lines.length > NOT_RUN_LINES_MAX ? `${count(lines.length)} tests ${reason}` : lines.join('\n'))
+      console.log(
+        lines.length > NOT_RUN_LINES_MAX ? `${count(lines.length)} tests ${reason}` : lines.join('\n'),
+      )
   }
 
   #write({ source, line }) {
     writeSync(this.#log, `${line}\n`)
-    if (this.#isWrittenShown && !LOGGED.test(line)) return say(line)
+    if (this.#isWrittenShown && !LOGGED.test(line)) return console.log(line)
     const lines = this.#written.get(source) ?? []
     this.#written.set(source, [...lines, line].slice(-WRITTEN_LINES_MAX))
   }
@@ -97,13 +102,13 @@ export class Summary {
   #fail(failure) {
     this.#counts.failed += 1
     this.#failures.push(failure)
-    say(cross(failure.path))
+    console.log(cross(failure.path))
     writeSync(this.#log, `${accountOf(failure)}\n`)
   }
 
-  #sayProgress() {
+  #printProgress() {
     const { passed, failed } = this.#counts
-    say(`${this.#time()}: ${count(passed)} tests passed, ${count(failed)} failed`)
+    console.log(`${this.#time()}: ${count(passed)} tests passed, ${count(failed)} failed`)
   }
 
   #time() {
@@ -139,8 +144,4 @@ function count(number) {
 
 function seconds(ms) {
   return ms < 120_000 ? `${(ms / 1_000).toFixed(1)} s` : `${Math.round(ms / 60_000)} min`
-}
-
-function say(line) {
-  console.log(line)
 }
