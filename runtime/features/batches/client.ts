@@ -17,30 +17,22 @@ import { withMs } from '../../../actors/options/duration.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { LocalActorHandle } from '../../client/handle/actor-handle.js'
-import {
-  admitEvent,
-  admitInput,
-  admitReason,
-  endCommand,
-  messageCommand,
-} from '../../client/handle/admission.js'
+import { admitEvent, admitInput, admitReason } from '../../client/handle/admission.js'
 import { durableSnapshot } from '../../client/handle/durable-snapshot.js'
 import { lazyBehavior, noRuntime } from '../../client/handle/lazy-behavior.js'
-import type { ActorService, CommittedState, Recipient } from '../../client/handle/service.js'
+import type { ActorService, CommittedState } from '../../client/handle/service.js'
 import type { ActorHandle, DurableSnapshot, Sendable } from '../../client/handle/types.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import {
   type ApplyReply,
-  type ApplyRequest,
   BATCH_TYPE,
   type BatchAccess,
   type BatchActor,
-  type BatchInput,
   type BatchOperation,
   type BatchQuery,
   batchActor,
-  queryOf,
 } from './batch-workflow.js'
+import { appliedUnchecked, startedWith } from './legacy.js'
 
 /** A fixed command id, so that restarting a batch with a different query or operation is refused. */
 export const BATCH_START_ID = 'batch'
@@ -160,7 +152,8 @@ export function batchAccess({
       // Stable across attempts, so that the operation is applied once.
       const id = `${BATCH_TYPE}/${batch}`
       const condition =
-        onlyIf ?? (format() >= FORMAT_OF.conditions ? await startedWith(service, batch) : undefined)
+        onlyIf ??
+        (format() >= FORMAT_OF.conditions ? startedWith(await firstEntry(service, batch)) : undefined)
       const filter = condition && filterOf(condition.query, condition.now)
       const caller = filter && (await callerOfBatch(service, batch, operation))
       const problem = condition?.query.problem
@@ -223,14 +216,6 @@ async function callerOfBatch(
   return { ...defined({ name }), via: 'batch', reason: `batch ${batch}` }
 }
 
-/** The query for a page that was recorded without it, before format 5. */
-async function startedWith(service: ActorService, batch: string): Promise<ApplyRequest['onlyIf']> {
-  const entry = await firstEntry(service, batch)
-  if (entry?.command.kind !== 'start') return undefined
-  const input = entry.command.input as BatchInput
-  return { query: queryOf(input), now: input.position?.now ?? entry.at }
-}
-
 /** Undefined if it is not kept here. */
 async function firstEntry(service: ActorService, batch: string): Promise<JournalEntry | undefined> {
   try {
@@ -239,24 +224,6 @@ async function firstEntry(service: ActorService, batch: string): Promise<Journal
     if (!(error instanceof PerdureError) || error.code !== 'NotFound') throw error
   }
   return undefined
-}
-
-/** While a member of the cluster cannot check queries. */
-async function appliedUnchecked(
-  to: Recipient,
-  api: OwnClient['api'],
-  operation: BatchOperation,
-  id: string,
-): Promise<PublishOutcome> {
-  const { address, behavior, service } = to
-  if ('send' in operation) {
-    const { handled } = await service.submit(await messageCommand(to, operation.send, { id }))
-    return handled ? 'applied' : 'unhandled'
-  }
-  if ('retry' in operation) await api.retry({ address })
-  else if ('upgrade' in operation) await service.api.upgrade({ address, version: behavior.version, id })
-  else await service.submit(endCommand('terminate', to, operation.terminate, { id }))
-  return 'applied'
 }
 
 function countedAs(

@@ -8,11 +8,11 @@ import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/er
 import type { Address } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import { kindOfProblem, type Occurrence } from '../../../actors/model/problem.js'
-import { messageCommand } from '../../client/handle/admission.js'
 import type { Recipient } from '../../client/handle/service.js'
 import { rememberedCommand } from '../../engine/step/recent-commands.js'
 import type { Retries } from '../../shard/retry/retries.js'
 import type { ShardService } from '../../shard/shard-service.js'
+import { completeReleasedRetry } from './legacy.js'
 
 const PAGE_LETTERS = 100
 
@@ -89,20 +89,4 @@ async function resumed(
   else if (isMember) await retries.resume(address, id, caller)
   else return 'missing'
   return 'applied'
-}
-
-/** Before format 6 a retry was a plain reset, followed by the event on which the actor had failed. @param seq of the reset */
-async function completeReleasedRetry(
-  { id, caller }: Pick<Retry, 'id' | 'caller'>,
-  seq: number,
-  service: ShardService,
-  to: Recipient,
-): Promise<void> {
-  const commandAt = (at: number) =>
-    service.journal.entries(to.address, at - 1, 1).find(one => one.seq === at)?.command
-  const reset = commandAt(seq)
-  if (reset?.kind !== 'operator' || reset.order.type !== 'reset' || reset.order.end !== undefined) return
-  const failed = commandAt(reset.order.toSeq + 1)
-  if (failed?.kind === 'message')
-    await service.submit(await messageCommand(to, failed.event, { id: `${id}/event`, caller }))
 }

@@ -4,13 +4,11 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { AnyActorLogic, InputFrom, Snapshot } from 'xstate'
+import type { AnyActorLogic, InputFrom } from 'xstate'
 import {
   InvalidEventError,
   InvalidOptionError,
   NotStartedError,
-  PerdureError,
-  TimeoutError,
   UnavailableError,
   UnknownTypeError,
 } from '../../../actors/errors/errors.js'
@@ -25,6 +23,7 @@ import type { ActorService } from '../../client/handle/service.js'
 import type { ActorHandle } from '../../client/handle/types.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { tickOf } from './activities.js'
+import { legacyAccess } from './legacy-access.js'
 import { isPlan, SCHEDULE_TYPE, type ScheduleActor, scheduleActor } from './schedule-actor.js'
 import { assertPattern, type Missed, nextTickOf, type Pattern, weekdayWarning } from './ticks.js'
 import type { ScheduleAccess, ScheduleContext, SchedulePlan } from './types.js'
@@ -277,14 +276,6 @@ class ScheduleHandle implements Schedule {
   }
 }
 
-/** Timeout of one wait for an actor to end, after which the wait is repeated. */
-const WAIT_MS = 3_600_000
-/**
- * Actors for which a wait of format 4 has just ended at once. Its result lets the schedule go on in format 5, without an activity.
- * Only a schedule that asks again has to stay in format 4.
- */
-const endedAtOnce = new WeakMap<ActorService, Set<Address>>()
-
 /** Implements the activities of schedules with the runtime's own client. */
 export function scheduleAccess(service: ActorService, bindings: Bindings): ScheduleAccess {
   const handleOf = (type: string, key: string) =>
@@ -305,42 +296,8 @@ export function scheduleAccess(service: ActorService, bindings: Bindings): Sched
       return page.map(({ address }) => idOf(address).key)
     },
     warn: (fields, message) => service.logger?.warn(fields, message),
-    async begin({ type, key, input, unlessActive }) {
-      if (unlessActive !== undefined) {
-        const before = await handleOf(type, unlessActive).getSnapshot()
-        if (statusOf(before) === 'active') return false
-      }
-      try {
-        // With an id, a repeated attempt does not reopen an actor that has ended meanwhile.
-        await handleOf(type, key).start(input, { id: SCHEDULE_TYPE })
-      } catch (error) {
-        // The tick was started before, with an earlier input.
-        if (!(error instanceof PerdureError) || error.code !== 'IdConflict') throw error
-      }
-      return true
-    },
-    async ended({ type, key }, signal) {
-      const handle = handleOf(type, key)
-      if ((await handle.getSnapshot()) === undefined) return true
-      const answered = endedAtOnce.get(service) ?? new Set()
-      if (!answered.delete(handle.id)) {
-        endedAtOnce.set(service, answered.add(handle.id))
-        return false
-      }
-      try {
-        await handle.waitFor(state => statusOf(state) !== 'active', { timeoutMs: WAIT_MS, signal })
-        return true
-      } catch (error) {
-        if (error instanceof TimeoutError) return false
-        throw error
-      }
-    },
+    ...legacyAccess(service, handleOf),
   }
-}
-
-/** Snapshots of every logic have a status. */
-function statusOf(state: unknown): Snapshot<unknown>['status'] | undefined {
-  return (state as Snapshot<unknown> | undefined)?.status
 }
 
 export interface Schedule {

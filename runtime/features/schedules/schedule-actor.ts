@@ -6,14 +6,7 @@
 import { encode } from '../../../actors/codec/codec.js'
 import { behavior } from '../../../actors/model/definition.js'
 import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
-import type {
-  ActorLogic,
-  ActorSnapshot,
-  Effect,
-  Step,
-  StepContext,
-  Stimulus,
-} from '../../../actors/model/logic.js'
+import type { ActorLogic, Step } from '../../../actors/model/logic.js'
 import {
   asSchema,
   type Check,
@@ -26,10 +19,11 @@ import {
 import { defineActor } from '../../../machines/define/define-actor.js'
 import { machineOf, rememberMachine } from '../../../machines/statechart/machine-of.js'
 import { scheduleActivities } from './activities.js'
-import { format4Machine } from './format-4.js'
+import { format4Machine } from './legacy-machine.js'
+import { converted, firstConvertedStep } from './legacy-state.js'
 import { ScheduleStep, type ScheduleValue, WATCH } from './schedule-step.js'
 import { assertPattern, type Pattern } from './ticks.js'
-import type { Run, RunsContext, ScheduleAccess, ScheduleContext, SchedulePlan, Tick } from './types.js'
+import type { RunsContext, ScheduleAccess, ScheduleContext, SchedulePlan } from './types.js'
 
 /** Has a prefix, so that no user's type gets this name by accident. */
 export const SCHEDULE_TYPE = 'perdure:schedule'
@@ -112,9 +106,7 @@ function scheduleLogic(machine: ActorLogic, access: () => ScheduleAccess): Actor
         )
         return finished(step, step.take(stimulus))
       }
-      const step = converted(snapshot, context)
-      step.effects.push(...FORMAT_4_WORK.map(ended))
-      return finished(step, isOfReplacedWork(stimulus) || step.take(stimulus))
+      return finished(...firstConvertedStep(snapshot, stimulus, context))
     },
     status: state => machine.status(state),
     encode: state => machine.encode(state),
@@ -128,56 +120,4 @@ function scheduleLogic(machine: ActorLogic, access: () => ScheduleAccess): Actor
   }
   rememberMachine(logic, machineOf(machine)!)
   return logic
-}
-
-/** Ids of the timer and the invocations of format 4 that only read, and are therefore replaced. A start in progress is awaited. */
-const FORMAT_4_WORK = [
-  'xstate.after.nextTick.schedule.clock.waiting',
-  '0.schedule.clock.planning',
-  '0.schedule.starts.waitingForLast',
-  '0.schedule.backfills.listing',
-]
-
-function ended(id: string): Effect {
-  return { type: id.startsWith('xstate.after') ? 'cancel' : 'stop', id }
-}
-
-function isOfReplacedWork(stimulus: Stimulus): boolean {
-  return 'id' in stimulus && FORMAT_4_WORK.includes(stimulus.id)
-}
-
-/** The beginning of a step, from a state of format 4. */
-function converted(snapshot: ActorSnapshot, { at }: StepContext): ScheduleStep {
-  const { clock, starts } = snapshot.value as ScheduleValue
-  const old = snapshot.context as ScheduleContext
-  const waiting = starts === 'starting' ? old.queue.slice(1) : old.queue
-  const isTrigger = ({ at, key }: Tick): boolean => at % 1_000 !== 0 || key === old.triggered
-  const runs = runsOf(
-    old.plan,
-    waiting.filter(tick => !isTrigger(tick)),
-  )
-  const context: RunsContext = {
-    ...old,
-    queue: waiting.filter(isTrigger),
-    runs,
-    lastRunId: runs.length,
-    unplanned: [],
-    earlierTypes: [],
-    ...(starts === 'starting' && { starting: 'tick' as const }),
-  }
-  const step = new ScheduleStep({ clock, backfills: 'idle' }, context, at)
-  step.replan()
-  return step
-}
-
-function runsOf({ pattern, missed }: SchedulePlan, ticks: readonly Tick[]): readonly Run[] {
-  const kindOf = ({ isForced }: Tick): Run['kind'] => {
-    if (isForced) return 'backfill'
-    return missed === 'all' ? 'missed' : 'regular'
-  }
-  return [...new Set(ticks.map(kindOf))].map((kind, index) => {
-    const all = new Set(ticks.flatMap(tick => (kindOf(tick) === kind ? tick.at : [])))
-    const times = [...all].sort((one, other) => one - other)
-    return { id: index + 1, kind, pattern, times, after: times[0]! - 1, until: times.at(-1)! }
-  })
 }

@@ -132,9 +132,14 @@ export class ScheduleStep {
 
   #pause(reason: string): true {
     this.#endPeriod()
-    const held = <Work extends object>(work: Work): Work => ({ ...work, runsInPause: false })
+    const postponed = <Work extends object>(work: Work): Work => ({ ...work, runsInPause: false })
     const { runs, backfills } = this.context
-    this.#set({ paused: reason, next: undefined, runs: runs.map(held), backfills: backfills.map(held) })
+    this.#set({
+      paused: reason,
+      next: undefined,
+      runs: runs.map(postponed),
+      backfills: backfills.map(postponed),
+    })
     this.#clock = 'paused'
     return true
   }

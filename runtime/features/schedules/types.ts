@@ -39,7 +39,7 @@ export interface Backfill {
   readonly id: string
   readonly from: number
   readonly to: number
-  /** Requested during the present pause, which therefore does not hold it. */
+  /** Requested during the present pause, which therefore does not delay it. */
   readonly runsInPause?: boolean
 }
 

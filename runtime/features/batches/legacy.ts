@@ -1,0 +1,50 @@
+/** What batches do for pages and retries that an earlier release has begun, and beside members of one. */
+import type { Api } from '../../../actors/contract/contract.js'
+import type { BatchOutcome } from '../../../actors/contract/views.js'
+import type { Caller } from '../../../actors/model/caller.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { endCommand, messageCommand } from '../../client/handle/admission.js'
+import type { Recipient } from '../../client/handle/service.js'
+import type { ShardService } from '../../shard/shard-service.js'
+import { type ApplyRequest, type BatchInput, type BatchOperation, queryOf } from './batch-workflow.js'
+
+/** The query for a page that was recorded without it, before format 5. @param entry the batch's first */
+export function startedWith(entry: JournalEntry | undefined): ApplyRequest['onlyIf'] {
+  if (entry?.command.kind !== 'start') return undefined
+  const input = entry.command.input as BatchInput
+  return { query: queryOf(input), now: input.position?.now ?? entry.at }
+}
+
+/** While a member of the cluster cannot check queries. */
+export async function appliedUnchecked(
+  to: Recipient,
+  api: Pick<Api, 'retry'>,
+  operation: BatchOperation,
+  id: string,
+): Promise<BatchOutcome> {
+  const { address, behavior, service } = to
+  if ('send' in operation) {
+    const { handled } = await service.submit(await messageCommand(to, operation.send, { id }))
+    return handled ? 'applied' : 'unhandled'
+  }
+  if ('retry' in operation) await api.retry({ address })
+  else if ('upgrade' in operation) await service.api.upgrade({ address, version: behavior.version, id })
+  else await service.submit(endCommand('terminate', to, operation.terminate, { id }))
+  return 'applied'
+}
+
+/** Before format 6 a retry was a plain reset, followed by the event on which the actor had failed. @param seq of the reset */
+export async function completeReleasedRetry(
+  { id, caller }: { readonly id: string; readonly caller: Caller | undefined },
+  seq: number,
+  service: ShardService,
+  to: Recipient,
+): Promise<void> {
+  const commandAt = (at: number) =>
+    service.journal.entries(to.address, at - 1, 1).find(one => one.seq === at)?.command
+  const reset = commandAt(seq)
+  if (reset?.kind !== 'operator' || reset.order.type !== 'reset' || reset.order.end !== undefined) return
+  const failed = commandAt(reset.order.toSeq + 1)
+  if (failed?.kind === 'message')
+    await service.submit(await messageCommand(to, failed.event, { id: `${id}/event`, caller }))
+}
