@@ -1,10 +1,10 @@
 /**
  * Takes one consistent backup of a cluster, while it runs or when its members are stopped (backup-format.ts):
  *
- * 1. The purging of commits is held back. Each shard's journal is copied from a member, or else read from the log or a checkpoint.
- * 2. The purging of messages is held back too, and the log is cut. Each copy follows the log up to the cut, and what its shard had not
+ * 1. The purging of commits is suspended. Each shard's journal is copied from a member, or else read from the log or a checkpoint.
+ * 2. The purging of messages is suspended too, and the log is cut. Each copy follows the log up to the cut, and what its shard had not
  *    read by then is saved.
- * 3. The blobs that all this names are saved; their collection has been held back since the start.
+ * 3. The blobs that all this names are saved; their collection has been suspended since the start.
  * 4. The event log is saved up to the cut, and each journal is checked.
  */
 import { rmSync, writeFileSync } from 'node:fs'

@@ -20,6 +20,7 @@ import type { Commit, JournalEntry, RecordChange } from '../../actors/model/comm
 import { CURRENT_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
+import { required } from '../../actors/util/invariant.js'
 import { type EventInLog, shardOf } from '../../cluster/index.js'
 import {
   checkIntegrity,
@@ -331,13 +332,14 @@ export class Rebuild {
     const { shards } = this.#target
     const { pendingCommandsMax, pendingBytesMax } = this.#deps.limits
     const command = given.sender === undefined ? { ...given, unheard: true as const } : given
-    const [from, to] = [command.sender ?? command.target, command.target].map(one => shardOf(one, shards))
-    const pending = this.#pending[to!]!
+    const from = shardOf(command.sender ?? command.target, shards)
+    const to = shardOf(command.target, shards)
+    const pending = this.#pending[to]!
     // The other half is left for what these messages cause.
     pending.isFull ||=
       pending.commands.length >= pendingCommandsMax / 2 || pending.bytes >= pendingBytesMax / 2
     if (from !== to || pending.isFull) {
-      this.#target.send(from!, command)
+      this.#target.send(from, command)
       return from !== to
     }
     pending.commands.push(command)
@@ -385,7 +387,7 @@ export class Rebuild {
     const entries: JournalEntry[] = []
     const records: RecordChange[] = []
     for (const command of moves) {
-      const { record } = journal.read(command.target)!
+      const { record } = required(journal.read(command.target), 'a group that is moved has been restored')
       const application = applyCommand(revive(record, this.#bindings.of(record)), command, {
         position: first + entries.length,
         // The journal may be in event time.

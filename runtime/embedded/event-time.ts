@@ -17,6 +17,7 @@ import { hasTask, type Invocation, type Task, taskAt } from '../../actors/model/
 import { OptionNames } from '../../actors/options/option-names.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
+import { invariant, required } from '../../actors/util/invariant.js'
 import { itemsOf } from '../../actors/util/shared-list.js'
 import type { ActorDefinition, AnyDefinition } from '../../machines/index.js'
 import { receipt } from '../client/handle/actor-handle.js'
@@ -340,7 +341,9 @@ function waitsOf(instance: ActorInstance): readonly Wait[] {
     const id = command.commandId
     if (command.kind === 'operator' && command.order.type === 'attempt') {
       const { task } = taskOf(instance, command.order.token)
-      return [{ id, ms: task.dueAt! - at, command, isRenewed: false }]
+      return [
+        { id, ms: required(task.dueAt, 'a waiting task has a due time') - at, command, isRenewed: false },
+      ]
     }
     if (command.kind !== 'result') return []
     const { invocation, task } = taskOf(instance, command.token)
@@ -354,15 +357,18 @@ function waitsOf(instance: ActorInstance): readonly Wait[] {
 function waitsElsewhere(silent: ResultCommand, invocation: Invocation, task: Task, at: number): Wait[] {
   const { commandId: id } = silent
   const { dueAt, endsAt } = task
+  invariant(dueAt !== undefined && endsAt !== undefined, 'an attempt that runs elsewhere has its deadlines')
   const slow: ResultCommand = {
     ...silent,
-    outcome: { status: 'error', ...overdue({ ...task, dueAt: endsAt! }, invocation) },
+    outcome: { status: 'error', ...overdue({ ...task, dueAt: endsAt }, invocation) },
   }
-  const end: Wait = { id: `${id}.end`, ms: endsAt! - at, command: slow, isRenewed: false }
-  return dueAt === endsAt ? [end] : [end, { id, ms: dueAt! - at, command: silent, isRenewed: true }]
+  const end: Wait = { id: `${id}.end`, ms: endsAt - at, command: slow, isRenewed: false }
+  return dueAt === endsAt ? [end] : [end, { id, ms: dueAt - at, command: silent, isRenewed: true }]
 }
 
 function taskOf(instance: ActorInstance, token: InvocationToken): { invocation: Invocation; task: Task } {
-  const invocation = itemsOf(instance.record.invocations).find(one => one.epoch === token.epoch)!
-  return { invocation, task: taskAt(invocation, token.task)! }
+  const invocation = itemsOf(instance.record.invocations).find(one => one.epoch === token.epoch)
+  const task = invocation && taskAt(invocation, token.task)
+  invariant(invocation !== undefined && task !== undefined, 'a retry that is due has its task')
+  return { invocation, task }
 }

@@ -72,7 +72,7 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
   async share(): Promise<void> {
     await this.#poll(async () => {
       const outcome = await this.#tryOwn()
-      return outcome === 'owner' || (outcome === 'held' && (await this.#responds()))
+      return outcome === 'owner' || (outcome === 'locked' && (await this.#responds()))
     })
     if (this.owner !== undefined) return
     this.#deps.assertAccepted()
@@ -120,12 +120,12 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
     const waitMs = limits.remoteAwayMsMax + limits.stopMsMax
     for (const endsAt = clock.elapsed() + waitMs; !(await attempt()); await this.#pause(START_POLL_MS))
       if (clock.elapsed() >= endsAt)
-        throw this.#held(
+        throw this.#lockedError(
           `it neither responded nor released ${path} within ${waitMs} ms. It may hang, or run with 'control: false'`,
         )
   }
 
-  #held(why: string): SetupError {
+  #lockedError(why: string): SetupError {
     const { path } = this.#deps
     return (
       lockedError(path, why) ??
@@ -142,23 +142,23 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
     const { control, process } = this.#deps
     const isAccepted = await control.requestHandover(process).catch(unlessAway)
     if (isAccepted !== false) return
-    throw this.#held(
+    throw this.#lockedError(
       "it does not hand the directory over, because it was started without ifHeld: 'take' or 'share'. Stop that process first",
     )
   }
 
   /** `busy` while another runtime is opening the directory or taking it over. */
-  async #tryOwn(): Promise<'owner' | 'held' | 'busy'> {
+  async #tryOwn(): Promise<'owner' | 'locked' | 'busy'> {
     const unlock = tryLockElection(this.#deps.path)
     if (unlock === undefined) return 'busy'
     try {
-      return (await this.#open()) ? 'owner' : 'held'
+      return (await this.#open()) ? 'owner' : 'locked'
     } finally {
       unlock()
     }
   }
 
-  /** False if the directory is held. */
+  /** False if the directory is locked. */
   async #open(isTried = false): Promise<boolean> {
     if (lockedError(this.#deps.path) !== undefined) return false
     try {
@@ -190,7 +190,7 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
           { path, successor },
           'the runtime that asked for the directory did not start: this one continues',
         )
-      if (outcome === 'held') return this.#standBy(YIELD_MS, successor === process)
+      if (outcome === 'locked') return this.#standBy(YIELD_MS, successor === process)
       await this.#pause(STANDBY_POLL_MS)
     }
   }
@@ -211,10 +211,10 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
   }
 
   /** As `#tryOwn`, but a failure is logged. */
-  async #tryTakeOver(yieldMs = 0): Promise<'owner' | 'held' | 'busy'> {
+  async #tryTakeOver(yieldMs = 0): Promise<'owner' | 'locked' | 'busy'> {
     const { path, logger } = this.#deps
     try {
-      if (yieldMs > 0 && lockedError(path) !== undefined) return 'held'
+      if (yieldMs > 0 && lockedError(path) !== undefined) return 'locked'
       if (yieldMs > 0) await this.#pause(yieldMs)
       return this.#isStopped ? 'busy' : await this.#tryOwn()
     } catch (error) {

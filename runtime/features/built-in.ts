@@ -27,7 +27,7 @@ export const shardFeatures: ShardFeatures = {
 
 const groupBehavior = lazyBehavior(groupActor)
 
-/** What an erasure needs of the features in a journal that no runtime holds. */
+/** What an erasure needs of the features in a journal that no runtime owns. */
 export function offlineFeatures(): OfflineFeatures {
   return { eraseEvents, bindings: new Bindings([builtIn(groupBehavior(), groupBehavior)]) }
 }

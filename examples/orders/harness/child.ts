@@ -11,11 +11,11 @@ export interface Ended {
   readonly signal: NodeJS.Signals | null
 }
 
-export class Child<Heard, Said extends object> {
+export class Child<Received, Sent extends object> {
   readonly ended: Promise<Ended>
   readonly #process: ChildProcess
 
-  private constructor(process: ChildProcess, onMessage: (message: Heard) => void) {
+  private constructor(process: ChildProcess, onMessage: (message: Received) => void) {
     this.#process = process
     process.on('message', onMessage)
     // Ignores errors of messages to a process that was just killed: `ended` reports its end.
@@ -24,12 +24,12 @@ export class Child<Heard, Said extends object> {
   }
 
   /** The child's standard output and error are written to the file `log`. */
-  static async start<Heard, Said extends object>(
+  static async start<Received, Sent extends object>(
     module: URL,
     args: readonly string[],
     log: string,
-    onMessage: (message: Heard) => void,
-  ): Promise<Child<Heard, Said>> {
+    onMessage: (message: Received) => void,
+  ): Promise<Child<Received, Sent>> {
     const file: FileHandle = await open(log, 'a')
     try {
       const process = fork(fileURLToPath(module), args, {
@@ -44,7 +44,7 @@ export class Child<Heard, Said extends object> {
     }
   }
 
-  say(message: Said): void {
+  send(message: Sent): void {
     if (this.#process.connected) this.#process.send(message, () => {})
   }
 

@@ -91,7 +91,7 @@ export function demoTable(result: DemoResult, inColour: boolean): string {
     ['commands applied twice', count(journal.surplus)],
     ['charges', count(ledger.charges)],
     ['  requests for charges', count(ledger.chargesAsked)],
-    ...troubles(result),
+    ...faultRows(result),
     ['  charged twice', count(ledger.duplicateCharges)],
     ['  refunds', count(ledger.refunds)],
     ['cancelled orders without refund', count(money.cancelledUnrefunded)],
@@ -138,7 +138,7 @@ function verdicts({ verdictTime }: DemoResult): [string, string][] {
 }
 
 /** Rows for a gateway with simulated faults. */
-function troubles({ ledger, circuitOpened }: DemoResult): [string, string][] {
+function faultRows({ ledger, circuitOpened }: DemoResult): [string, string][] {
   const rows: [string, number, string][] = [
     ['  moved money, answered late or never', ledger.unanswered, ''],
     ['  failed: error, silence, cut off', ledger.failed, ''],

@@ -21,7 +21,7 @@ const external = openExternalServices({
   answerMsMax: Number(answerMsMax),
   onCircuit(state) {
     console.log(`the circuit before the gateway is ${state}`)
-    say({ type: 'circuit', state })
+    report({ type: 'circuit', state })
   },
   review,
 })
@@ -45,13 +45,13 @@ let settled: string[] = []
 let noticing = false
 
 process.on('message', (message: ToRuntime) => {
-  hear(message).catch(fail)
+  receive(message).catch(fail)
 })
 // The supervisor has ended.
 process.on('disconnect', () => process.exit())
-say({ type: 'ready' })
+report({ type: 'ready' })
 
-async function hear(message: ToRuntime): Promise<void> {
+async function receive(message: ToRuntime): Promise<void> {
   switch (message.type) {
     case 'commands':
       await Promise.all(message.commands.map(apply))
@@ -61,7 +61,7 @@ async function hear(message: ToRuntime): Promise<void> {
       return
     case 'finish':
       await runtime.finish()
-      return say({ type: 'finished' })
+      return report({ type: 'finished' })
     case 'stop':
       await runtime.stop()
       await external.close()
@@ -77,7 +77,7 @@ async function apply(command: OrderCommand): Promise<void> {
     if (!handled) unhandled.push(id)
     notice()
   } catch (error) {
-    return say({ type: 'refused', id, message: String(error) })
+    return report({ type: 'refused', id, message: String(error) })
   }
   await settle(command)
 }
@@ -102,7 +102,7 @@ function notice(): void {
   noticing = true
   setImmediate(() => {
     noticing = false
-    say({ type: 'notices', applied, settled, unhandled })
+    report({ type: 'notices', applied, settled, unhandled })
     applied = []
     settled = []
     unhandled = []
@@ -111,9 +111,9 @@ function notice(): void {
 
 function fail(error: unknown): void {
   const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
-  say({ type: 'failed', message })
+  report({ type: 'failed', message })
 }
 
-function say(message: FromRuntime): void {
+function report(message: FromRuntime): void {
   process.send?.(message)
 }

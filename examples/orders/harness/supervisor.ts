@@ -60,20 +60,20 @@ export class Supervisor {
       new URL('./runtime-process.js', import.meta.url),
       [this.#directory, String(this.#gateway.port), String(this.#gateway.answerMsMax)],
       logFile(this.#directory),
-      message => this.#hear(message),
+      message => this.#receive(message),
     )
     this.#child.ended.then(({ code, signal }) => this.#ended(code, signal)).catch(error => this.#fail(error))
     // It was killed before it had started.
     if (this.#killing || this.#phase === 'abandoned') return this.#child.kill()
     // Messages sent now are buffered until the process listens.
-    this.#child.say({
+    this.#child.send({
       type: 'settle',
       commands: inFlight.unsettled.map(({ id, orderId }) => ({ id, orderId })),
     })
-    this.#child.say({ type: 'commands', commands: inFlight.unapplied })
+    this.#child.send({ type: 'commands', commands: inFlight.unapplied })
     this.#outbox = []
-    if (this.#phase === 'finishing') this.#child.say({ type: 'finish' })
-    if (this.#phase === 'stopping') this.#child.say({ type: 'stop' })
+    if (this.#phase === 'finishing') this.#child.send({ type: 'finish' })
+    if (this.#phase === 'stopping') this.#child.send({ type: 'stop' })
   }
 
   /** Sends a command when fewer than the maximum are in flight. */
@@ -99,13 +99,13 @@ export class Supervisor {
   async finish(): Promise<void> {
     await this.inFlight.until(() => this.inFlight.size === 0)
     this.#phase = 'finishing'
-    this.#child?.say({ type: 'finish' })
+    this.#child?.send({ type: 'finish' })
     await this.#finished.promise
   }
 
   async stop(): Promise<void> {
     this.#phase = 'stopping'
-    this.#child?.say({ type: 'stop' })
+    this.#child?.send({ type: 'stop' })
     await this.#stopped.promise
   }
 
@@ -118,7 +118,7 @@ export class Supervisor {
 
   #flush(): void {
     if (this.#outbox.length === 0 || this.#killing) return
-    this.#child?.say({ type: 'commands', commands: this.#outbox })
+    this.#child?.send({ type: 'commands', commands: this.#outbox })
     this.#outbox = []
   }
 
@@ -128,7 +128,7 @@ export class Supervisor {
     return false
   }
 
-  #hear(message: FromRuntime): void {
+  #receive(message: FromRuntime): void {
     switch (message.type) {
       case 'ready':
         return this.#ready.resolve()

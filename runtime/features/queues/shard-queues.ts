@@ -16,6 +16,7 @@ import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import { type InvocationChange, invocationIn } from '../../../actors/model/record.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
+import { required } from '../../../actors/util/invariant.js'
 import {
   type Backlog,
   COORDINATOR_SHARD,
@@ -350,8 +351,8 @@ function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): Le
   const { invocations } = actor.record
   const task = currentTask(invocations, token)
   if (task?.state !== 'elsewhere' || task.lease?.id !== lease) return undefined
-  const invocation = invocationIn(invocations, token)!
-  const policy = policyOf(actor, invocation)!
+  const invocation = required(invocationIn(invocations, token), 'a leased task has its invocation')
+  const policy = required(policyOf(actor, invocation), 'a leased task is an activity')
   const idempotencyKey = idempotencyKeyOf(actor.record, invocation, token.task)
   const leased: LeasedTask = {
     token: attemptToken(token, idempotencyKey),
@@ -361,7 +362,7 @@ function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): Le
     input: copyKnown(task.input),
     attempt: token.attempt,
     idempotencyKey,
-    timeoutMs: Math.max(0, task.endsAt! - actor.record.at),
+    timeoutMs: Math.max(0, required(task.endsAt, 'a lease has a deadline') - actor.record.at),
     leaseMs: heartbeatDueMs(task, policy),
     heartbeatMs: policy.heartbeatMs,
     once: policy.once,

@@ -140,8 +140,8 @@ async function applyReport(
     assertLeased(host, token)
     if (report.type === 'emit') host.followers.notifyLive(actor, liveEventOf(report, token, service.limits))
     else {
-      const order = operationOf(report, token)
-      await service.submit({ kind: 'operator', commandId: service.mintId(), target: actor, order })
+      const operation = operationOf(report, token)
+      await service.submit({ kind: 'operator', commandId: service.mintId(), target: actor, order: operation })
     }
     return {}
   } catch (thrown) {
@@ -168,7 +168,7 @@ function liveEventOf(report: WorkerReport, { actor }: InvocationToken, limits: L
 function operationOf({ type, lease }: WorkerReport, token: InvocationToken): Operation {
   if (type === 'handOff') return { type: 'handOff', token }
   if (type !== 'release') throw invalid('type', 'done, beat, release, handOff or emit', type)
-  if (!Number.isSafeInteger(lease))
+  if (lease === undefined || !Number.isSafeInteger(lease))
     throw invalid('lease', "the lease number that 'poll' returned for the attempt", lease)
-  return { type: 'unclaim', token, lease: lease! }
+  return { type: 'unclaim', token, lease }
 }

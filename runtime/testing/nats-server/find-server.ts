@@ -36,7 +36,7 @@ export async function findNatsServer(options: FindOptions = {}): Promise<FoundSe
   const fetched = await cache.fill(folder => fetchServer(folder, tried, options))
   if (fetched !== undefined) return fetched
   throw new UnavailableError(
-    `no nats-server ${oldestVersion} or newer was found; set PERDURE_NATS_SERVER to the path of one. Tried:\n${tried.map(line => `  ${line}`).join('\n')}`,
+    `no nats-server ${OLDEST} or newer was found; set PERDURE_NATS_SERVER to the path of one. Tried:\n${tried.map(line => `  ${line}`).join('\n')}`,
   )
 }
 
@@ -45,7 +45,7 @@ async function serverGiven(path: string): Promise<FoundServer> {
   if (found !== undefined && isSupported(found)) return found
   const what = found === undefined ? 'no working nats-server' : `version ${found.version}`
   throw new UnavailableError(
-    `PERDURE_NATS_SERVER=${path}: expected a nats-server ${oldestVersion} or newer, found ${what}`,
+    `PERDURE_NATS_SERVER=${path}: expected a nats-server ${OLDEST} or newer, found ${what}`,
   )
 }
 
@@ -155,7 +155,7 @@ export class BinaryCache {
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
       }
-      if (!(await this.#isHeld())) await rm(this.#lock, { force: true })
+      if (!(await this.#isLocked())) await rm(this.#lock, { force: true })
       else if (Date.now() > until)
         throw new UnavailableError(`${this.#lock}: another process has held it for ${lockMsMax} ms`)
       else await delay(pollMs)
@@ -163,7 +163,7 @@ export class BinaryCache {
   }
 
   /** Whether the lock's owner is alive. A lock that was just created has no pid yet. */
-  async #isHeld(): Promise<boolean> {
+  async #isLocked(): Promise<boolean> {
     const text = await readFile(this.#lock, 'utf8').catch(() => '')
     if (text === '') return true
     try {
@@ -175,8 +175,8 @@ export class BinaryCache {
   }
 }
 
-/** The first version with atomic batches. */
-const OLDEST = [2, 12] as const
+/** The first version with atomic publishing. */
+const OLDEST = '2.12'
 
 export interface FoundServer {
   readonly path: string
@@ -192,25 +192,10 @@ async function serverAt(path: string): Promise<FoundServer | undefined> {
 }
 
 function isSupported({ version }: FoundServer): boolean {
-  return compareVersions(version, OLDEST.join('.')) >= 0
+  return compareVersions(version, OLDEST) >= 0
 }
-
-const oldestVersion = OLDEST.join('.')
 
 /** Compares numerically and ignores suffixes such as `-RC.1`. */
 function compareVersions(a: string, b: string): number {
-  const [left, right] = [numbers(a), numbers(b)]
-  for (const [index, number] of left.entries()) {
-    const difference = number - (right[index] ?? 0)
-    if (difference !== 0) return difference
-  }
-  return 0
-}
-
-function numbers(version: string): number[] {
-  return version
-    .split('-', 1)
-    .join()
-    .split('.')
-    .map(part => Number.parseInt(part, 10) || 0)
+  return a.replace(/-.*/, '').localeCompare(b.replace(/-.*/, ''), 'en', { numeric: true })
 }

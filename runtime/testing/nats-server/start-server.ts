@@ -24,7 +24,13 @@ const stopMsMax = 5_000
  */
 export async function startNatsServer(options: ServerOptions = {}): Promise<NatsServer> {
   const server = await launchNatsServer(options)
-  return await waitUntilReady(server)
+  try {
+    await server.ready()
+    return server
+  } catch (error) {
+    await server.stop()
+    throw error
+  }
 }
 
 /** Does not wait for readiness, because the servers of a cluster only become ready together. */
@@ -43,17 +49,6 @@ export async function launchNatsServer(options: ServerOptions): Promise<NatsServ
     if (taken && tries < portTriesMax) continue
     await server.stop()
     throw new UnavailableError(`nats-server on port ${port} exited before it was ready: ${lastLines(output)}`)
-  }
-}
-
-/** Waits until the server and JetStream are healthy. Stops the server if that fails. */
-async function waitUntilReady(server: NatsServer): Promise<NatsServer> {
-  try {
-    await server.ready()
-    return server
-  } catch (error) {
-    await server.stop()
-    throw error
   }
 }
 
@@ -135,7 +130,7 @@ export class NatsServer {
 
   /** @throws UnavailableError if the server exits or does not become healthy in time. */
   async ready(): Promise<void> {
-    if (await this.#until(async () => isHealthy(await this.monitor('/healthz')))) return
+    if (await this.#until(async () => (await this.monitor('/healthz'))?.status === 'ok')) return
     throw new UnavailableError(`nats-server on port ${this.port}: ${lastLines(await this.logs())}`)
   }
 
@@ -193,10 +188,6 @@ export class NatsServer {
   }
 }
 
-function isHealthy(response: Readonly<Record<string, unknown>> | undefined): boolean {
-  return response?.status === 'ok'
-}
-
 function lastLines(log: string): string {
   return log.trimEnd().split('\n').slice(-3).join(' | ') || 'its log is empty'
 }
@@ -228,14 +219,8 @@ export interface ClusterOptions {
   readonly port: number
   /** The ports through which this server reaches the others. */
   readonly routes: readonly number[]
-  /** Whether it tells clients and other servers its addresses, as servers do by default. */
+  /** Whether it announces its addresses to clients and other servers, as servers do by default. */
   readonly advertises?: boolean
-}
-
-export interface ServerLocation {
-  readonly port: number
-  readonly monitorPort: number
-  readonly storeDir: string
 }
 
 /** For a server that shares its machine with its clients. */
@@ -243,7 +228,7 @@ export function halfOfTheCores(): number {
   return Math.max(1, Math.floor(availableParallelism() / 2))
 }
 
-function configurationOf(options: ServerOptions, setup: ServerLocation): string {
+function configurationOf(options: ServerOptions, setup: ServerSetup): string {
   const { name, syncAlways = false, maxPayloadBytes, domain, tls, cluster, jetstream, config = '' } = options
   const lines = [
     `listen: "127.0.0.1:${setup.port}"`,

@@ -46,7 +46,7 @@ export class MemberProcess {
       new URL('./member-process.js', import.meta.url),
       [JSON.stringify(this.#program)],
       this.#log,
-      said => (said === READY ? ready.resolve() : ready.reject(new ProcessError(said))),
+      message => (message === READY ? ready.resolve() : ready.reject(new ProcessError(message))),
     )
     this.#child = child
     child.ended
@@ -62,7 +62,7 @@ export class MemberProcess {
 
   /** Stops it in an orderly way: it hands its shards over first. */
   async stop(): Promise<void> {
-    this.#child?.say({})
+    this.#child?.send({})
     await this.#child?.ended
   }
 }

@@ -69,14 +69,14 @@ async function meet(
   met.set(about, nth)
   const { moves, answer, afterMs } = fateOf(faults, request, body.key, nth)
   if (afterMs > 0) await delay(afterMs)
-  const said = !moves
+  const reply = !moves
     ? gateway.turnAway(request, body, answer)
     : 'orderId' in body
       ? gateway.charge(body, answer)
       : gateway.refund(body, answer)
   if (answer === 'dropped') response.destroy()
-  else if (answer === 'late') setTimeout(send, 1.5 * answerMsMax(faults), response, said)
-  else if (answer !== 'never') send(response, said)
+  else if (answer === 'late') setTimeout(send, 1.5 * answerMsMax(faults), response, reply)
+  else if (answer !== 'never') send(response, reply)
 }
 
 function send(response: ServerResponse, { status, body }: GatewayAnswer): void {

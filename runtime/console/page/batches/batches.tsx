@@ -73,7 +73,7 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
   } = Object(view?.context) as Partial<StoredCounts>
   const handled = applied + skipped + failed
   const total = isOver && view?.status === 'done' ? handled : Math.max(expected ?? 0, matched)
-  const trouble = error?.message ?? Object(view?.error).message ?? failure
+  const lastFailure = error?.message ?? Object(view?.error).message ?? failure
   const tone: Tone = !isOver ? 'info' : view?.status === 'done' && failed === 0 ? 'success' : 'warning'
   const stop = () => call('terminate', { address, reason: 'stopped in the console' })
   const stopping = useAction(stop)
@@ -103,9 +103,9 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
         )}
       </div>
       <Progress value={total === 0 && isOver ? 1 : handled} max={total} label="Progress" />
-      {trouble !== undefined && (
+      {lastFailure !== undefined && (
         <p class="small muted">
-          Last failure: <Text>{String(trouble)}</Text>
+          Last failure: <Text>{String(lastFailure)}</Text>
         </p>
       )}
       <ActionError error={stopping.error} />

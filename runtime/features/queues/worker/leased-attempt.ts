@@ -183,7 +183,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
   }
 }
 
-/** A class, since V8 would allocate the literals of a worker's first batch, and so of all later ones, in the old generation. */
+/** A class, since V8 would allocate the literals of a worker's first attempts, and so of all later ones, in the old generation. */
 class LeasedRequest implements AttemptRequest {
   readonly token: InvocationToken
   readonly task: Task
