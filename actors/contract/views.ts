@@ -403,4 +403,4 @@ export interface WaitingRun {
 }
 
 /** What the operation of a batch did to one actor. */
-export type PublishOutcome = 'applied' | 'unhandled' | 'skipped' | 'missing'
+export type BatchOutcome = 'applied' | 'unhandled' | 'skipped' | 'missing'

@@ -22,6 +22,7 @@ import type {
   ActorView,
   AskReply,
   BackupReply,
+  BatchOutcome,
   BeatReply,
   CallReply,
   CompactReply,
@@ -30,7 +31,6 @@ import type {
   EraseReply,
   ListedView,
   PublishedPage,
-  PublishOutcome,
   ReceiptReply,
   RetryReply,
   StartReply,
@@ -288,7 +288,7 @@ export class LiveApi implements Api {
     return { begun: attempts.length }
   }
 
-  async applyIf(request: Input<'applyIf'>): Promise<PublishOutcome> {
+  async applyIf(request: Input<'applyIf'>): Promise<BatchOutcome> {
     return appliedIf(() => this.#root(request.address), this.#deps.service, this.#retries, request)
   }
 

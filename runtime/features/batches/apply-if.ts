@@ -1,6 +1,6 @@
 /** The verb `applyIf`: applies the operation of a batch to one actor, on the owner of that actor. */
 import type { Input } from '../../../actors/contract/contract.js'
-import type { PublishOutcome } from '../../../actors/contract/views.js'
+import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { NotStartedError } from '../../../actors/errors/errors.js'
 import { endCommand, messageCommand } from '../../client/handle/admission.js'
 import type { Recipient } from '../../client/handle/service.js'
@@ -15,7 +15,7 @@ export async function appliedIf(
   service: ShardService,
   retries: Retries,
   request: Input<'applyIf'>,
-): Promise<PublishOutcome> {
+): Promise<BatchOutcome> {
   const { problem } = request
   try {
     if (problem !== undefined)

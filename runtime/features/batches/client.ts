@@ -5,7 +5,7 @@
 import type { AnyActorLogic, EventFromLogic } from 'xstate'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
-import type { PublishOutcome } from '../../../actors/contract/views.js'
+import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, isBuiltIn, parentOf, typeOf } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
@@ -227,7 +227,7 @@ async function firstEntry(service: ActorService, batch: string): Promise<Journal
 }
 
 function countedAs(
-  outcome: PublishOutcome,
+  outcome: BatchOutcome,
   address: Address,
   operation: BatchOperation,
   isRepeat: boolean,

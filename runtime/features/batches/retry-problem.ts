@@ -3,7 +3,7 @@
  * member any more, or has the batch's command id.
  */
 
-import type { PublishOutcome } from '../../../actors/contract/views.js'
+import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
@@ -30,7 +30,7 @@ export async function retriedMember(
   service: ShardService,
   retries: Retries,
   recipient: () => Recipient,
-): Promise<PublishOutcome> {
+): Promise<BatchOutcome> {
   const { problem, id, address, caller } = retry
   const kind = kindOfProblem(problem)
   const members = await membersAt(retry, service)
@@ -83,7 +83,7 @@ async function resumed(
   service: ShardService,
   retries: Retries,
   to: Recipient,
-): Promise<PublishOutcome> {
+): Promise<BatchOutcome> {
   const done = rememberedCommand(service, address, id)
   if (done !== undefined) await completeReleasedRetry({ id, caller }, done.seq, service, to)
   else if (isMember) await retries.resume(address, id, caller)
