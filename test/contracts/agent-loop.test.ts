@@ -320,12 +320,12 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
     stream: conversation.stream,
     historyTokens: 1e6,
   }
-  await using world = await agentFixture([], () => ({ ...settings, model: format.model(server.url) }), {
+  await using fixture = await agentFixture([], () => ({ ...settings, model: format.model(server.url) }), {
     patienceMs: 0,
   })
   const streams: Promise<string>[] = []
   const page = new ChatPage(async request => {
-    const response = await chatResponse(world.actor, request, { mayApprove: true })
+    const response = await chatResponse(fixture.actor, request, { mayApprove: true })
     streams.push(response.clone().text())
     return response
   })
@@ -338,8 +338,8 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
       async () => {
         if (due === 'crash') {
           due = 'retry'
-          await world.runtime.crash()
-        } else if (due === 'retry') await world.runtime.advance(250)
+          await fixture.runtime.crash()
+        } else if (due === 'retry') await fixture.runtime.advance(250)
         return isDone
       },
       () => page.text,
@@ -349,7 +349,7 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
   for (const { files } of conversation.turns) {
     await finish(page.sendMessage({ text: 'Go on', files: files.map(index => FILES[index]!) }))
     for (;;) {
-      const { waiting } = (await world.actor.getSnapshot())!.context
+      const { waiting } = (await fixture.actor.getSnapshot())!.context
       if (waiting.length === 0) break
       for (const { toolCallId, input, for: kind } of waiting) {
         const part = page
@@ -370,7 +370,7 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
         key === 'rawInput' ? undefined : value?.type === 'reasoning' ? { ...value, id: undefined } : value,
       ),
     )
-  assert.deepEqual(comparable(page.messages), comparable(await chatMessages(world.actor)))
+  assert.deepEqual(comparable(page.messages), comparable(await chatMessages(fixture.actor)))
   if (!hasFaults) assert.doesNotMatch((await Promise.all(streams)).join(), /"reset-step"/)
 }
 

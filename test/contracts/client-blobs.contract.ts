@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { activity, type Client, workflow } from '../../runtime/index.js'
 import { bytesOf, courier, gone, report, sha256, shelf } from '../support/blob-actors.js'
 import { until } from '../support/until.js'
-import type { WorldMaker } from './client-worlds.js'
+import type { FixtureMaker } from './client-fixtures.js'
 
 /** More than one chunk, and more than any other limit allows. */
 const SIZE = 2_500_000
@@ -13,13 +13,13 @@ async function itemOf(client: Client, key: string): Promise<Blob> {
   return (await client.actor(shelf, key).getSnapshot())!.context.item!
 }
 
-export function clientBlobsContract(name: string, makeWorld: WorldMaker): void {
+export function clientBlobsContract(name: string, makeFixture: FixtureMaker): void {
   suite(`blobs ${name}`, () => {
     test('a file passes through activities and a crash, and goes with its actor', async () => {
-      await using world = await makeWorld([report])
-      const actor = world.client.actor(report, 'r')
+      await using fixture = await makeFixture([report])
+      const actor = fixture.client.actor(report, 'r')
       await actor.start({ text: 'through', size: SIZE }, { until: state => state.context.file !== undefined })
-      await world.crash()
+      await fixture.crash()
       await actor.send({ type: 'GO' })
       const { seen, hash, copy } = (await actor.output())!
       const expected = await sha256(bytesOf('through', SIZE))
@@ -33,8 +33,8 @@ export function clientBlobsContract(name: string, makeWorld: WorldMaker): void {
     })
 
     test('sends keep their order and their ids; the last holder takes the blob along', async () => {
-      await using world = await makeWorld([shelf])
-      const { client } = world
+      await using fixture = await makeFixture([shelf])
+      const { client } = fixture
       const [a, b] = [client.actor(shelf, 'a'), client.actor(shelf, 'b')]
       const bytes = bytesOf('order', SIZE)
       const put = (lastModified: number) =>
@@ -68,8 +68,8 @@ export function clientBlobsContract(name: string, makeWorld: WorldMaker): void {
     })
 
     test('other roots, forks, resets and schedules hold it when its first holder is gone', async () => {
-      await using world = await makeWorld([shelf, courier], { retentionSweepMs: 10 })
-      const { client } = world
+      await using fixture = await makeFixture([shelf, courier], { retentionSweepMs: 10 })
+      const { client } = fixture
       const keys = ['s1', 's2', 's3', 's4']
       await client.actor(courier, 'c').start({ item: new Blob(['passed on']), to: keys })
       await until(async () => (await client.actor(courier, 'c').getSnapshot()) === undefined || undefined)
@@ -96,8 +96,8 @@ export function clientBlobsContract(name: string, makeWorld: WorldMaker): void {
     })
 
     test('a dead letter holds it until it is dropped', async () => {
-      await using world = await makeWorld([shelf])
-      const { client } = world
+      await using fixture = await makeFixture([shelf])
+      const { client } = fixture
       const start = client.actor(shelf, 'a').start({ item: new Blob(['letter']), isBroken: true })
       await assert.rejects(start, { code: 'StepFailed' })
       await client.compact()
@@ -122,8 +122,8 @@ export function clientBlobsContract(name: string, makeWorld: WorldMaker): void {
           yield* make(isBlob)
         },
       })
-      await using world = await makeWorld([shelf, big], { blobBytesMax: 5 })
-      const a = world.client.actor(shelf, 'a')
+      await using fixture = await makeFixture([shelf, big], { blobBytesMax: 5 })
+      const a = fixture.client.actor(shelf, 'a')
       const tooLarge =
         /a Blob has 6 bytes, at most 5 are allowed: split it, or raise the limit 'blobBytesMax'/
       const useBlob = /are allowed: pass large data as a Blob or File/
@@ -142,8 +142,8 @@ export function clientBlobsContract(name: string, makeWorld: WorldMaker): void {
         [true, tooLarge],
         [false, useBlob],
       ] as const) {
-        await world.client.actor(big, `${isBlob}`).start(isBlob)
-        await assert.rejects(world.client.actor(big, `${isBlob}`).output(), message)
+        await fixture.client.actor(big, `${isBlob}`).start(isBlob)
+        await assert.rejects(fixture.client.actor(big, `${isBlob}`).output(), message)
       }
     })
   })

@@ -9,7 +9,7 @@ import { historyOf } from '../support/engine-fixture.js'
 import { workerOf } from '../support/engine-worker.js'
 import { until } from '../support/until.js'
 import { add, counter } from './client.contract.js'
-import type { WorldMaker } from './client-worlds.js'
+import type { FixtureMaker } from './client-fixtures.js'
 
 const journey = defineActor({
   machine: setup({ types: { events: {} as { type: 'GO' }, tags: {} as 'late' } }).createMachine({
@@ -27,17 +27,17 @@ const journey = defineActor({
   create: () => undefined,
 })
 
-export function clientFollowingContract(name: string, world: WorldMaker): void {
-  suite(`${name}: an ask with until`, () => asksContract(world))
-  suite(`${name}: waiting for a named state`, () => namesContract(world))
-  suite(`${name}: a wait`, () => waitsContract(world))
-  suite(`${name}: changes`, () => changesContract(world))
-  suite(`${name}: a listener`, () => listenersContract(world))
+export function clientFollowingContract(name: string, fixture: FixtureMaker): void {
+  suite(`${name}: an ask with until`, () => asksContract(fixture))
+  suite(`${name}: waiting for a named state`, () => namesContract(fixture))
+  suite(`${name}: a wait`, () => waitsContract(fixture))
+  suite(`${name}: changes`, () => changesContract(fixture))
+  suite(`${name}: a listener`, () => listenersContract(fixture))
 }
 
-function asksContract(world: WorldMaker): void {
+function asksContract(fixture: FixtureMaker): void {
   test('waits for the first matching state, at or after its own step', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const asked = c.ask(add(1), { until: s => s.context.n >= 5 })
     for (let n = 0; n < 6; n++) await c.send(add(1))
@@ -47,7 +47,7 @@ function asksContract(world: WorldMaker): void {
   })
 
   test('repeated with its id searches the history from its own step on, not before', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(100))
     assert.equal((await c.ask(add(-98), { id: 'x' })).snapshot.context.n, 2)
@@ -59,7 +59,7 @@ function asksContract(world: WorldMaker): void {
   })
 
   test('that times out reports its command id, and a retry with that id works', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     let id = ''
     await assert.rejects(c.ask(add(1), { until: s => s.context.n >= 2, timeoutMs: 300 }), error => {
@@ -76,7 +76,7 @@ function asksContract(world: WorldMaker): void {
   })
 
   test('is aborted by its signal, with the signal’s reason', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const reason = new Error('no more')
     await assert.rejects(c.ask(add(1), { signal: AbortSignal.abort(reason) }), reason)
@@ -90,7 +90,7 @@ function asksContract(world: WorldMaker): void {
   test('keeps waiting across a crash', async () => {
     const gates: (() => void)[] = []
     const slow = workerOf(() => new Promise(resolve => gates.push(() => resolve('done'))))
-    await using w = await world([slow], { stopMsMax: 10 })
+    await using w = await fixture([slow], { stopMsMax: 10 })
     const worker = w.client.actor(slow, 'w')
     const asked = worker.ask({ type: 'POKE' }, { start: {}, until: s => s.matches('done') })
     await worker.waitFor(s => s.seq === 2)
@@ -101,7 +101,7 @@ function asksContract(world: WorldMaker): void {
   })
 
   test('whose predicate throws rejects with that error', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const mistake = new TypeError('in the condition')
     const until = () => {
@@ -112,9 +112,9 @@ function asksContract(world: WorldMaker): void {
   })
 }
 
-function namesContract(world: WorldMaker): void {
+function namesContract(fixture: FixtureMaker): void {
   test('start, ask and waitFor accept a state path, a tag or done', async () => {
-    await using w = await world([journey])
+    await using w = await fixture([journey])
     const j = w.client.actor(journey, 'j')
     const started = j.start(undefined, { until: 'out.near' })
     const late = j.waitFor('#late')
@@ -131,7 +131,7 @@ function namesContract(world: WorldMaker): void {
   })
 
   test('a repeated command id finds a past state in the history since that command', async () => {
-    await using w = await world([journey])
+    await using w = await fixture([journey])
     const j = w.client.actor(journey, 'j')
     await j.start(undefined, { id: 'birth' })
     await j.send({ type: 'GO' })
@@ -142,7 +142,7 @@ function namesContract(world: WorldMaker): void {
   })
 
   test('a name that can match no state is refused before anything is sent', async () => {
-    await using w = await world([journey])
+    await using w = await fixture([journey])
     const j = w.client.actor(journey, 'j')
     const refused = { code: 'InvalidEvent', message: /'#'/ }
     const until = '#' as '#late'
@@ -155,7 +155,7 @@ function namesContract(world: WorldMaker): void {
   test('more waiting asks than recentCommandsMax do not block the awaited event', async () => {
     const slow = workerOf(() => new Promise(() => {}))
     const recentCommandsMax = 8
-    await using w = await world([slow], { stopMsMax: 10, recentCommandsMax })
+    await using w = await fixture([slow], { stopMsMax: 10, recentCommandsMax })
     const worker = w.client.actor(slow, 'w')
     const asked = Array.from({ length: recentCommandsMax + 4 }, () =>
       worker.ask({ type: 'POKE' }, { start: {}, until: 'left', timeoutMs: 120_000 }),
@@ -166,7 +166,7 @@ function namesContract(world: WorldMaker): void {
   })
 
   test('a timeout reports the command id to retry with', async () => {
-    await using w = await world([journey])
+    await using w = await fixture([journey])
     const j = w.client.actor(journey, 'j')
     await assert.rejects(j.start(undefined, { id: 'birth', until: 'home', timeoutMs: 300 }), error => {
       assert.ok(error instanceof TimeoutError)
@@ -177,9 +177,9 @@ function namesContract(world: WorldMaker): void {
   })
 }
 
-function waitsContract(world: WorldMaker): void {
+function waitsContract(fixture: FixtureMaker): void {
   test('finds the current state or a future one, even before the actor exists', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const coming = c.waitFor(s => s.context.n === 2)
     await c.send(add(1))
@@ -190,7 +190,7 @@ function waitsContract(world: WorldMaker): void {
   })
 
   test('skips no state under load', async () => {
-    await using w = await world([counter], { commitCommandsMax: 16 })
+    await using w = await fixture([counter], { commitCommandsMax: 16 })
     const c = w.client.actor(counter, 'c')
     await c.start({ from: 0 })
     const seen: number[] = []
@@ -205,7 +205,7 @@ function waitsContract(world: WorldMaker): void {
   })
 
   test('times out', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const expected = { code: 'Timeout', retryable: true, message: /counter\/c/ }
     await assert.rejects(
@@ -216,7 +216,7 @@ function waitsContract(world: WorldMaker): void {
   })
 
   test('for the output resolves once the actor is done', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const coming = c.output()
     await c.send(add(3))
@@ -239,9 +239,9 @@ async function seqs(changes: Changes, until: number, between = async () => {}): 
   return seen
 }
 
-function changesContract(world: WorldMaker): void {
+function changesContract(fixture: FixtureMaker): void {
   test('include past and live states without gaps, under load, for fast and slow readers', async () => {
-    await using w = await world([counter], { commitCommandsMax: 8, readAheadEntriesMax: 16 })
+    await using w = await fixture([counter], { commitCommandsMax: 8, readAheadEntriesMax: 16 })
     const c = w.client.actor(counter, 'c')
     for (let n = 0; n < 20; n++) await c.send(add(1))
     const slow = () => new Promise<void>(setImmediate)
@@ -255,7 +255,7 @@ function changesContract(world: WorldMaker): void {
   })
 
   test('start at the call by default, not at the first read', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
     const changes = c.changes()
@@ -270,7 +270,7 @@ function changesContract(world: WorldMaker): void {
       beat = heartbeat
       return new Promise(() => {})
     })
-    await using w = await world([slow], { stopMsMax: 10, heartbeatStoreMs: 0 })
+    await using w = await fixture([slow], { stopMsMax: 10, heartbeatStoreMs: 0 })
     const worker = w.client.actor(slow, 'w')
     await worker.start({})
     const live = seqs(worker.changes({ afterSeq: 1 }), 8)
@@ -288,7 +288,7 @@ function changesContract(world: WorldMaker): void {
   })
 
   test('of an actor that does not exist yet begin with its first state', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const reading = seqs(c.changes(), 2)
     await c.send(add(1))
@@ -296,7 +296,7 @@ function changesContract(world: WorldMaker): void {
   })
 
   test('after a seq beyond the history are refused: it may be another history', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
     await assert.rejects(seqs(c.changes({ afterSeq: 3 }), 1), {
@@ -309,7 +309,7 @@ function changesContract(world: WorldMaker): void {
   })
 
   test('continue across crashes without gaps or duplicates', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const reading = seqs(c.changes({ afterSeq: 0 }), 13)
     for (let round = 0; round < 3; round++) {
@@ -320,7 +320,7 @@ function changesContract(world: WorldMaker): void {
   })
 
   test('carry the state as of each entry', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     for (let n = 1; n <= 4; n++) await c.send(add(n))
     const sums: number[] = []
@@ -332,7 +332,7 @@ function changesContract(world: WorldMaker): void {
   })
 
   test('end on abort: while waiting, while being read, and before the first read', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
     const controller = new AbortController()
@@ -350,9 +350,9 @@ function changesContract(world: WorldMaker): void {
   })
 }
 
-function listenersContract(world: WorldMaker): void {
+function listenersContract(fixture: FixtureMaker): void {
   test('receives each new state until it unsubscribes', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const seen: number[] = []
     const subscription = c.subscribe(({ seq }) => void seen.push(seq))
@@ -375,7 +375,7 @@ function listenersContract(world: WorldMaker): void {
   })
 
   test('receives each state once across crashes', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const seen: number[] = []
     const subscription = c.subscribe(({ seq }) => void seen.push(seq))
@@ -390,7 +390,7 @@ function listenersContract(world: WorldMaker): void {
   })
 
   test('receives emitted events, also after a crash, until it unsubscribes', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
     const heard: number[] = []

@@ -5,7 +5,7 @@ import { setup } from 'xstate'
 import { type Client, defineActor, type Query } from '../../runtime/index.js'
 import { counterMachine } from '../support/engine-counter.js'
 import { add, counter } from './client.contract.js'
-import type { WorldMaker } from './client-worlds.js'
+import type { FixtureMaker } from './client-fixtures.js'
 
 const deep = defineActor({
   machine: setup({ types: { events: {} as { type: 'IN' } }, actors: { kid: counterMachine } }).createMachine({
@@ -23,16 +23,16 @@ const deep = defineActor({
   create: () => undefined,
 })
 
-export function clientListingContract(name: string, world: WorldMaker): void {
+export function clientListingContract(name: string, fixture: FixtureMaker): void {
   suite(`${name}: a list`, () => {
-    listsContract(world)
-    searchContract(world)
+    listsContract(fixture)
+    searchContract(fixture)
   })
 }
 
-function listsContract(world: WorldMaker): void {
+function listsContract(fixture: FixtureMaker): void {
   test('pages through the root actors of one type in key order', async () => {
-    await using w = await world([counter, deep], { pageRowsMax: 3 })
+    await using w = await fixture([counter, deep], { pageRowsMax: 3 })
     const keys = ['b', 'a', 'd', 'c', 'f', 'e', 'g']
     for (const key of keys) await w.client.actor(counter, key).send(add(1))
     for (const key of ['x', 'y', 'z']) await w.client.actor(deep, key).start(undefined)
@@ -47,7 +47,7 @@ function listsContract(world: WorldMaker): void {
   })
 
   test('returns the original keys, which address the actors', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const keys = ['b.11', 'ü/%', 'x%2Ey']
     for (const key of keys) await w.client.actor(counter, key).send(add(1))
     const found: string[] = []
@@ -60,7 +60,7 @@ function listsContract(world: WorldMaker): void {
   })
 
   test('filters by state, tag, status and idle time', async () => {
-    await using w = await world([counter, deep])
+    await using w = await fixture([counter, deep])
     for (const key of ['a', 'b', 'c']) await w.client.actor(counter, key).send(add(1))
     await w.client.actor(counter, 'b').send({ type: 'STOP' })
     await w.client.actor(counter, 'c').terminate('enough')
@@ -77,7 +77,7 @@ function listsContract(world: WorldMaker): void {
   })
 }
 
-function searchContract(world: WorldMaker): void {
+function searchContract(fixture: FixtureMaker): void {
   const priced = defineActor({
     machine: counterMachine,
     type: 'priced',
@@ -87,7 +87,7 @@ function searchContract(world: WorldMaker): void {
   })
 
   test('filters by attributes and version across pages, and agrees with count', async () => {
-    await using w = await world([priced], { pageRowsMax: 2 })
+    await using w = await fixture([priced], { pageRowsMax: 2 })
     for (let n = 0; n < 7; n++) await w.client.actor(priced, `k${n}`).send(add(n))
     const found = async (query: Query<{ n: number; size: string; on: Date }>) => {
       const keys: string[] = []

@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { activity, type Client, type DeadLetter, workflow } from '../../runtime/index.js'
 import { until } from '../support/until.js'
 import { add, counter } from './client.contract.js'
-import type { WorldMaker } from './client-worlds.js'
+import type { FixtureMaker } from './client-fixtures.js'
 
 async function lettersOf(client: Client): Promise<DeadLetter[]> {
   const letters = []
@@ -12,10 +12,10 @@ async function lettersOf(client: Client): Promise<DeadLetter[]> {
   return letters
 }
 
-export function clientOperationsContract(name: string, world: WorldMaker): void {
+export function clientOperationsContract(name: string, fixture: FixtureMaker): void {
   suite(`${name}: an operator`, () => {
     test('counts, reads, retries and drops dead letters, and quarantines an actor', async () => {
-      await using w = await world([counter], { pageRowsMax: 2 })
+      await using w = await fixture([counter], { pageRowsMax: 2 })
       const { deadLetters } = w.client
       for (const key of ['a', 'b', 'c'])
         await assert.rejects(w.client.actor(counter, key).send({ type: 'BREAK', why: key }))
@@ -55,7 +55,7 @@ export function clientOperationsContract(name: string, world: WorldMaker): void 
           return yield* sign()
         },
       })
-      await using w = await world([contract])
+      await using w = await fixture([contract])
       const handle = w.client.actor(contract, 'c')
       const handedOff = async (count: number) => {
         await until(async () => (await handle.pending())[0]?.state === 'elsewhere' || undefined)
@@ -82,7 +82,7 @@ export function clientOperationsContract(name: string, world: WorldMaker): void 
     })
 
     test('ends a wait over HTTP with NotFound if its actor is erased, but not if it is terminated', async () => {
-      await using w = await world([counter])
+      await using w = await fixture([counter])
       const statusAfter = async (key: string, end: () => Promise<unknown>) => {
         const init = {
           method: 'POST',
@@ -101,7 +101,7 @@ export function clientOperationsContract(name: string, world: WorldMaker): void 
     })
 
     test('serves web requests, with waits and streams', async () => {
-      await using w = await world([counter])
+      await using w = await fixture([counter])
       const url = 'http://shop.test/api/actors/counter/c'
       const post = async (path: string, event: object) => {
         const init = { method: 'POST', headers: { 'content-type': 'application/json' } }

@@ -8,7 +8,7 @@ import { activity, type Client, defineActor, workflow } from '../../runtime/inde
 import { alarmMachine } from '../support/engine-alarm.js'
 import { type CounterEvent, counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-fixture.js'
-import type { WorldMaker } from './client-worlds.js'
+import type { FixtureMaker } from './client-fixtures.js'
 
 export const counter = defineActor({
   machine: counterMachine,
@@ -77,21 +77,21 @@ const payment = defineActor({
   version: '1',
 })
 
-export function clientContract(name: string, world: WorldMaker): void {
+export function clientContract(name: string, fixture: FixtureMaker): void {
   suite(`${name}: a call`, () => {
-    startsContract(world)
-    readsContract(world)
-    valuesContract(world)
-    errorsContract(world)
-    vainWaitsContract(world)
-    inputsContract(world)
-    endsContract(world)
+    startsContract(fixture)
+    readsContract(fixture)
+    valuesContract(fixture)
+    errorsContract(fixture)
+    vainWaitsContract(fixture)
+    inputsContract(fixture)
+    endsContract(fixture)
   })
 }
 
-function startsContract(world: WorldMaker): void {
+function startsContract(fixture: FixtureMaker): void {
   test('start creates once; a second finds the actor; a repeated id gets the first answer', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const first = await c.start({ from: 5 }, { id: 'birth' })
     assert.deepEqual(
@@ -108,7 +108,7 @@ function startsContract(world: WorldMaker): void {
   })
 
   test("a first event creates the actor, from its start input or the definition's create", async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const [a, b] = [w.client.actor(counter, 'a'), w.client.actor(counter, 'b/ü %')]
     assert.equal((await a.ask(add(1), { start: { from: 10 } })).snapshot.context.n, 11)
     assert.equal((await b.ask(add(1))).snapshot.context.n, 1)
@@ -118,7 +118,7 @@ function startsContract(world: WorldMaker): void {
   })
 
   test('a command id is applied once, whatever characters it has', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     for (const id of ['plain', ' with spaces ', 'größe-✓', '100%25', 'a\nb', '"quoted", and more']) {
       const [one, two] = [await c.send(add(1), { id }), await c.send(add(1), { id })]
@@ -130,7 +130,7 @@ function startsContract(world: WorldMaker): void {
   })
 
   test('calls are applied in order, even when not awaited and mixed with reads', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const following = c.subscribe(() => {})
     const looks = [c.getSnapshot()]
@@ -155,7 +155,7 @@ function startsContract(world: WorldMaker): void {
   })
 
   test('a delayed event is applied after its delay', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const { id } = await c.send(add(1), { delayMs: 30 })
     const came = await c.waitFor(s => s.context.n === 1)
@@ -166,7 +166,7 @@ function startsContract(world: WorldMaker): void {
   })
 
   test('an event may be delayed by years', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1), { delayMs: 100 * 365 * 86_400_000 })
     assert.equal((await c.ask(add(2))).snapshot.context.n, 2)
@@ -179,7 +179,7 @@ function startsContract(world: WorldMaker): void {
     const hear = (warning: Error) => void warnings.push(warning)
     process.on('warning', hear)
     try {
-      await using w = await world([counter])
+      await using w = await fixture([counter])
       const c = w.client.actor(counter, 'c')
       const { signal } = new AbortController()
       await Promise.all(Array.from({ length: 300 }, () => c.ask(add(1), { signal })))
@@ -197,9 +197,9 @@ function startsContract(world: WorldMaker): void {
   })
 }
 
-function readsContract(world: WorldMaker): void {
+function readsContract(fixture: FixtureMaker): void {
   test('a snapshot has seq, version and query methods, and serializes to JSON', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     assert.equal(await c.getSnapshot(), undefined)
     await c.send(add(1))
@@ -214,7 +214,7 @@ function readsContract(world: WorldMaker): void {
   })
 
   test('getSnapshot returns every past state by its seq', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     for (let n = 1; n <= 12; n++) await c.send(add(n))
     await w.crash()
@@ -232,7 +232,7 @@ function readsContract(world: WorldMaker): void {
   })
 
   test('the history is read in pages, whole or after a seq', async () => {
-    await using w = await world([counter], { pageRowsMax: 4, readAheadEntriesMax: 3 })
+    await using w = await fixture([counter], { pageRowsMax: 4, readAheadEntriesMax: 3 })
     const c = w.client.actor(counter, 'c')
     for (let n = 1; n <= 11; n++) await c.send(add(n), { id: `id-${n}` })
     const history = await historyOf(c)
@@ -246,7 +246,7 @@ function readsContract(world: WorldMaker): void {
   })
 
   test('a selector computes its result from the state and the time', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     await assert.rejects(c.select('n'), { code: 'NotFound', actorId: 'counter/c' })
     const before = Date.now()
@@ -259,7 +259,7 @@ function readsContract(world: WorldMaker): void {
   })
 
   test('mutating a snapshot does not affect the actor', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     const { snapshot } = await c.ask({ type: 'NOTE', text: 'mine' })
     ;(snapshot.context.notes as string[]).push('theirs')
@@ -267,9 +267,9 @@ function readsContract(world: WorldMaker): void {
   })
 }
 
-function valuesContract(world: WorldMaker): void {
+function valuesContract(fixture: FixtureMaker): void {
   test('values round-trip: dates, maps, sets, bytes, bigints, undefined, -0, NaN', async () => {
-    await using w = await world([keeper])
+    await using w = await fixture([keeper])
     const k = w.client.actor(keeper, 'k')
     const value = {
       date: new Date('2026-02-03T04:05:06Z'),
@@ -296,7 +296,7 @@ function valuesContract(world: WorldMaker): void {
   })
 }
 
-function errorsContract(world: WorldMaker): void {
+function errorsContract(fixture: FixtureMaker): void {
   const refusals: readonly [string, object, (client: Client) => Promise<unknown> | unknown][] = [
     ['an unknown actor type', { code: 'NotFound' }, client => client.actor(keeper, 'k')],
     ['an empty key', { code: 'InvalidEvent' }, client => client.actor(counter, '')],
@@ -348,7 +348,7 @@ function errorsContract(world: WorldMaker): void {
 
   for (const [what, expected, call] of refusals)
     test(`refused with a typed error: ${what}`, async () => {
-      await using w = await world([counter, strict])
+      await using w = await fixture([counter, strict])
       await assert.rejects(
         async () => call(w.client),
         error => {
@@ -364,7 +364,7 @@ function errorsContract(world: WorldMaker): void {
     })
 }
 
-function inputsContract(world: WorldMaker): void {
+function inputsContract(fixture: FixtureMaker): void {
   const types = { events: {} as { type: 'PING'; url?: string } }
   const PING = { type: 'PING' } as const
 
@@ -386,7 +386,7 @@ function inputsContract(world: WorldMaker): void {
         return name
       },
     })
-    await using w = await world([inbox, greeter, errand, counter])
+    await using w = await fixture([inbox, greeter, errand, counter])
     await assert.rejects(w.client.actor(inbox, 'sent').send(PING, {}), { code: 'NotFound' })
     await w.client.actor(inbox, 'sent').send(PING, { start: undefined })
     assert.equal(await w.client.actor(inbox, 'sent').output(), 'PING')
@@ -412,18 +412,18 @@ function inputsContract(world: WorldMaker): void {
     const thrower = () => assert.fail(new TypeError('Invalid URL'))
     const schemas = { input: schemaOf(thrower), events: { PING: schemaOf(async () => thrower()) } }
     const link = workflow({ type: 'link', version: '1', types, schemas, *run() {} })
-    await using w = await world([link])
+    await using w = await fixture([link])
     const refusal = { code: 'InvalidEvent', message: /the schema threw TypeError: Invalid URL/ }
     await assert.rejects(w.client.actor(link, 'one').start(), refusal)
     await assert.rejects(w.client.actor(link, 'one').send(PING), refusal)
   })
 }
 
-function vainWaitsContract(world: WorldMaker): void {
+function vainWaitsContract(fixture: FixtureMaker): void {
   const patience = { timeoutMs: 60_000 }
 
   test('a wait for an unknown state is refused before sending, listing the valid states', async () => {
-    await using w = await world([errand, counter])
+    await using w = await fixture([errand, counter])
     const one = w.client.actor(errand, 'one')
     const calls = (until: string) => [
       () => one.waitFor(until as 'paid', patience),
@@ -438,7 +438,7 @@ function vainWaitsContract(world: WorldMaker): void {
   })
 
   test('a wait fails when its actor ends in another state, and names that state', async () => {
-    await using w = await world([errand])
+    await using w = await fixture([errand])
     const one = w.client.actor(errand, 'one')
     await one.start(undefined)
     const ended = { code: 'NotFound', retryable: false, message: /ended.*'dropped'/ }
@@ -455,7 +455,7 @@ function vainWaitsContract(world: WorldMaker): void {
   })
 
   test('a wait for an actor that ended in an error fails with that error as cause', async () => {
-    await using w = await world([payment])
+    await using w = await fixture([payment])
     const one = w.client.actor(payment, 'one')
     await one.start(undefined)
     for (let n = 0; n < 2; n++)
@@ -470,7 +470,7 @@ function vainWaitsContract(world: WorldMaker): void {
   })
 
   test('a wait fails with the error of a timer step that throws', async () => {
-    await using w = await world([alarm])
+    await using w = await fixture([alarm])
     const one = w.client.actor(alarm, 'one')
     await one.start(undefined)
     for (const how of ['AFTER', 'DELAYED'] as const) {
@@ -488,9 +488,9 @@ function vainWaitsContract(world: WorldMaker): void {
   })
 }
 
-function endsContract(world: WorldMaker): void {
+function endsContract(fixture: FixtureMaker): void {
   test('terminate stops an actor in its state, is idempotent, and ends event handling', async () => {
-    await using w = await world([counter])
+    await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
     await c.terminate('enough')
@@ -508,7 +508,7 @@ function endsContract(world: WorldMaker): void {
   })
 
   test('after the runtime stops, pending waits and new calls fail with retryable errors', async () => {
-    await using w = await world([counter], { askTimeoutMs: 20_000 }, true)
+    await using w = await fixture([counter], { askTimeoutMs: 20_000 }, true)
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
     // In a cluster a wait outlasts the outage, so it ends by its signal.

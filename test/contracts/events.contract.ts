@@ -30,7 +30,7 @@ const steady = { leaseMs: TIMEOUT_MS }
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n)
 
 /** A runtime behind HTTP, a client of it, and a new group for each test. */
-class World {
+class Fixture {
   readonly path = mkdtempSync(join(tmpdir(), 'perdure-events-'))
   readonly http = createServer((request, response) => this.runtime.handler(request, response))
   servers: string | undefined
@@ -51,7 +51,7 @@ class World {
     })
   }
 
-  readers(client: Client): Promise<World['group']> {
+  readers(client: Client): Promise<Fixture['group']> {
     return client.consumerGroup('readers', newsroom, { events: ['story'] })
   }
 
@@ -93,7 +93,7 @@ class World {
 /** @param servers absent for an embedded runtime */
 export function eventsContract(name: string, servers?: () => string): void {
   suite(name, () => {
-    const w = new World()
+    const w = new Fixture()
     before(async () => {
       w.servers = servers?.()
       await w.start()
@@ -114,7 +114,7 @@ export function eventsContract(name: string, servers?: () => string): void {
   })
 }
 
-function delivery(w: World): void {
+function delivery(w: Fixture): void {
   test('each group gets the events that it asks for, from its creation or from the start', async () => {
     await publish(w.client, 'a.b/c', 1, { type: 'rumour' })
     const late = await w.client.consumerGroup('late', newsroom)
@@ -174,7 +174,7 @@ function delivery(w: World): void {
   })
 }
 
-function failures(w: World): void {
+function failures(w: Fixture): void {
   test('a failing event is retried before later ones, is dead-lettered, and can be redriven', async () => {
     const got: string[] = []
     let isFixed = false
@@ -225,7 +225,7 @@ function failures(w: World): void {
   })
 }
 
-function restarts(w: World): void {
+function restarts(w: Fixture): void {
   test('a pending event that is lost becomes a dead letter, and one that was erased does not', async () => {
     await publish(w.client, 'lost', 1)
     const consumer = w.group.consume(() => {
@@ -286,7 +286,7 @@ function restarts(w: World): void {
   })
 }
 
-function streams(w: World): void {
+function streams(w: Fixture): void {
   test("an actor's stream continues after Last-Event-ID, also within an entry", async () => {
     await publish(w.client, 'sse', 0, 1, 2)
     const got: number[] = []

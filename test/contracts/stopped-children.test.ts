@@ -60,7 +60,7 @@ const desk = defineActor({
   }),
 })
 
-async function world(t: TestContext, actors: readonly AnyDefinition[] = [trip, booking, desk]) {
+async function fixture(t: TestContext, actors: readonly AnyDefinition[] = [trip, booking, desk]) {
   const runtime = await engineFixture(actors, { retentionSweepMs: 20_000 })
   t.after(() => runtime.stop())
   return { runtime, calls: () => runtime.calls('act').map(({ input }) => input) }
@@ -69,7 +69,7 @@ async function world(t: TestContext, actors: readonly AnyDefinition[] = [trip, b
 suite('a child workflow', () => {
   for (const how of ['child', 'started'] as const) {
     test(`as ${how}: runs its finally blocks before the race that it lost returns`, async t => {
-      const { runtime, calls } = await world(t)
+      const { runtime, calls } = await fixture(t)
       const parent = runtime.actor(trip, 't')
       await parent.start({ how, name: 'b' })
       await parent.send({ type: 'CANCEL' })
@@ -82,7 +82,7 @@ suite('a child workflow', () => {
     })
 
     test(`as ${how}: makes that race throw the error of its finally block`, async t => {
-      const { runtime } = await world(t)
+      const { runtime } = await fixture(t)
       const parent = runtime.actor(trip, 't')
       await parent.start({ how, name: 'broken' })
       await parent.send({ type: 'CANCEL' })
@@ -113,14 +113,14 @@ suite('a child workflow', () => {
         return (yield* race({ polite: polite(), late: sleep(1) })).first
       },
     })
-    const { runtime, calls } = await world(t, [host])
+    const { runtime, calls } = await fixture(t, [host])
     await runtime.actor(host, 'h').start()
     await runtime.advance(1)
     assert.deepEqual([calls(), await runtime.actor(host, 'h').output()], [['END'], 'late'])
   })
 
   test('ends at once when its parent is terminated', async t => {
-    const { runtime, calls } = await world(t)
+    const { runtime, calls } = await fixture(t)
     const parent = runtime.actor(trip, 't')
     await parent.start({ how: 'child', name: 'b' })
     await parent.terminate('closed')
@@ -129,7 +129,7 @@ suite('a child workflow', () => {
   })
 
   test('of a machine ends its clean-up before the next one starts at its address, with its messages', async t => {
-    const { runtime, calls } = await world(t)
+    const { runtime, calls } = await fixture(t)
     const parent = runtime.actor(desk, 'd')
     await parent.start(undefined)
     for (const _ of [1, 2]) {
@@ -144,7 +144,7 @@ suite('a child workflow', () => {
   })
 
   test('keeps its ended parent from expiring until the clean-up is done', async t => {
-    const { runtime, calls } = await world(t)
+    const { runtime, calls } = await fixture(t)
     const parent = runtime.actor(desk, 'd')
     await parent.start(undefined)
     await runtime.advance(0)
@@ -156,7 +156,7 @@ suite('a child workflow', () => {
   })
 
   test('is erased with its parent in the middle of its clean-up', async t => {
-    const { runtime, calls } = await world(t)
+    const { runtime, calls } = await fixture(t)
     const parent = runtime.actor(desk, 'd')
     await parent.start(undefined)
     await runtime.advance(0)
@@ -196,7 +196,7 @@ test('an upgrade does not begin a workflow again while it runs the finally block
       yield* act('charge')
     },
   })
-  const { runtime, calls } = await world(t, [second])
+  const { runtime, calls } = await fixture(t, [second])
   const token = { actor: 'stay/none', incarnation: 1, id: 'stay', epoch: 1, task: 0, attempt: 1 }
   const { service } = runtime.engine
   for (const target of ['stay/cancelled', 'stay/racing'])
@@ -249,7 +249,7 @@ suite('an each that loses a race', () => {
   })
 
   async function cancelled(t: TestContext, how: string, names: string[]) {
-    const { runtime, calls } = await world(t, [tour, booking])
+    const { runtime, calls } = await fixture(t, [tour, booking])
     const parent = runtime.actor(tour, 't')
     await parent.start({ how, names })
     await runtime.advance(0)
@@ -287,7 +287,7 @@ suite('an each that loses a race', () => {
 
 suite('a reset during the clean-up of a cancelled actor', () => {
   async function cancelled(t: TestContext, how: 'child' | 'started') {
-    const { runtime, calls } = await world(t)
+    const { runtime, calls } = await fixture(t)
     const parent = runtime.actor(trip, 't')
     await parent.start({ how, name: 'b' })
     await parent.send({ type: 'CANCEL' })
@@ -343,7 +343,7 @@ suite('a reset during the clean-up of a cancelled actor', () => {
         return (yield* race({ door: door({ key: 'd' }), cancelled: receive('CANCEL') })).first
       },
     })
-    const { runtime } = await world(t, [visit, door])
+    const { runtime } = await fixture(t, [visit, door])
     const parent = runtime.actor(visit, 'v')
     await parent.start()
     await parent.send({ type: 'CANCEL' })
@@ -402,7 +402,7 @@ suite('a reset to before a starts', () => {
 
   async function shipped(t: TestContext, byChild: boolean, reopen?: 'failed') {
     const { parcel, order } = define(reopen)
-    const { runtime } = await world(t, [order, parcel])
+    const { runtime } = await fixture(t, [order, parcel])
     const actor = runtime.actor(order, 'o')
     await actor.start()
     await actor.send({ type: 'SHIP', key: 'p', byChild })

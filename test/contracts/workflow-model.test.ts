@@ -4,7 +4,7 @@ import { FORMAT_OF } from '../../actors/model/formats.js'
 import { Random } from '../simulation/random.js'
 import { isFull, runs } from '../support/effort.js'
 import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.js'
-import { bindingsOf, EngineWorld } from './workflow-model/engine-world.js'
+import { bindingsOf, EngineSystem } from './workflow-model/engine-system.js'
 import { generateProgram } from './workflow-model/programs.js'
 
 const SEEDS = isFull ? 500 : 40
@@ -20,19 +20,19 @@ test('a workflow that began by the rules of format 4 continues the same with and
     const program = generateProgram(new Random(seed))
     const bindings = bindingsOf(program)
     const random = new Random(seed, 'inputs')
-    const worlds = [false, true].map(crashes => new EngineWorld(program, bindings, () => crashes, 4))
+    const systems = [false, true].map(crashes => new EngineSystem(program, bindings, () => crashes, 4))
     const cancelAt = random.between(0, 8)
     const upgradeAt = cancelAt + random.between(0, 3)
     for (let number = 0; number < 20; number++) {
-      const [warm, cold] = worlds.map(world => ({ log: world.takeLog(), states: world.states() }))
+      const [warm, cold] = systems.map(system => ({ log: system.takeLog(), states: system.states() }))
       assert.deepEqual(cold, warm, `seed ${seed}, input ${number}`)
-      const actors = worlds[0]!.actors()
+      const actors = systems[0]!.actors()
       if (actors.length === 0) break
       const input = number === cancelAt ? CANCEL : nextInput(actors, random, number)
-      for (const world of worlds) {
-        if (number === upgradeAt) world.format = 5
-        if (number === upgradeAt + (seed % 3)) world.format = FORMAT_OF.inputHashes
-        input.give(world)
+      for (const system of systems) {
+        if (number === upgradeAt) system.format = 5
+        if (number === upgradeAt + (seed % 3)) system.format = FORMAT_OF.inputHashes
+        input.give(system)
       }
     }
   }

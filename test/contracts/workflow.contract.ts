@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { activity, starts, workflow } from '../../runtime/index.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
-import type { WorldMaker } from './client-worlds.js'
+import type { FixtureMaker } from './client-fixtures.js'
 
 const patience = { timeoutMs: TIMEOUT_MS }
 const WAIT_MS = 20
@@ -77,16 +77,16 @@ function definitions(calls: Calls) {
   return { deal, buyer }
 }
 
-export function workflowContract(name: string, makeWorld: WorldMaker): void {
+export function workflowContract(name: string, makeFixture: FixtureMaker): void {
   suite(`workflows: ${name}`, () => {
     test('a workflow receives an event, pays in parts and returns its output', async () => {
       const { deal } = definitions([])
-      await using world = await makeWorld([deal])
-      const actor = world.client.actor(deal, 'd')
+      await using fixture = await makeFixture([deal])
+      const actor = fixture.client.actor(deal, 'd')
       await actor.start({ places: ['Ulm', 'Bonn'], parts: [1, 2] })
       const asking = await actor.waitFor('#YES', patience)
       assert.deepEqual(asking.context, { step: 'asking', best: 3 })
-      await world.crash()
+      await fixture.crash()
       const output = actor.output()
       await actor.send({ type: 'YES', by: 'ann' })
       assert.deepEqual(await output, { status: 'done', receipts: ['d paid 1', 'd paid 2'], by: 'ann' })
@@ -95,8 +95,8 @@ export function workflowContract(name: string, makeWorld: WorldMaker): void {
     test('a workflow compensates when it fails or is cancelled during a payment', async () => {
       const calls: Calls = []
       const { deal } = definitions(calls)
-      await using world = await makeWorld([deal])
-      const [failing, cancelled] = ['f', 'c'].map(key => world.client.actor(deal, key))
+      await using fixture = await makeFixture([deal])
+      const [failing, cancelled] = ['f', 'c'].map(key => fixture.client.actor(deal, key))
       await failing!.start({ places: ['Ulm'], parts: [1, -1] })
       await cancelled!.start({ places: ['Ulm'], parts: [0] })
       for (const actor of [failing!, cancelled!]) await actor.send({ type: 'YES', by: 'ann' })
@@ -113,13 +113,13 @@ export function workflowContract(name: string, makeWorld: WorldMaker): void {
 
     test('a workflow starts linked workflows by key, and stops those it abandons', async () => {
       const { deal, buyer } = definitions([])
-      await using world = await makeWorld([deal, buyer])
+      await using fixture = await makeFixture([deal, buyer])
       const keys = ['a', 'b', 'c', 'd', 'e', 'f']
-      const buyers = keys.map(key => world.client.actor(buyer, key))
-      const deals = keys.map(key => world.client.actor(deal, `${key}-1`))
+      const buyers = keys.map(key => fixture.client.actor(buyer, key))
+      const deals = keys.map(key => fixture.client.actor(deal, `${key}-1`))
       await Promise.all(buyers.map(one => one.start(['Ulm'])))
       await Promise.all(deals.map(one => one.waitFor('#YES', patience)))
-      await world.crash()
+      await fixture.crash()
       await buyers[0]!.send({ type: 'STOP' })
       await Promise.all(deals.slice(1).map(one => one.send({ type: 'YES', by: 'ann' })))
       const ends = await Promise.all(buyers.map(one => one.output(patience)))
@@ -145,13 +145,13 @@ export function workflowContract(name: string, makeWorld: WorldMaker): void {
           yield* continueAsNew([...items, event.at])
         },
       })
-      await using world = await makeWorld([cart])
-      const handle = world.client.actor(cart, 'c')
+      await using fixture = await makeFixture([cart])
+      const handle = fixture.client.actor(cart, 'c')
       const add = (ms: number) =>
         handle.call({ type: 'ADD', at: new Date(ms) }, { id: `add ${ms}`, start: [], ...patience })
       const interrupted = Promise.allSettled([add(1)])
       await handle.waitFor('#GO', patience)
-      await world.crash()
+      await fixture.crash()
       const replies = Promise.all([add(1), add(2)])
       for (const _ of [1, 2]) await handle.send({ type: 'GO' })
       assert.deepEqual(await replies, [[new Date(1)], [new Date(1), new Date(2)]])
@@ -178,12 +178,12 @@ export function workflowContract(name: string, makeWorld: WorldMaker): void {
           return ends.map(end => (end.status === 'rejected' ? end.reason.code : 'started'))
         },
       })
-      await using world = await makeWorld([deal, broker])
-      const handle = world.client.actor(broker, 'b')
+      await using fixture = await makeFixture([deal, broker])
+      const handle = fixture.client.actor(broker, 'b')
       await handle.start(['a', 'b', 'c', 'a'])
       assert.deepEqual(await handle.output(patience), ['started', 'started', 'started', 'AlreadyExists'])
       for (const key of 'abc') {
-        const { snapshot } = await world.client
+        const { snapshot } = await fixture.client
           .actor(deal, key)
           .ask({ type: 'NO' }, { until: 'done', ...patience })
         assert.equal(snapshot.status, 'done')

@@ -1,5 +1,5 @@
-import { localWorld, remoteWorld } from './client-worlds.js'
+import { localFixture, remoteFixture } from './client-fixtures.js'
 import { workflowContract } from './workflow.contract.js'
 
-workflowContract('in this process', localWorld)
-workflowContract('through the data directory', remoteWorld)
+workflowContract('in this process', localFixture)
+workflowContract('through the data directory', remoteFixture)

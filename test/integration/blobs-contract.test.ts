@@ -1,6 +1,6 @@
 /** Runs the contract of blobs against a runtime in this process, and through its control socket. */
 import { clientBlobsContract } from '../contracts/client-blobs.contract.js'
-import { localWorld, remoteWorld } from '../contracts/client-worlds.js'
+import { localFixture, remoteFixture } from '../contracts/client-fixtures.js'
 
-clientBlobsContract('in this process', localWorld)
-clientBlobsContract('through the control socket', remoteWorld)
+clientBlobsContract('in this process', localFixture)
+clientBlobsContract('through the control socket', remoteFixture)

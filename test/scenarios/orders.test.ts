@@ -92,11 +92,12 @@ describe('the real orders', { skip: !existsSync(realOrders) && `no ${realOrders}
 
 /** Compares the states with a simple independent model that is fed the same records. */
 function assertAsExpected(states: ReadonlyMap<string, string>, records: readonly OrderRecord[]): void {
-  const heard = new Map<string, OrderRecord[]>()
-  for (const record of records) heard.set(record.order_id, [...(heard.get(record.order_id) ?? []), record])
+  const byOrder = new Map<string, OrderRecord[]>()
+  for (const record of records)
+    byOrder.set(record.order_id, [...(byOrder.get(record.order_id) ?? []), record])
   const hasty = hastyCustomers(records)
   let rejected = 0
-  for (const [orderId, events] of heard) {
+  for (const [orderId, events] of byOrder) {
     const state = states.get(orderId)
     if (state === 'rejected') {
       rejected++

@@ -41,14 +41,14 @@ test('an order that outlives two killed processes is one trace', async t => {
   const { spans } = receiver
   const [checkout] = spans.filter(span => span.name === 'checkout')
   assert.deepEqual(new Set(spans.map(span => span.traceId)), new Set([checkout?.traceId]), 'one trace')
-  assert.equal(new Set(spans.map(span => span.spanId)).size, spans.length, 'no span is told twice')
+  assert.equal(new Set(spans.map(span => span.spanId)).size, spans.length, 'no span is exported twice')
 
   const byId = new Map(spans.map(span => [span.spanId, span]))
   const pathOf = (span: ReceivedSpan): string => {
     const { parentSpanId = '' } = span
     if (parentSpanId === '') return span.name
     const parent = byId.get(parentSpanId)
-    assert.ok(parent !== undefined, `the parent of '${span.name}' was never told of`)
+    assert.ok(parent !== undefined, `the parent of '${span.name}' was never exported`)
     return `${pathOf(parent)} > ${span.name}`
   }
   const start = 'checkout > send order/$start > apply order/$start'

@@ -27,8 +27,8 @@ export class DurableModel {
   readonly published: PublishedEvent[] = []
   readonly records = new Map<Address, ActorRecord>()
   /** By name, every attempt that a durable record ever called for, with the state of its task. */
-  readonly owed = new Map<string, string>()
-  /** Those of the attempts in `owed`. */
+  readonly requested = new Map<string, string>()
+  /** Those of the attempts in `requested`. */
   readonly idempotencyKeys = new Set<string>()
   /** Actors whose records have not been compared with the journal since their last commit. */
   readonly #changed = new Set<Address>()
@@ -93,7 +93,7 @@ export class DurableModel {
       for (const [task, { attempt: last, state, lease }] of itemsOf(tasks).entries()) {
         if (state !== 'ready' && state !== 'started' && lease === undefined) continue
         const attempt = state === 'ready' ? last + lost : last
-        this.owed.set(attemptName({ actor, incarnation, id, epoch, task, attempt }), state)
+        this.requested.set(attemptName({ actor, incarnation, id, epoch, task, attempt }), state)
         this.idempotencyKeys.add(idempotencyKeyOf({ address: actor, incarnation }, invocation, task))
       }
     }

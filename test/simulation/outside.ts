@@ -44,7 +44,7 @@ type Behavior =
   | 'quick'
   | 'elsewhere'
 
-const MOODS: Readonly<Record<Behavior, number>> = {
+const BEHAVIORS: Readonly<Record<Behavior, number>> = {
   ok: 10,
   quick: 4,
   refuse: 1,
@@ -80,17 +80,17 @@ export class EffectLedger {
   /** How often each custom action ran, by counter key and event id. */
   readonly acted = new Map<string, number>()
   /** Once true, the outside world neither fails nor hangs. */
-  kind = false
+  isReliable = false
 }
 
 /** One process's view of the outside world. */
 export class Outside {
-  readonly books: EffectLedger
+  readonly effects: EffectLedger
   readonly #deps: OutsideDeps
 
-  constructor(deps: OutsideDeps, books = new EffectLedger()) {
+  constructor(deps: OutsideDeps, effects = new EffectLedger()) {
     this.#deps = deps
-    this.books = books
+    this.effects = effects
   }
 
   /** Takes effect once for each idempotency key, however often it is called. */
@@ -102,14 +102,14 @@ export class Outside {
   print(request: Request): Promise<string> {
     return this.#answer(request, 'print', () => {
       const { idempotencyKey: key } = request
-      this.books.printed.set(key, (this.books.printed.get(key) ?? 0) + 1)
+      this.effects.printed.set(key, (this.effects.printed.get(key) ?? 0) + 1)
       return `page ${key}`
     })
   }
 
   act(about: string): void {
     if (this.#deps.caller() === undefined) return
-    this.books.acted.set(about, (this.books.acted.get(about) ?? 0) + 1)
+    this.effects.acted.set(about, (this.effects.acted.get(about) ?? 0) + 1)
   }
 
   /** Lets a step crash its process. */
@@ -173,15 +173,20 @@ export class Outside {
   }
 
   #enter({ idempotencyKey: key, input, lastHeartbeat }: Request): { key: string; receipt: string } {
-    const known = this.books.ledger.get(key)
+    const known = this.effects.ledger.get(key)
     const asked = JSON.stringify(input)
     if (known !== undefined && known.input !== asked)
       this.#deps.fail(`the key ${key} was used for ${known.input} and for ${asked}`)
     if (lastHeartbeat !== undefined && lastHeartbeat !== key)
       this.#deps.fail(`${key} was given the heartbeat of another: ${String(lastHeartbeat)}`)
-    const effect = known ?? { key, input: asked, receipt: `receipt ${this.books.ledger.size + 1}`, asked: 0 }
+    const effect = known ?? {
+      key,
+      input: asked,
+      receipt: `receipt ${this.effects.ledger.size + 1}`,
+      asked: 0,
+    }
     effect.asked++
-    this.books.ledger.set(key, effect)
+    this.effects.ledger.set(key, effect)
     return { key, receipt: effect.receipt }
   }
 
@@ -189,27 +194,29 @@ export class Outside {
     const { scheduler, random, trace } = this.#deps
     const caller = this.#deps.caller()
     if (caller === undefined) return new Promise(() => {})
-    const mood: Behavior = this.books.kind ? random.pick(['ok', 'quick']) : random.weighted(MOODS)
-    const travelMs = mood === 'quick' ? 0 : random.between(1, 120)
-    const answerMs = mood === 'late' ? random.between(1_500, 4_000) : travelMs + random.between(0, 120)
-    trace(`world: ${what} ${request.idempotencyKey} attempt ${request.attempt} (${mood})`)
+    const behavior: Behavior = this.effects.isReliable
+      ? random.pick(['ok', 'quick'])
+      : random.weighted(BEHAVIORS)
+    const travelMs = behavior === 'quick' ? 0 : random.between(1, 120)
+    const answerMs = behavior === 'late' ? random.between(1_500, 4_000) : travelMs + random.between(0, 120)
+    trace(`world: ${what} ${request.idempotencyKey} attempt ${request.attempt} (${behavior})`)
     return new Promise((resolve, reject) => {
       const answer = (run: () => void) => scheduler.schedule(answerMs, run, caller)
-      if (mood === 'refuse' && what === 'charge' && !this.books.ledger.has(request.idempotencyKey))
-        this.books.declined.add(request.idempotencyKey)
-      if (this.books.declined.has(request.idempotencyKey))
+      if (behavior === 'refuse' && what === 'charge' && !this.effects.ledger.has(request.idempotencyKey))
+        this.effects.declined.add(request.idempotencyKey)
+      if (this.effects.declined.has(request.idempotencyKey))
         return answer(() => reject(Object.assign(new Error('declined'), { code: 'Declined' })))
-      if (mood === 'breakBefore') return answer(() => reject(new Error('no connection')))
-      if (mood === 'hangBefore') return
-      if (mood === 'elsewhere') {
+      if (behavior === 'breakBefore') return answer(() => reject(new Error('no connection')))
+      if (behavior === 'hangBefore') return
+      if (behavior === 'elsewhere') {
         this.#workElsewhere(request, effect)
         request.elsewhere().catch(reject)
         return
       }
       scheduler.schedule(travelMs, () => {
         const result = effect()
-        if (mood === 'hangAfter') return
-        if (mood === 'breakAfter') return answer(() => reject(new Error('connection lost')))
+        if (behavior === 'hangAfter') return
+        if (behavior === 'breakAfter') return answer(() => reject(new Error('connection lost')))
         answer(() => resolve(result))
       })
     })

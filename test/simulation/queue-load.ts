@@ -33,17 +33,17 @@ const SHARE = 0.3
 interface Network {
   readonly scheduler: Scheduler
   readonly random: Random
-  readonly books: EffectLedger
+  readonly effects: EffectLedger
 }
 
 /** A request to another process. Until the run is calm, it or its answer may be lost, or arrive after the time-out. */
 export function unreliably<Result>(
-  { scheduler, random, books }: Network,
+  { scheduler, random, effects }: Network,
   from: Owner,
   request: () => Promise<Result> | undefined,
 ): Promise<Result> {
   const travel = (arrive: () => void, to?: Owner) => {
-    const fate = books.kind ? 'quick' : random.weighted({ quick: 60, late: 1, lost: 1 })
+    const fate = effects.isReliable ? 'quick' : random.weighted({ quick: 60, late: 1, lost: 1 })
     if (fate !== 'lost')
       scheduler.schedule(random.between(0, fate === 'late' ? 3 * TIMEOUT_MS : 5), arrive, to)
   }
@@ -128,7 +128,7 @@ export class QueueLoad {
   }
 
   #startWorker(queue: string): void {
-    const { scheduler, random, books, plan, record, owner } = this.#deps
+    const { scheduler, random, effects, plan, record, owner } = this.#deps
     const { count, trace, fail } = record
     const process = { alive: true }
     this.#processes.push(process)
@@ -144,7 +144,7 @@ export class QueueLoad {
         kill() {},
         caller: () => (process.alive ? process : undefined),
       },
-      books,
+      effects,
     )
     const sources = Object.entries(mailingActivities(outside)).map(
       ([name, logic]) => [name, sourceTag(logic) as ActivitySource] as const,
@@ -165,7 +165,7 @@ export class QueueLoad {
     })
     worker.start()
     const replace = () => {
-      if (books.kind) return
+      if (effects.isReliable) return
       const isKilled = random.chance(0.5)
       count(isKilled ? 'worker killed' : 'worker stopped')
       if (isKilled) process.alive = false

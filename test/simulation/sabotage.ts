@@ -62,7 +62,7 @@ export const sabotages: readonly Sabotage[] = [
   { name: 'command ids forgotten', journal: journal => reading(journal, () => ({ recent: [] })) },
   { name: 'epochs counted anew', journal: journal => reading(journal, () => ({ epoch: 0 })) },
   {
-    name: 'work that is not owed any more',
+    name: 'work that is not requested any more',
     journal: journal => withOverrides(journal, { pendingWork: () => ({ next: () => [] }) }),
   },
   {

@@ -162,7 +162,7 @@ class Simulation {
     return new QueueLoad({
       scheduler: this.#scheduler,
       random,
-      books: this.#outside.books,
+      effects: this.#outside.effects,
       plan: this.#plan,
       record: this.#record,
       durableModels: [this.#durableModel],
@@ -226,7 +226,7 @@ class Simulation {
     this.#record.trace('calm')
     this.#isStormy = false
     this.#noteCalm()
-    this.#outside.books.kind = true
+    this.#outside.effects.isReliable = true
     this.#clients.patient = true
     this.#operator.leave()
   }
@@ -364,7 +364,7 @@ class Simulation {
       of: () => here,
       limits: this.#plan.limits,
       given: this.#clients.given,
-      books: this.#outside.books,
+      effects: this.#outside.effects,
       fail: this.#record.fail,
     }
     checkAll(evidence)

@@ -59,9 +59,9 @@ export class Watch {
   began(process: string, name: string, attempt: number, { once, attempts }: ActivityPolicy): void {
     const { durableModel, trace, fail } = this.#deps
     trace(`begins ${name}`)
-    const owed = durableModel.owed.get(name)
-    if (owed === undefined) fail(`${name} began, and nothing durable owes it`)
-    if (once && owed !== 'started') fail(`${name} began before its beginning was durable`)
+    const requested = durableModel.requested.get(name)
+    if (requested === undefined) fail(`${name} began, and no commit asks for it`)
+    if (once && requested !== 'started') fail(`${name} began before its beginning was durable`)
     if (attempt > attempts) fail(`${name} began, and ${attempts} attempts are allowed`)
     const before = this.#began.get(name)
     if (before !== undefined && (once || !this.#stopped.has(before))) fail(`${name} began twice`)

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { connect as natsConnect } from '@nats-io/transport-node'
 import { connect } from '../../runtime/connect.js'
 import { createRuntime } from '../../runtime/index.js'
-import type { WorldMaker } from '../contracts/client-worlds.js'
+import type { FixtureMaker } from '../contracts/client-fixtures.js'
 import { managerOf } from './nats/nats-fixture.js'
 import { testLimits } from './timeouts.js'
 
@@ -30,7 +30,7 @@ async function remove({ servers, name }: { servers: string; name: string }): Pro
   await connection.close()
 }
 
-export function clusterWorld(servers: () => string): WorldMaker {
+export function clusterFixture(servers: () => string): FixtureMaker {
   return async (actors, given = {}, isLeaving = false) => {
     const timeouts = isLeaving
       ? { remoteAwayMsMax: 4_000, leaseMs: 1_500 }

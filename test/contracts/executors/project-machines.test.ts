@@ -35,7 +35,7 @@ const ofOrder = (kind: Kind) => (snapshot: AnyMachineSnapshot) =>
   movesOf(snapshot, kind).map(({ stimulus }) => stimulus)
 
 /** Activities are never run here, other actions are. */
-const world = { act: () => {}, kill: () => {} } as never
+const outside = { act: () => {}, kill: () => {} } as never
 const agent = createAgent<string, string, string, string, string>({
   id: 'agent',
   perceive: (task, results) => [task, ...results].join(),
@@ -51,9 +51,9 @@ const subjects: Readonly<Record<string, Subject>> = {
   'order of the bench': { machine: benchOrder, input: orderOf(1) },
   'idle of the bench': { machine: idle.machine, input: { n: 1 } },
   account: { machine: accountDefinition(10).machine, input: { balance: 10 } },
-  counter: { machine: counterDefinition(world, 10).machine, input: { key: 'k' } },
+  counter: { machine: counterDefinition(outside, 10).machine, input: { key: 'k' } },
   family: { machine: familyDefinition(10).machine, input: { depth: 1 } },
-  job: { machine: jobDefinition(world, 10).machine, input: { id: 'j', items: [1, 2] } },
+  job: { machine: jobDefinition(outside, 10).machine, input: { id: 'j', items: [1, 2] } },
   reminder: { machine: reminderDefinition(10).machine, input: { key: 'k' } },
   'counter of the engine': { machine: counterMachine, input: { n: 1 } },
   'rich actor': { machine: rich.machine },

@@ -3,8 +3,8 @@ import { machineFromScxml } from '../../support/scxml/convert.js'
 import type { Fixture } from '../../support/scxml/fixtures.js'
 import { stateId } from '../../support/scxml/names.js'
 import { NotConvertible } from '../../support/scxml/not-convertible.js'
+import { ActorSystem } from './actor-system.js'
 import { executorsOf } from './side-by-side.js'
-import { World } from './world.js'
 
 /** How a fixture ended. `differs`: both executors agree with each other, but not with what SCXML expects. */
 export type Outcome =
@@ -15,21 +15,21 @@ export type Outcome =
 /** @throws AssertionError where the executors differ. */
 export function runFixture({ source, expectation }: Fixture): Outcome {
   try {
-    const world = new World(executorsOf(machineFromScxml(source)))
+    const system = new ActorSystem(executorsOf(machineFromScxml(source)))
     const { initialConfiguration, events } = expectation
-    if (events.length === 0) world.advance(60_000)
+    if (events.length === 0) system.advance(60_000)
     const steps = [{ names: initialConfiguration, go: () => {} }].concat(
       events.map(({ after = 0, event, nextConfiguration }) => ({
         names: nextConfiguration,
         go: () => {
-          world.advance(after)
-          world.send(event.name)
+          system.advance(after)
+          system.send(event.name)
         },
       })),
     )
     for (const [at, { names, go }] of steps.entries()) {
       go()
-      const [expected, found] = [names.map(stateId).sort().join(), activeIn(world)]
+      const [expected, found] = [names.map(stateId).sort().join(), activeIn(system)]
       if (found !== expected)
         return { kind: 'differs', how: `step ${at}: expected ${expected}, found ${found}` }
     }
@@ -41,8 +41,8 @@ export function runFixture({ source, expectation }: Fixture): Outcome {
   }
 }
 
-function activeIn(world: World): string {
-  const atomic = world.root.snapshot._nodes.filter(({ type }) => type === 'atomic' || type === 'final')
+function activeIn(system: ActorSystem): string {
+  const atomic = system.root.snapshot._nodes.filter(({ type }) => type === 'atomic' || type === 'final')
   return atomic
     .map(({ id }) => id)
     .sort()

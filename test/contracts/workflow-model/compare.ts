@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import { Random } from '../../simulation/random.js'
-import { bindingsOf, EngineWorld } from './engine-world.js'
-import { type ActorView, MISTAKES, ReferenceWorld, type World } from './interpreter.js'
+import { bindingsOf, EngineSystem } from './engine-system.js'
+import { type ActorView, MISTAKES, ReferenceSystem, type System } from './interpreter.js'
 import { EVENT_TYPES, generateProgram, type Program, sourceOf } from './programs.js'
 
 const INPUTS_MAX = 24
@@ -27,12 +27,12 @@ export function compareSeed(seed: number, tally: Tally): void {
     tally.runs++
     const random = new Random(seed + 1)
     const crashes = new Random(seed + (cancelAt ?? 0))
-    const product = new EngineWorld(program, bindings, () => crashes.chance(crashChance))
-    const worlds = [new ReferenceWorld(program), product] as const
+    const product = new EngineSystem(program, bindings, () => crashes.chance(crashChance))
+    const systems = [new ReferenceSystem(program), product] as const
     const inputs: string[] = []
     const inputsMax = cancelAt === undefined ? INPUTS_MAX : cancelAt + INPUTS_AFTER_CANCEL_MAX
     for (;;) {
-      const [expected, found] = worlds.map(world => ({ log: world.takeLog(), actors: world.actors() }))
+      const [expected, found] = systems.map(system => ({ log: system.takeLog(), actors: system.actors() }))
       if (JSON.stringify(found) !== JSON.stringify(expected))
         assert.fail(
           `seed ${seed}, after ${inputs.join('; ')}\nexpected ${JSON.stringify(expected)}\nfound    ${JSON.stringify(found)}\n${sourcesOf(program)}`,
@@ -43,8 +43,8 @@ export function compareSeed(seed: number, tally: Tally): void {
       const input = inputs.length === cancelAt ? CANCEL : nextInput(expected!.actors, random, inputs.length)
       const deployed = inputs.length === deploy?.at ? deploy.changed : undefined
       inputs.push(deployed === undefined ? input.text : `a deploy changes ${deployed}, ${input.text}`)
-      if (deployed !== undefined) for (const world of worlds) world.deploy(deployed)
-      for (const world of worlds) input.give(world)
+      if (deployed !== undefined) for (const system of systems) system.deploy(deployed)
+      for (const system of systems) input.give(system)
     }
   }
   const points = run(0)
@@ -64,10 +64,10 @@ interface Deploy {
 
 interface Input {
   readonly text: string
-  give(world: World): void
+  give(system: System): void
 }
 
-export const CANCEL: Input = { text: 'cancel', give: world => world.cancel() }
+export const CANCEL: Input = { text: 'cancel', give: system => system.cancel() }
 
 /** Events come often, so that many arrive before their `receive`. */
 export function nextInput(actors: readonly ActorView[], random: Random, number: number): Input {
@@ -76,14 +76,14 @@ export function nextInput(actors: readonly ActorView[], random: Random, number: 
   const choice = random.between(0, activities.length + timers - 1)
   if (activities.length + timers === 0 || random.chance(0.45)) {
     const event = { type: random.pick(EVENT_TYPES), number }
-    return { text: `${name} gets ${event.type}${number}`, give: world => world.send(actor, event) }
+    return { text: `${name} gets ${event.type}${number}`, give: system => system.send(actor, event) }
   }
   const timer = choice - activities.length
-  if (timer >= 0) return { text: `timer ${timer} of ${name}`, give: world => world.fire(actor, timer) }
+  if (timer >= 0) return { text: `timer ${timer} of ${name}`, give: system => system.fire(actor, timer) }
   const outcome = random.chance(0.3) ? { error: `failed${number}` } : { output: `output${number}` }
   return {
     text: `${activities[choice]} ends with ${JSON.stringify(outcome)}`,
-    give: world => world.finish(actor, choice, outcome),
+    give: system => system.finish(actor, choice, outcome),
   }
 }
 

@@ -5,7 +5,7 @@
 import { type Block, type Operation, type Program, ROUNDS, type Statement } from './programs.js'
 
 /** What both the product and this interpreter offer to the test. */
-export interface World {
+export interface System {
   /** The actors that are active, in the order in which they began. */
   actors(): ActorView[]
   /** What all actors have logged, and how they ended, since the last call. */
@@ -116,7 +116,7 @@ interface Group {
 
 const NORMAL: Completion = { type: 'normal', value: undefined }
 
-export class ReferenceWorld implements World {
+export class ReferenceSystem implements System {
   readonly active: Actor[] = []
   readonly messages: (() => void)[] = []
   log: string[] = []
@@ -177,7 +177,7 @@ export class ReferenceWorld implements World {
 }
 
 class Actor {
-  readonly #world: ReferenceWorld
+  readonly #system: ReferenceSystem
   readonly #program: Program
   readonly #report: (completion: Completion, isOfCleanUp: boolean) => void
   /** The last child under each id. An id is used again after `continueAsNew`. */
@@ -205,11 +205,11 @@ class Actor {
   #free: Event[] = []
 
   constructor(
-    world: ReferenceWorld,
+    system: ReferenceSystem,
     program: Program,
     report: (end: Completion, isOfCleanUp: boolean) => void,
   ) {
-    this.#world = world
+    this.#system = system
     this.#program = program
     this.#report = report
   }
@@ -235,9 +235,9 @@ class Actor {
   }
 
   start(round: number): void {
-    this.#world.committed = this.#world.log.length
+    this.#system.committed = this.#system.log.length
     this.#status = 'active'
-    this.#world.active.push(this)
+    this.#system.active.push(this)
     this.#beginRound(round)
     this.#run()
   }
@@ -273,7 +273,7 @@ class Actor {
   }
 
   #assertSameInputs(): void {
-    if (this.#inputs.has(this.#world.changed)) throw new Mistake(MISTAKES.input)
+    if (this.#inputs.has(this.#system.changed)) throw new Mistake(MISTAKES.input)
   }
 
   #beginRound(round: number): void {
@@ -494,7 +494,7 @@ class Actor {
     thread.wait = wait
     this.#waits.push(wait)
     if (operation.kind === 'activity') {
-      wait.input = operation.label === this.#world.changed ? `${operation.label} changed` : operation.label
+      wait.input = operation.label === this.#system.changed ? `${operation.label} changed` : operation.label
       this.#inputs.add(wait.input)
     }
     if ('program' in operation) this.#startChild(wait, operation)
@@ -502,8 +502,8 @@ class Actor {
   }
 
   #startChild(wait: Wait, { kind, program }: Extract<Operation, { program: Program }>): void {
-    const { messages } = this.#world
-    const child = new Actor(this.#world, program, (end, isOfCleanUp) => {
+    const { messages } = this.#system
+    const child = new Actor(this.#system, program, (end, isOfCleanUp) => {
       messages.push(() => this.complete(wait, end, isOfCleanUp))
     })
     wait.child = child
@@ -526,7 +526,7 @@ class Actor {
 
   #cancelChild({ child, operation }: Wait): void {
     const isAbandoned = operation.kind === 'start' && operation.cancel === 'abandon'
-    if (child !== undefined && !isAbandoned) this.#world.messages.push(() => child.cancel())
+    if (child !== undefined && !isAbandoned) this.#system.messages.push(() => child.cancel())
   }
 
   #stop(thread: Thread): void {
@@ -623,8 +623,8 @@ class Actor {
 
   #end(completion: Completion): void {
     this.#status = 'ended'
-    const world = this.#world
-    world.active.splice(world.active.indexOf(this), 1)
+    const system = this.#system
+    system.active.splice(system.active.indexOf(this), 1)
     const status = { normal: 'done', return: 'done', throw: 'error', stop: 'stopped' }[completion.type]
     this.#log(status, completion.type === 'throw' ? completion.error : valueIn(completion))
     this.#log(
@@ -637,7 +637,7 @@ class Actor {
   }
 
   #log(label: string, value: unknown): void {
-    this.#world.log.push(`${this.#program.name} ${label} ${JSON.stringify(value)}`)
+    this.#system.log.push(`${this.#program.name} ${label} ${JSON.stringify(value)}`)
   }
 }
 

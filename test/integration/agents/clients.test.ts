@@ -4,10 +4,10 @@ import { after, before, test } from 'node:test'
 import { modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
 import { agent, chatMessages, chatResponse, chatStream } from '../../../machines/agent/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { localWorld, remoteWorld } from '../../contracts/client-worlds.js'
+import { localFixture, remoteFixture } from '../../contracts/client-fixtures.js'
 import { haltAfter, StreamReader } from '../../support/agent-fixture.js'
 import { ChatPage } from '../../support/chat-page.js'
-import { clusterWorld } from '../../support/cluster-fixture.js'
+import { clusterFixture } from '../../support/cluster-fixture.js'
 import { until } from '../../support/until.js'
 
 let nats: NatsServer
@@ -17,9 +17,9 @@ before(async () => {
 after(() => nats.stop())
 
 const fixtures = {
-  embedded: localWorld,
-  'through the socket': remoteWorld,
-  'in a cluster': clusterWorld(() => nats.url),
+  embedded: localFixture,
+  'through the socket': remoteFixture,
+  'in a cluster': clusterFixture(() => nats.url),
 }
 
 for (const [where, open] of Object.entries(fixtures))

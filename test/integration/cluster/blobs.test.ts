@@ -9,7 +9,7 @@ import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-
 import { clientBlobsContract } from '../../contracts/client-blobs.contract.js'
 import { bytesOf, gone, report, sha256, shelf } from '../../support/blob-actors.js'
 import { ChildMembers } from '../../support/child-members.js'
-import { clusterWorld } from '../../support/cluster-fixture.js'
+import { clusterFixture } from '../../support/cluster-fixture.js'
 import { isFull } from '../../support/effort.js'
 import { connectionTo, jetstreamOf, managerOf } from '../../support/nats/nats-fixture.js'
 import { RepairFixture } from '../../support/repair-fixture.js'
@@ -25,7 +25,7 @@ after(() => server.stop())
 
 clientBlobsContract(
   'through a cluster',
-  clusterWorld(() => server.url),
+  clusterFixture(() => server.url),
 )
 
 async function storeOf(t: TestContext, fixture: RepairFixture) {

@@ -5,7 +5,7 @@ import { clientContract } from '../../contracts/client.contract.js'
 import { clientFollowingContract } from '../../contracts/client-following.contract.js'
 import { clientListingContract } from '../../contracts/client-listing.contract.js'
 import { clientOperationsContract } from '../../contracts/client-operations.contract.js'
-import { clusterWorld } from '../../support/cluster-fixture.js'
+import { clusterFixture } from '../../support/cluster-fixture.js'
 
 let server: NatsServer
 before(async () => {
@@ -13,7 +13,7 @@ before(async () => {
 })
 after(() => server.stop())
 
-const fixture = clusterWorld(() => server.url)
+const fixture = clusterFixture(() => server.url)
 
 clientContract('through a cluster', fixture)
 clientFollowingContract('through a cluster', fixture)

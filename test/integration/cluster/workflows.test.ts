@@ -5,7 +5,7 @@ import { connect } from '@nats-io/transport-node'
 import { createRuntime, workflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { workflowContract } from '../../contracts/workflow.contract.js'
-import { clusterWorld } from '../../support/cluster-fixture.js'
+import { clusterFixture } from '../../support/cluster-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { requested } from '../../support/public-wire.js'
 import { testLimits } from '../../support/timeouts.js'
@@ -18,7 +18,7 @@ after(() => server.stop())
 
 workflowContract(
   'in a cluster',
-  clusterWorld(() => server.url),
+  clusterFixture(() => server.url),
 )
 
 test('a client of the wire protocol calls and cancels a workflow', async t => {

@@ -134,17 +134,17 @@ describe('perdure run --inspect --redact', () => {
     const runtime = await started('--inspect', 'order/o-1', '--redact', 'customer', '--stately', '0')
     const url = /inspector at http(\S+?),/.exec(runtime.seen.stdout)?.[1]
     const socket = new WebSocket(`ws${url}`)
-    const told: string[] = []
+    const messages: string[] = []
     const isShown = new Promise<void>(resolve => {
       socket.on('message', text => {
-        told.push(String(text))
-        if (told.some(one => one.includes('"SETTLED"') || one.includes('@xstate.snapshot'))) resolve()
+        messages.push(String(text))
+        if (messages.some(one => one.includes('"SETTLED"') || one.includes('@xstate.snapshot'))) resolve()
       })
     })
     await isShown
     await happen('o-2', approved)
     socket.close()
-    const text = told.join('\n')
+    const text = messages.join('\n')
     assert.match(text, /order\/o-1/)
     assert.match(text, /"customer":"\[redacted\]"/)
     assert.ok(!text.includes('"customer":"c-') && !text.includes('order/o-2'))

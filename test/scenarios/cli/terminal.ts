@@ -75,7 +75,7 @@ export class Running {
 
   /** Resolves once stdout matches the pattern. @throws Error when the process exits first. */
   async printed(pattern: RegExp): Promise<void> {
-    const told = new Promise<void>(resolve => {
+    const printed = new Promise<void>(resolve => {
       this.#onOutput = () => {
         if (pattern.test(this.#stdout)) resolve()
       }
@@ -85,7 +85,7 @@ export class Running {
       if (!pattern.test(this.#stdout))
         throw new Error(`ended without ${pattern}: ${this.#stdout}${this.#stderr}`)
     })
-    await Promise.race([told, over])
+    await Promise.race([printed, over])
   }
 
   stop(signal: NodeJS.Signals): Promise<Seen> {

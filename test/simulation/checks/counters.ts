@@ -5,7 +5,7 @@ import type { CounterContext, CounterEvent } from '../machines/counter.js'
 import { actorsOf, type Evidence, entriesOf } from './evidence.js'
 
 export function checkCounters(evidence: Evidence): void {
-  const { books, fail } = evidence
+  const { effects, fail } = evidence
   for (const { id, key, context, durableModel } of actorsOf<CounterContext>(evidence, 'counter')) {
     const entries = entriesOf(evidence, id)
     const added = addedBy(id, entries, fail)
@@ -16,9 +16,9 @@ export function checkCounters(evidence: Evidence): void {
     if (new Set(ids).size !== ids.length) fail(`${id} counted something twice: ${ids.join()}`)
     checkPublished(durableModel, fail, id, added)
     for (const one of ids)
-      if ((books.acted.get(`${key} ${one}`) ?? 0) > 1) fail(`${id} ran the custom action of ${one} twice`)
+      if ((effects.acted.get(`${key} ${one}`) ?? 0) > 1) fail(`${id} ran the custom action of ${one} twice`)
   }
-  for (const about of books.acted.keys()) {
+  for (const about of effects.acted.keys()) {
     const [key, id = ''] = about.split(' ')
     const { published } = evidence.of(`counter/${key}`).durableModel
     const written = published.some(one => one.address === `counter/${key}` && one.event.id === id)

@@ -24,7 +24,7 @@ export interface Evidence {
   of(address: Address): ShardEvidence
   readonly limits: Limits
   readonly given: readonly Submission[]
-  readonly books: EffectLedger
+  readonly effects: EffectLedger
   fail(what: string): void
 }
 

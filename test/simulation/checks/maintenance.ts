@@ -80,7 +80,7 @@ function modelAfter(evidence: Evidence, model: Model, { address, command }: Jour
 
 /** Only an event or a `rerun` makes a new idempotency key. */
 function checkBills(evidence: Evidence, address: Address): void {
-  const attempts = [...evidence.of(address).durableModel.owed.keys()].filter(name =>
+  const attempts = [...evidence.of(address).durableModel.requested.keys()].filter(name =>
     name.startsWith(`${address}:`),
   )
   const bills = new Set(attempts.map(name => name.split(' ')[0])).size

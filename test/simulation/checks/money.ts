@@ -34,8 +34,9 @@ export function checkMoney(evidence: Evidence): void {
     ended.push(transfer.context.id)
   }
   const [ends] = [...actorsOf<CounterContext>(evidence, 'counter')].filter(({ key }) => key === 'ends')
-  const heard = [...(ends?.context.ids ?? [])].sort().join()
-  if (heard !== ended.sort().join()) fail(`these transfers ended: ${ended.join()}; they said so: ${heard}`)
+  const reported = [...(ends?.context.ids ?? [])].sort().join()
+  if (reported !== ended.sort().join())
+    fail(`these transfers ended: ${ended.join()}; they reported it: ${reported}`)
 }
 
 interface Transfer {

@@ -28,11 +28,11 @@ function taskName(token: InvocationToken): string {
 }
 
 export function checkWork(evidence: Evidence): void {
-  const { books, shards, fail } = evidence
-  const owed = new Set(shards.flatMap(({ durableModel }) => [...durableModel.idempotencyKeys]))
-  for (const key of [...books.ledger.keys(), ...books.printed.keys()])
-    if (!owed.has(key)) fail(`the outside world did ${key}, which nothing durable ever owed`)
-  for (const [key, times] of books.printed) if (times > 1) fail(`${key} was printed ${times} times`)
+  const { effects, shards, fail } = evidence
+  const requested = new Set(shards.flatMap(({ durableModel }) => [...durableModel.idempotencyKeys]))
+  for (const key of [...effects.ledger.keys(), ...effects.printed.keys()])
+    if (!requested.has(key)) fail(`the outside world did ${key}, which no commit ever asked for`)
+  for (const [key, times] of effects.printed) if (times > 1) fail(`${key} was printed ${times} times`)
   const used = new Set<string>()
   for (const job of actorsOf<JobContext>(evidence, 'job')) checkJob(evidence, job, used)
   for (const { id, context, status } of actorsOf<MailingContext>(evidence, 'mailing')) {
@@ -72,13 +72,13 @@ function checkTour(
 
 /** Each receipt matches the outside world's ledger and is held by only one actor. */
 function checkReceipts(
-  { books, fail }: Evidence,
+  { effects, fail }: Evidence,
   id: string,
   receipts: readonly Receipt[],
   used: Set<string>,
 ): void {
   for (const { key, receipt } of receipts) {
-    const effect = books.ledger.get(key)
+    const effect = effects.ledger.get(key)
     if (effect?.receipt !== receipt)
       fail(`${id} holds '${receipt}' for ${key}, the outside world ${effect?.receipt}`)
     if (used.has(key)) fail(`${id} holds the receipt of ${key}, which another has too`)
@@ -91,13 +91,13 @@ function checkJob(
   { id, context, value, status }: { id: string; context: JobContext; value: unknown; status: string },
   used: Set<string>,
 ): void {
-  const { books, fail } = evidence
+  const { effects, fail } = evidence
   const { receipts, failures, items, page } = context
   if (status !== 'done') return fail(`${id} never ended: it is ${JSON.stringify(value)}`)
   checkReceipts(evidence, id, receipts, used)
   const printed = /^page (.*)$/.exec(page)?.[1]
-  if (printed !== undefined && books.printed.get(printed) !== 1)
-    fail(`${id} holds a page that was printed ${books.printed.get(printed)} times`)
+  if (printed !== undefined && effects.printed.get(printed) !== 1)
+    fail(`${id} holds a page that was printed ${effects.printed.get(printed)} times`)
   if (value !== 'finished') return
   const errands = receipts.length + failures - items.length - 1
   if (errands !== 0 && errands !== 1)

@@ -42,7 +42,7 @@ class ClusterSimulation {
   readonly #options: SimulationOptions
   readonly #plan: ClusterPlan
   readonly #scheduler: Scheduler
-  readonly #books = new EffectLedger()
+  readonly #effects = new EffectLedger()
   readonly #truths: readonly DurableModel[]
   readonly #watches: readonly Watch[]
   readonly #streams: SharedStreams
@@ -87,7 +87,7 @@ class ClusterSimulation {
       random: stream('faults'),
       outsideRandom: stream('world'),
       plan,
-      books: this.#books,
+      effects: this.#effects,
       streams: this.#streams,
       sabotage: options.sabotage,
       count,
@@ -140,7 +140,7 @@ class ClusterSimulation {
     return new QueueLoad({
       scheduler: this.#scheduler,
       random,
-      books: this.#books,
+      effects: this.#effects,
       plan: this.#plan,
       record: this.#record,
       durableModels: this.#truths,
@@ -171,7 +171,7 @@ class ClusterSimulation {
       const deploy = new Deploy({ ...deps, ...parts, random: new Random(seed, 'cluster deploy') })
       await this.#runUntil(() => this.#clients.open.length === 0 && this.#isOver)
       this.#record.trace('calm')
-      this.#books.kind = true
+      this.#effects.isReliable = true
       this.#members.calm()
       for (const operator of this.#operators) operator.leave()
       await this.#runUntil(() => false)
@@ -218,7 +218,7 @@ class ClusterSimulation {
     for (const evidence of shards) for (const what of coveredEvents(evidence)) this.#record.count(what)
     const { given, broken, refusedUnheard } = this.#clients
     const of = (address: string) => shards[this.#shardOf(address)]!
-    const evidence = { shards, of, limits: this.#plan.limits, given, books: this.#books, fail }
+    const evidence = { shards, of, limits: this.#plan.limits, given, effects: this.#effects, fail }
     deploy.check(evidence)
     checkAll(evidence)
     checkMaintenance(evidence, acknowledged)

@@ -41,7 +41,7 @@ export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member'
   readonly random: Random
   readonly plan: ClusterPlan
   readonly table: Table
-  readonly books: EffectLedger
+  readonly effects: EffectLedger
   /** The random stream of the outside world. */
   readonly outsideRandom: Random
   readonly offsetMs: number
@@ -90,7 +90,7 @@ export class Member implements Owner {
   #minted = 0
 
   constructor(slot: number, life: string, deps: MemberDeps) {
-    const { scheduler, random, outsideRandom, plan, books, table, offsetMs } = deps
+    const { scheduler, random, outsideRandom, plan, effects, table, offsetMs } = deps
     this.#deps = deps
     this.slot = slot
     this.name = `m${slot}`
@@ -104,7 +104,7 @@ export class Member implements Owner {
         kill: () => deps.die(this, 'of a command'),
         caller: () => (this.alive ? this : undefined),
       },
-      books,
+      effects,
     )
     this.bindings = new Bindings([
       ...Object.values(definitionsFor(outside, plan.snapshotEvery)),

@@ -30,7 +30,7 @@ export interface MembersDeps {
   /** The random stream of the outside world. */
   readonly outsideRandom: Random
   readonly plan: ClusterPlan
-  readonly books: EffectLedger
+  readonly effects: EffectLedger
   readonly streams: SharedStreams
   readonly sabotage: Sabotage | undefined
   count(what: string): void
@@ -154,7 +154,7 @@ export class Members {
   }
 
   #start(slot: number): void {
-    const { scheduler, random, outsideRandom, plan, books, streams, count, trace, fail, began, sabotage } =
+    const { scheduler, random, outsideRandom, plan, effects, streams, count, trace, fail, began, sabotage } =
       this.#deps
     this.#disks.mount(slot)
     const changes = new Map<number, (commit: Commit) => Commit>()
@@ -165,7 +165,7 @@ export class Members {
       outsideRandom,
       plan,
       table: this.#table,
-      books,
+      effects,
       streams,
       sabotage,
       release: this.#deployed.has(slot) ? 'new' : 'old',

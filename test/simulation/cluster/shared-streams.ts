@@ -70,7 +70,7 @@ export class SharedStreams {
   #sends: Sent[] = []
   /** All messages between shards, also those of a lost log. */
   readonly sent: Sent[] = []
-  readonly #told: ClientMessage[] = []
+  readonly #commands: ClientMessage[] = []
   readonly #published = new Set<string>()
   readonly #listeners = new Set<() => void>()
   readonly #onCommit: (shard: number, commit: Commit) => void
@@ -138,11 +138,16 @@ export class SharedStreams {
     this.#tell()
   }
 
-  publish(messageId: string, told: Omit<ClientMessage, 'sequence' | 'shard'>): void {
+  publish(messageId: string, published: Omit<ClientMessage, 'sequence' | 'shard'>): void {
     if (this.#published.has(messageId)) return
     this.#published.add(messageId)
-    const shard = shardOf(told.command.target, this.#shards)
-    this.#told.push({ ...told, command: normalize(told.command), sequence: this.#told.length + 1, shard })
+    const shard = shardOf(published.command.target, this.#shards)
+    this.#commands.push({
+      ...published,
+      command: normalize(published.command),
+      sequence: this.#commands.length + 1,
+      shard,
+    })
     this.#tell()
   }
 
@@ -169,7 +174,7 @@ export class SharedStreams {
   }
 
   toldTo(shard: number, after: number): ClientMessage | undefined {
-    return next(this.#told, shard, after)
+    return next(this.#commands, shard, after)
   }
 }
 

@@ -93,8 +93,10 @@ export class SimulatedInbox implements Inbox {
         if (process.alive && random.chance(0.95)) reply?.(answer)
         if (process.alive) unwanted?.(answer)
       }
-      const heard = reply === undefined ? { wantsNoReply: true } : {}
-      return [{ command, bytes: 100, place, ...heard, ...(refusal === undefined ? {} : { refusal }), settle }]
+      const replying = reply === undefined ? { wantsNoReply: true } : {}
+      return [
+        { command, bytes: 100, place, ...replying, ...(refusal === undefined ? {} : { refusal }), settle },
+      ]
     }
     const { commands } = message
     return commands.map((command, at) => ({

@@ -23,7 +23,7 @@ interface Timer {
 
 const ROOT = 'thing/one'
 
-export class World {
+export class ActorSystem {
   readonly #actors = new Map<string, Actor>()
   readonly #queue: (() => void)[] = []
   #timers: Timer[] = []

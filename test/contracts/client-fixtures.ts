@@ -8,7 +8,7 @@ import type { AnyDefinition, Client, Runtime } from '../../runtime/index.js'
 import { createRuntime } from '../support/runtime-here.js'
 import { testLimits } from '../support/timeouts.js'
 
-export interface ClientWorld extends AsyncDisposable {
+export interface ClientFixture extends AsyncDisposable {
   readonly client: Client
   /**
    * Whether commands are stored even when no runtime is up. Commands sent to a stopped runtime are then not refused, but end
@@ -22,14 +22,14 @@ export interface ClientWorld extends AsyncDisposable {
 }
 
 /** @param isLeaving whether the test stops the runtime permanently: the client then waits only briefly for it */
-export type WorldMaker = (
+export type FixtureMaker = (
   actors: readonly AnyDefinition[],
   limits?: Partial<Limits>,
   isLeaving?: boolean,
-) => Promise<ClientWorld>
+) => Promise<ClientFixture>
 
 /** `crash` restarts the engine within the process, as after a kill. */
-export const localWorld: WorldMaker = async (actors, limits = {}) => {
+export const localFixture: FixtureMaker = async (actors, limits = {}) => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-client-'))
   const runtime = await createRuntime({ actors, path, limits, control: false })
   return {
@@ -44,7 +44,7 @@ export const localWorld: WorldMaker = async (actors, limits = {}) => {
 }
 
 /** `crash` stops the runtime and starts another; the client loses its socket and reconnects. */
-export const remoteWorld: WorldMaker = async (actors, given = {}, isLeaving = false) => {
+export const remoteFixture: FixtureMaker = async (actors, given = {}, isLeaving = false) => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-client-'))
   const patience = isLeaving ? { remoteAwayMsMax: 200 } : testLimits
   const limits = { controlCloseMsMax: 50, ...patience, ...given }

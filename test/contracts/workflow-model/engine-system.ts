@@ -15,7 +15,7 @@ import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { timerCommand } from '../../../runtime/engine/step/timer-command.js'
 import { type AnyDefinition, activity, starts, workflow } from '../../../runtime/index.js'
-import { type ActorView, type Event, isCall, MISTAKES, type World } from './interpreter.js'
+import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.js'
 import { type Program, sourceOf } from './programs.js'
 
 const work = activity(async () => {})
@@ -45,7 +45,7 @@ export function bindingsOf(root: Program, changed?: string): Bindings {
   return new Bindings(all)
 }
 
-export class EngineWorld implements World {
+export class EngineSystem implements System {
   readonly #program: Program
   #bindings: Bindings
   readonly #crashes: () => boolean
