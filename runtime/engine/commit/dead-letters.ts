@@ -14,7 +14,7 @@ import type {
 } from '../../../actors/model/command.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
 import { defined } from '../../../actors/util/defined.js'
-import type { Application, Applied } from '../step/application.js'
+import type { Application } from '../step/application.js'
 import { isDeadLetterOperation } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
 import type { OpenCommit } from './open-commit.js'
@@ -24,17 +24,11 @@ interface DeadLetterCommand extends OperatorCommand {
   readonly order: DeadLetterOperation
 }
 
-/** The result of a command, and the implicit start of its actor, which must be recorded first. */
-export interface Stepped {
-  readonly application: Application
-  readonly implicitStart?: Applied
-}
-
 /** What a redrive needs of `Stepper`. */
 interface Redriver {
   readonly open: OpenCommit
   observe(command: Command): Command
-  step(command: Command): Stepped
+  step(command: Command): Application
   record(application: Application, command: Command): void
 }
 
@@ -57,7 +51,7 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Redriver)
   // Its count of crashes begins again.
   const { attempts: _, unheard: __, callerVersion: ___, ...original } = letter.command
   const command = stepper.observe({ ...original, redriven: letter.id })
-  const { application: stepped, implicitStart } = stepAgain(command, stepper)
+  const stepped = stepAgain(command, stepper)
   const application = stepped.kind === 'refused' ? stepped : orHeld(open, stepped, command)
   if (application.kind === 'refused') {
     open.observer?.stepped(command, application)
@@ -65,7 +59,6 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Redriver)
   }
   open.resolvedLetters.set(id, { id, how: 'redriven' })
   open.addToAuditLog(request)
-  if (implicitStart !== undefined) stepper.record(implicitStart, implicitStart.entry.command)
   stepper.record(application, command)
   if (application.kind === 'startFailed')
     return { ok: false, error: stepFailed(target, 1, application.error) }
@@ -75,15 +68,15 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Redriver)
   return { ok: true, letter: { commandId, position: open.position, handled } }
 }
 
-function stepAgain(command: Command, stepper: Redriver): Stepped {
+function stepAgain(command: Command, stepper: Redriver): Application {
   const token = awaitingToken(command)
   if (token === undefined) return stepper.step(command)
   try {
     const asker = stepper.open.actor(token.actor)
     const isAwaited = asker !== undefined && awaits(asker, { token })
-    return isAwaited ? stepper.step(command) : { application: { kind: 'dropped' } }
+    return isAwaited ? stepper.step(command) : { kind: 'dropped' }
   } catch (error) {
-    return { application: refusedBy(error, token.actor) }
+    return refusedBy(error, token.actor)
   }
 }
 

@@ -11,14 +11,14 @@ import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { droppingBaggage } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
-import { NO_STATE, snapshotOf, withState } from '../step/actor-instance.js'
+import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from '../step/actor-instance.js'
 import type { Application, Applied } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { implicitStartFor, NotStarted } from '../step/create-actor.js'
 import { repetition } from '../step/recent-commands.js'
 import { withoutCaller } from './audit-records.js'
 import { unknownState, unmetCondition, withoutCondition } from './conditions.js'
-import { isDeadLetterCommand, resolveDeadLetter, type Stepped } from './dead-letters.js'
+import { isDeadLetterCommand, resolveDeadLetter } from './dead-letters.js'
 import type { Extension } from './extension.js'
 import { isOfAction, stepFailures } from './failure-report.js'
 import type { OpenCommit } from './open-commit.js'
@@ -126,30 +126,39 @@ export class Stepper {
     if (given.kind === 'operator' && isDeadLetterCommand(given))
       return open.reply(delivery, resolveDeadLetter(given, this))
     const command = this.observe(given.onlyIf ? withoutCondition(given) : given)
-    const { application, implicitStart } = this.step(command, version)
-    if (implicitStart !== undefined) this.record(implicitStart, implicitStart.entry.command)
+    const { position } = open
+    const application = this.step(command, version)
+    const isCreated = open.position > position
     const isHandled = application.kind === 'applied' && application.entry.outcome === 'applied'
     // A command that is held in quarantine keeps its condition, which is checked again at the release.
     const toHold = application.kind === 'refused' && given.onlyIf ? given : command
     const result = isHandled ? application : orHeld(open, application, toHold, delivery)
-    this.record(result, command, delivery, implicitStart !== undefined)
+    this.record(result, command, delivery, isCreated)
   }
 
-  /** Applies a command, first starting its actor if that does not exist. Adds nothing to the commit. */
-  step(command: Command, version?: string): Stepped {
+  /** Applies a command. If that needs a start of its actor, the start is added to the commit; the command's own result is not. */
+  step(command: Command, version?: string): Application {
+    const { open } = this
     const application = this.#apply(
       version !== undefined && command.kind === 'start' ? { ...command, version } : command,
     )
-    if (!(application instanceof NotStarted)) return { application }
-    const implicitStart = this.#startImplicitly(command, version)
-    if (implicitStart === undefined) return { application }
+    if (!(application instanceof NotStarted)) return application
+    const start = this.#startImplicitly(command, version) ?? application
     // The dead letter holds the original message, not the start derived from it.
-    if (implicitStart.kind === 'startFailed')
-      return { application: { ...implicitStart, deadLetter: { ...implicitStart.deadLetter, command } } }
-    if (implicitStart.kind !== 'applied') return { application: implicitStart }
-    const started = this.#apply(command, implicitStart)
+    if (start.kind === 'startFailed') return { ...start, deadLetter: { ...start.deadLetter, command } }
+    if (start.kind !== 'applied') return start
+    const result = this.#apply(command, open.stepDeps(start), start.instance)
     // A refused message does not create its actor.
-    return started.kind === 'refused' ? { application: started } : { application: started, implicitStart }
+    if (result.kind === 'refused') return result
+    if (start.released.length === 0) {
+      this.record(start, start.entry.command)
+      return result
+    }
+    // The events that the ended actor has held come before the message. Its step is discarded, and may have changed the state in place.
+    const { record, binding } = start.instance
+    this.record({ ...start, instance: revive(record, binding), released: [] }, start.entry.command)
+    this.#takeReleased(start.released)
+    return this.#apply(command, { ...open.stepDeps(), isJustStarted: true })
   }
 
   /** Undefined if neither message nor definition provides an input. */
@@ -162,16 +171,16 @@ export class Stepper {
     }
   }
 
-  /** @param started the start of the actor, which is not recorded yet */
-  #apply(command: Command, started?: Applied): Application {
+  /** @param started the actor after a start that is not recorded yet */
+  #apply(command: Command, deps = this.open.stepDeps(), started?: ActorInstance): Application {
     try {
-      const before = started?.instance ?? this.open.actor(command.target)
+      const before = started ?? this.open.actor(command.target)
       if (before === undefined)
         for (const extension of this.#extensions) {
           const error = extension.refuseStart?.(command)
           if (error !== undefined) return { kind: 'refused', error, isKept: true }
         }
-      return applyCommand(before, command, this.open.stepDeps(started))
+      return applyCommand(before, command, deps)
     } catch (error) {
       return refusedBy(error, command.target)
     }
@@ -186,13 +195,16 @@ export class Stepper {
       open.failures.push(...stepFailures(command, application))
     open.add(application)
     if (delivery !== undefined) open.reply(delivery, appliedOutcome(application, isCreated))
-    // Commands released from quarantine go before anything that was sent later.
     if (this.released !== undefined) this.released.push(...application.released)
-    else
-      for (const held of application.released) {
-        open.size++
-        this.#checkAndStep(held)
-      }
+    else this.#takeReleased(application.released)
+  }
+
+  /** Commands that an actor has held go before anything that was sent later. */
+  #takeReleased(released: readonly Command[]): void {
+    for (const held of released) {
+      this.open.size++
+      this.#checkAndStep(held)
+    }
   }
 
   /** Whether an extension has held or refused the command. */

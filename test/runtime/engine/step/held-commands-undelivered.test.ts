@@ -51,6 +51,15 @@ for (const how of ['retried', 'reset', 'started again'])
     assert.equal((await handle.send(note('first'), { id: 'a' })).duplicate, true)
   })
 
+for (const hasCrashed of [false, true])
+  test(`an event that starts a failed actor again follows those that it has held${hasCrashed ? ', after a crash' : ''}`, async t => {
+    const { runtime, handle } = await failedSubscription(t, { reopen: 'failed' })
+    await handle.send(note('first'))
+    if (hasCrashed) await runtime.crash()
+    await handle.send(note('second'), { start: undefined })
+    assert.deepEqual(await handle.output(), ['first', 'second'])
+  })
+
 test('an event whose sender was told that it was not handled is not delivered, and its id stays free', async t => {
   const { handle, retry } = await failedSubscription(t)
   assert.equal((await handle.ask(note('asked'), { id: 'a' })).handled, false)
