@@ -1,7 +1,7 @@
 /**
  * The contract: every verb that clients can request from a runtime, with its input, its response, its HTTP form, and who serves it in a cluster. HTTP
  * routes, the OpenAPI document, the control socket, requests between members and the remote client are derived from this table. To add a verb,
- * add an entry here and implement it in `runtime/api/live-api.ts`; if it only reads, also in `offline-api.ts`, for journals without a runtime.
+ * add an entry here and implement it in `runtime/api/` (see CONTRIBUTING.md).
  *
  * HTTP conventions
  * - `:type/:key` stand for `address`; a child is its root's path and `?child=`, its ids percent-encoded and joined by `/`. Other parameters of a
@@ -63,10 +63,10 @@ import {
   PublishedPage,
   ReceiptReply,
   RetryReply,
+  SendReply,
   StartReply,
   Stats,
   status,
-  TellReply,
   type WaitingRun,
 } from './views.js'
 
@@ -296,7 +296,7 @@ export const contract = {
     summary: 'Sends an event; responds when it is durable and applied.',
     role: 'act',
     input: object({ address, event: Event }, message),
-    response: TellReply,
+    response: SendReply,
     http: post(`${ACTOR}/send`, { ...EVENT, ...withChild, alias: `${ACTOR}/tell` }),
     isCommand: true,
     servedBy: 'inbox',
@@ -678,7 +678,7 @@ export const contract = {
     summary: 'Applies the command of a dead letter again.',
     role: 'operate',
     input: object({ id: string }, why),
-    response: TellReply,
+    response: SendReply,
     http: post('/dead-letters/:id/retry', { id: 'id' }),
     servedBy: 'shards',
   },

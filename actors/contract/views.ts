@@ -352,8 +352,8 @@ export const ReceiptReply = object(receipt)
 export type ReceiptReply = Described<typeof ReceiptReply>
 export const BeatReply = object(receipt, { stop: stopRequest })
 export type BeatReply = Described<typeof BeatReply>
-export const TellReply = object(handled)
-export type TellReply = Described<typeof TellReply>
+export const SendReply = object(handled)
+export type SendReply = Described<typeof SendReply>
 export const AskReply = object(applied)
 export type AskReply = Described<typeof AskReply>
 /** `reply` is absent if the workflow replied without a value. */

@@ -19,16 +19,13 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { storedRedactedFields } from '../shard/redacted-fields.js'
 import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
 import { storedSystem } from '../system/shard-system.js'
-import { auditPage } from './common/audit-page.js'
 import { forwardingApi } from './common/forwarding-api.js'
 import { historyPage, lastSeqOf, withStacks } from './common/history-window.js'
 import { offlineView } from './common/offline-view.js'
 import { publishedPage } from './common/published-page.js'
-import { timelineOf } from './common/timeline.js'
 import { assertHistoryAfter, letterView, typeView } from './common/views.js'
-import { definitionView } from './definition.js'
-import { counted, type ListingDeps, listed } from './listing.js'
-import { problemMembersOf, problemsOf, statesOf, suggestionsOf } from './summaries.js'
+import { journalVerbs } from './journal-verbs.js'
+import type { ListingDeps } from './listing.js'
 
 export interface OfflineDeps {
   readonly journal: Journal
@@ -53,6 +50,7 @@ export function offlineApi(deps: OfflineDeps): Api {
   const listing: ListingDeps = { ...deps, scan: async slices => runToCompletion(slices) }
   const stored = storedSystem({ journal: () => journal, now: () => deps.clock.now(), scan: listing.scan })
   const reads: Partial<Api> = {
+    ...journalVerbs(listing),
     system: async () => {
       const view = await stored()
       return { ...view, position: journal.position, notices: [AT_REST, ...view.notices] }
@@ -67,7 +65,6 @@ export function offlineApi(deps: OfflineDeps): Api {
       position: journal.position,
       types: typesIn(deps),
     }),
-    definition: async request => definitionView(request, deps),
     stats: async () => ({
       position: journal.position,
       bytes: journal.bytes(),
@@ -88,24 +85,11 @@ export function offlineApi(deps: OfflineDeps): Api {
           return journal.entries(request.address, after, rows(limit))
         },
       }),
-    timeline: request => timelineOf(request, { ...deps, journal: () => journal }),
     published: async request => {
       if (bindings === undefined) throw withoutDefinition(request.address)
       return publishedPage(request, { ...deps, bindings, journal: () => journal })
     },
-    list: async (request = {}) => listed(request, listing),
-    count: async (request = {}) => counted(request, listing),
-    audit: async (request = {}) => auditPage(request, deps),
-    problems: async (request = {}) => problemsOf(request, listing),
-    problemMembers: request => problemMembersOf(request, listing),
-    states: request => statesOf(request, listing),
-    suggest: request => suggestionsOf(request, listing),
     deadLetters: async ({ after, limit } = {}) => journal.deadLetters(after, rows(limit)).map(letterView),
-    deadLetter: async ({ id }) => {
-      const letter = journal.deadLetter(id)
-      return letter && letterView(letter)
-    },
-    backup: async ({ to }) => ({ to, ...(await journal.backup(to)) }),
   }
   const refusing = forwardingApi(name =>
     verbOf(name).stream === undefined ? Promise.reject(readOnly(deps)) : refusedStream(deps),

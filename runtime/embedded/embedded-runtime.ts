@@ -14,7 +14,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { within } from '../../actors/ports/timers.js'
 import { type HandlerDeps, type Health, metricsOff } from '../api/http/handler.js'
-import { type About, LiveApi } from '../api/live-api.js'
+import { type About, liveApi } from '../api/live-api.js'
 import { LocalClient } from '../client/local-client.js'
 import type { Runtime } from '../client/types.js'
 import { Followers } from '../engine/dispatch/followers.js'
@@ -125,12 +125,11 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   }
 
   override get api(): Api {
-    this.#api ??= new LiveApi({
+    this.#api ??= liveApi({
       service: this.service,
-      bindings: this.bindings,
       about: this.#options.about ?? { perdure: packageVersion(), path: '', pid: 0 },
       startedAt: this.#startedAt,
-      trouble: () => this.#storage.problem,
+      storageProblem: () => this.#storage.problem,
       shard: () => this.#shard,
     })
     return this.#api

@@ -364,7 +364,7 @@ export class ShardService implements ActorService {
   }
 
   /** Runs a scan of the journal. All scans together get one time slice in each round of the event loop. @throws UnavailableError once it has ended */
-  async scan<Result>(slices: TimeSliced<Result>): Promise<Result> {
+  readonly scan = async <Result>(slices: TimeSliced<Result>): Promise<Result> => {
     for (;;) {
       this.#open()
       const slice = slices.next()

@@ -13,7 +13,7 @@ import { STATE_FIELD } from '../../../actors/contract/views.js'
 import { type ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
 import { AccessError, errorOf } from '../../../actors/errors/wire-error.js'
 import { Reference } from '../../../actors/model/address.js'
-import { forwardingApi } from './forwarding-api.js'
+import { callByName, forwardingApi } from './forwarding-api.js'
 
 const REDACTED = '[redacted]'
 
@@ -25,7 +25,7 @@ export function redactingApi(api: Api, names: Names): Api {
   if (names.size === 0) return api
   return forwardingApi((name, input) => {
     const { role, stream, response } = verbOf(name)
-    const call = () => (api[name] as (input: object) => unknown).call(api, input)
+    const call = () => callByName(api, name, input)
     if (role === 'work') return call()
     assertNoHiddenName(name, input, names)
     if (stream !== undefined) return redactedItems(call() as AsyncIterable<unknown>, response, names)

@@ -17,15 +17,15 @@ import {
 } from '../../../actors/errors/errors.js'
 import { AccessError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import { rootOf } from '../../../actors/model/address.js'
 import { type Caller, callerIn } from '../../../actors/model/caller.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { defined } from '../../../actors/util/defined.js'
 import { parseEventId } from '../../client/handle/events.js'
-import { isErased } from '../../client/handle/service.js'
+import { isErased } from '../../client/handle/first-state.js'
 import { BATCH_TYPE, useStoredNames } from '../../features/batches/batch-workflow.js'
 import { GROUP_TYPE } from '../../features/consumer-groups/group-actor.js'
+import { callByName } from '../common/forwarding-api.js'
 import { redactingApi } from '../common/redaction.js'
 import { type AccessOptions, Guard } from './access.js'
 import { serveBlob } from './blobs.js'
@@ -161,8 +161,7 @@ async function serve(
   if (hasBody) await deps.admit?.(input)
   const ids: string[] = []
   if (verb.stream !== undefined) input.onId = (id: string) => ids.push(id)
-  const call = api[what] as (input: object) => unknown
-  const result = call.call(api, input)
+  const result = callByName(api, what, input)
   if (verb.stream !== undefined) {
     const isPacked = oneOf("'encoding'", one(query, 'encoding') ?? 'json', ['json', 'msgpack']) === 'msgpack'
     const { event, id } = verb.stream
@@ -215,14 +214,7 @@ function disconnectSignal(response: HttpResponse, { stream }: Verb): AbortSignal
 
 /** An erasure terminates its actor first, which ends a wait for `done`. @throws RemovedError */
 async function assertNotErased(api: Api, { snapshot: { id, status } }: AskReply): Promise<void> {
-  if (status !== 'stopped') return
-  const wasErased = await isErased(rootOf(id), {
-    getState: address => api.get({ address }).then(view => view && { seq: view.seq, snapshot: view }),
-    async *entries(address, after) {
-      yield* await api.history({ address, after, limit: 1 })
-    },
-  })
-  if (wasErased) throw new RemovedError(id)
+  if (status === 'stopped' && (await isErased(id, api))) throw new RemovedError(id)
 }
 
 function replyResult(

@@ -33,7 +33,7 @@ export function readInput(
   const verb = verbOf(verbName)
   const { http } = verb
   assertQueryNames(verbName, search)
-  if (isObject(body) && !isBareEvent(verb, body)) assertBodyNames(verbName, body)
+  if (isObject(body) && !isEventItself(verb, body)) assertBodyNames(verbName, body)
   const input: Record<string, unknown> = {}
   const { type, key } = params
   if (type !== undefined && key !== undefined) input.address = addressIn(type, key, one(search, 'child'))
@@ -124,7 +124,7 @@ function readBody(verb: Verb, given: unknown): Record<string, unknown> {
   const { fields, isOptional } = http.body!
   if (given === undefined && isOptional) return {}
   const body = fieldsOf(given)
-  if (fields.includes('event')) return isBareEvent(verb, body) ? { event: body } : messageIn(body)
+  if (fields.includes('event')) return isEventItself(verb, body) ? { event: body } : messageIn(body)
   const read: Record<string, unknown> = {}
   for (const name of fields) {
     const schema = input.properties[name]!
@@ -136,7 +136,7 @@ function readBody(verb: Verb, given: unknown): Record<string, unknown> {
 }
 
 /** Whether the body is the event itself and not `{ event, start }`. The event's contents are checked later, with its schema. */
-function isBareEvent({ http }: Verb, body: object): boolean {
+function isEventItself({ http }: Verb, body: object): boolean {
   if (http.body?.fields.includes('event') !== true) return false
   if (Object.hasOwn(body, 'type')) return true
   return !Object.keys(body).some(name => nearMiss(name, ['event']) !== undefined)

@@ -1,7 +1,7 @@
 /** `perdure dead`: lists, counts, redrives or removes dead letters. */
 import { Command } from 'commander'
 import type { Api } from '../../../actors/contract/contract.js'
-import type { DeadLetterView, ReceiptReply, TellReply } from '../../../actors/contract/views.js'
+import type { DeadLetterView, ReceiptReply, SendReply } from '../../../actors/contract/views.js'
 import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import { idOf } from '../../../actors/model/address.js'
@@ -180,7 +180,7 @@ async function show(id: string, flags: SourceFlags): Promise<void> {
 
 interface LetterAction {
   readonly done: string
-  apply(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | TellReply>
+  apply(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | SendReply>
 }
 
 type LetterActionFlags = SourceFlags & Filter & { readonly reason?: string; readonly all?: boolean }

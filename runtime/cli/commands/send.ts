@@ -2,7 +2,7 @@
 import { Command } from 'commander'
 import { toReplyJson } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
-import type { TellReply } from '../../../actors/contract/views.js'
+import type { SendReply } from '../../../actors/contract/views.js'
 import type { Address } from '../../../actors/model/address.js'
 import { address, duration, eventOf, json, payload } from '../input/arguments.js'
 import { unknownEvent, whyUnhandled } from '../input/known-names.js'
@@ -126,7 +126,7 @@ async function warnOfUnknownEvent(api: Api, { address, event }: Input<'tell'>, u
 }
 
 /** Adds why the event was not handled, if so. An error while finding that out is ignored, since the command itself succeeded. */
-async function withReason<Reply extends TellReply>(
+async function withReason<Reply extends SendReply>(
   api: Api,
   { address, event }: Input<'tell'>,
   reply: Reply,

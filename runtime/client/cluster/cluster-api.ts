@@ -36,7 +36,7 @@ import type { Deploy } from '../../engine/ports/shard-options.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { callerVersionFor } from '../../engine/step/create-actor.js'
 import type { Tracing } from '../../observe/tracing.js'
-import { queuedEvents, resumedEvents } from '../handle/events.js'
+import { EventQueue, resumedEvents } from '../handle/events.js'
 import { Reconnecting } from '../remote/reconnecting.js'
 import { type RemoteDeps, RemoteService } from '../remote/remote-service.js'
 import type { Transport } from '../remote/transport.js'
@@ -163,27 +163,15 @@ async function* events(
   request: Input<'events'>,
   published: Api['published'],
 ): AsyncGenerator<ActorEvent> {
-  const { address, signal, onOpen } = request
+  const { address, onOpen } = request
   const ending = new AbortController()
-  let notify: (event: ActorEvent, seq?: number) => void = () => {}
-  let onLost: (error: Error) => void = () => {}
-  const source = {
-    address,
-    follow: (listener: typeof notify) => {
-      notify = listener
-      return () => ending.abort()
-    },
-    onEnd: (listener: typeof onLost) => {
-      onLost = listener
-      return () => {}
-    },
-  }
-  const queued = queuedEvents(source, eventsWaitingMax, signal)
+  const live = new EventQueue(request, eventsWaitingMax)
+  live.onClose(() => ending.abort())
   // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
-  await client.events(address, notify, ending.signal, request.after === undefined, onLost)
+  await client.events(address, live.push, ending.signal, request.after === undefined, live.fail)
   // A stream that begins in the history is established once the owner has responded.
   if (request.after === undefined) onOpen?.()
-  yield* resumedEvents(request, queued, async input => {
+  yield* resumedEvents(request, live, async input => {
     const page = await published(input)
     onOpen?.()
     return page

@@ -1,4 +1,4 @@
-/** A handle on one actor: turns calls into commands, waits for their results, and streams its published events. It holds no state of the actor. */
+/** A handle on one actor: turns calls into commands, waits for their results, and streams its published events. It keeps no state of the actor. */
 
 import type { AnyActorLogic, EmittedFrom, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
 import { ownCopy, toErrorValue } from '../../../actors/codec/codec.js'
@@ -12,7 +12,7 @@ import {
 } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
-import { type Address, childAddress, parentOf, rootOf } from '../../../actors/model/address.js'
+import { type Address, childAddress, parentOf } from '../../../actors/model/address.js'
 import type { Command, StartCommand } from '../../../actors/model/command.js'
 import { type Behavior, behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic } from '../../../actors/model/logic.js'
@@ -27,9 +27,9 @@ import { callOptions } from './call-options.js'
 import { durableSnapshot, selected } from './durable-snapshot.js'
 import { committedIn } from './encoded-state.js'
 import { eventsOf } from './events.js'
-import { Condition, ENDED, firstFromNow, firstSince, replyToCall } from './first-state.js'
+import { Condition, ENDED, firstFromNow, firstSince, isErased, replyToCall } from './first-state.js'
 import { inOrder, STORED, submitInOrder } from './send-order.js'
-import { type ActorService, type CommittedState, isErased, outlineOf, type Recipient } from './service.js'
+import { type ActorService, type CommittedState, outlineOf, type Recipient } from './service.js'
 import { changesOf } from './states.js'
 import type {
   ActorHandle,
@@ -178,7 +178,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     }
     if (status === 'done') return output
     if (status === 'error') throw stepFailed(this.id, ended.seq, toErrorValue(error))
-    if (await isErased(rootOf(this.id), service)) throw new RemovedError(this.id)
+    if (await isErased(this.id, service.api)) throw new RemovedError(this.id)
     throw new StepFailedError(this.id, ended.seq, `it was ${status}`)
   }
 
@@ -189,7 +189,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   changes(options: { afterSeq?: number; signal?: AbortSignal } = {}): AsyncIterable<DurableSnapshot<L>> {
     this.#assertNames(callOptions.changes, options)
-    return converted(changesOf(this.id, this.#service, options), this.#toSnapshot)
+    return changesOf(this.id, this.#service, options, this.#toSnapshot)
   }
 
   events(options: { after?: string; signal?: AbortSignal } = {}): ReturnType<ActorHandle<L, S>['events']> {
@@ -327,14 +327,6 @@ function heldStart<Started>(command: StartCommand, error: unknown): Started {
       throw error
     },
   }) as Started
-}
-
-/** Converts each item when it is requested. */
-async function* converted<Item, Converted>(
-  items: AsyncGenerator<Item>,
-  toSnapshot: (item: Item) => Converted,
-): AsyncGenerator<Converted> {
-  for await (const item of items) yield toSnapshot(item)
 }
 
 /** The owner can wait for a state that is named, but not for a predicate. */

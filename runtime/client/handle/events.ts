@@ -31,54 +31,58 @@ export function parseEventId(address: string, id: string): { readonly seq: numbe
   return { seq: Number(seq), index: Number(index) }
 }
 
-/** Where events come from. Each function returns one that stops the listener. */
-export interface EventSource {
-  readonly address: string
-  follow(listener: (event: ActorEvent, seq?: number) => void): () => void
-  onEnd(listener: (error: Error) => void): () => void
-}
+/** Keeps live events until its one reader asks for them. A reader that falls too far behind gets an error instead of a silent gap. */
+export class EventQueue {
+  readonly #request: Input<'events'>
+  readonly #waitingMax: number
+  readonly #waiting = new Queue<EmittedEvent>()
+  readonly #changed = new Wakeup()
+  readonly #stops: (() => void)[] = []
+  #failure: Error | undefined
 
-/** The source's events from now on, until the signal aborts. A reader that falls too far behind gets an error instead of a silent gap. */
-export function queuedEvents(
-  source: EventSource,
-  waitingMax: number,
-  signal: AbortSignal | undefined,
-): AsyncIterable<EmittedEvent> {
-  const waiting = new Queue<EmittedEvent>()
-  let failure: Error | undefined
-  const changed = new Wakeup()
-  const stop = () => {
-    for (const end of ends) end()
-    changed.notify()
+  constructor(request: Input<'events'>, waitingMax: number) {
+    this.#request = request
+    this.#waitingMax = waitingMax
   }
-  const fail = (error: Error) => {
-    failure ??= error
-    stop()
-  }
-  const ends = [
-    source.follow((event, seq) => {
-      if (waiting.size >= waitingMax)
-        return fail(new OverloadedError('the queue of events for a reader', waitingMax, source.address))
-      waiting.push({ event, seq })
-      changed.notify()
-    }),
-    source.onEnd(fail),
-  ]
-  if (signal !== undefined) ends.push(onAbort(signal, stop))
-  if (signal?.aborted === true) stop()
-  return read()
 
-  async function* read(): AsyncGenerator<EmittedEvent> {
+  /** Takes the functions that end its subscriptions. They are called when it fails, its reader leaves, or the request's signal aborts. */
+  onClose(...stops: (() => void)[]): void {
+    const { signal } = this.#request
+    this.#stops.push(...stops)
+    if (signal?.aborted === true) this.#close()
+    else if (signal !== undefined) this.#stops.push(onAbort(signal, () => this.#close()))
+  }
+
+  readonly push = (event: ActorEvent, seq?: number): void => {
+    if (this.#failure !== undefined) return
+    if (this.#waiting.size < this.#waitingMax) this.#waiting.push({ event, seq })
+    else
+      this.fail(
+        new OverloadedError('the queue of events for a reader', this.#waitingMax, this.#request.address),
+      )
+    this.#changed.notify()
+  }
+
+  readonly fail = (error: Error): void => {
+    this.#failure ??= error
+    this.#close()
+  }
+
+  #close(): void {
+    for (const stop of this.#stops.splice(0)) stop()
+    this.#changed.notify()
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<EmittedEvent> {
     try {
-      for (;;) {
-        if (signal?.aborted === true) return
-        const next = waiting.shift()
+      while (this.#request.signal?.aborted !== true) {
+        const next = this.#waiting.shift()
         if (next !== undefined) yield next
-        else if (failure !== undefined) throw failure
-        else await changed.wait()
+        else if (this.#failure !== undefined) throw this.#failure
+        else await this.#changed.wait()
       }
     } finally {
-      stop()
+      this.#close()
     }
   }
 }

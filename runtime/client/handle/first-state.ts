@@ -6,9 +6,11 @@
  */
 
 import { normalize, toErrorValue } from '../../../actors/codec/codec.js'
+import type { Api } from '../../../actors/contract/contract.js'
 import { type ErrorValue, NoReplyError, RemovedError, TimeoutError } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
+import { ERASED } from '../../../actors/model/audit.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { readableState, readerOf } from '../../../machines/index.js'
 import { matchesUntil, unreachableError, type Versioned } from '../../engine/step/until.js'
@@ -237,6 +239,22 @@ export function firstFromNow<Found>(
   return first.catch(async (error: unknown) => {
     throw (error instanceof TimeoutError && (await deletion())) || error
   })
+}
+
+/** For an actor that was found stopped: whether its root is gone, or was terminated to be erased. False if that cannot be read. */
+export async function isErased(actor: Address, api: Pick<Api, 'get' | 'history'>): Promise<boolean> {
+  const address = rootOf(actor)
+  try {
+    const root = await api.get({ address })
+    if (root?.status !== 'stopped') return root === undefined
+    const command = (await api.history({ address, after: root.seq - 1, limit: 1 }))[0]?.command
+    if (command === undefined) return true
+    return (
+      command.kind === 'operator' && command.order.type === 'terminate' && command.order.reason === ERASED
+    )
+  } catch {
+    return false
+  }
 }
 
 type CallOutcome = { readonly reply: unknown } | { readonly error: Error }

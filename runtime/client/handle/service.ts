@@ -7,7 +7,6 @@ import type { Api } from '../../../actors/contract/contract.js'
 import type { ActorView, HeartbeatView, QuarantineView } from '../../../actors/contract/views.js'
 import type { ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
-import { ERASED } from '../../../actors/model/audit.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
@@ -97,25 +96,3 @@ export interface ActorService extends Sender, Submitter, StateSource {
 }
 
 export type Recipient = Target<ActorService>
-
-/** For a root that existed: whether it is gone, or was terminated to be erased. False if that cannot be read. */
-export async function isErased(
-  root: Address,
-  service: Pick<ActorService, 'entries'> & {
-    getState(
-      address: Address,
-    ): Promise<{ readonly seq: number; readonly snapshot: Pick<ActorSnapshot, 'status'> } | undefined>
-  },
-): Promise<boolean> {
-  try {
-    const committed = await service.getState(root)
-    if (committed?.snapshot.status !== 'stopped') return committed === undefined
-    for await (const { command } of service.entries(root, committed.seq - 1))
-      return (
-        command.kind === 'operator' && command.order.type === 'terminate' && command.order.reason === ERASED
-      )
-    return true
-  } catch {
-    return false
-  }
-}

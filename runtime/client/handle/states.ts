@@ -2,7 +2,7 @@
  * Follows an actor's states from a given entry: first from its history, then as they are committed. `changes` of handles, event streams
  * over HTTP and the feeds of a cluster all read through it.
  *
- * Invariant: states are delivered in order, each once; only those that the history no longer holds are left out. A slow listener
+ * Invariant: states are delivered in order, each once; only those that the history no longer has are left out. A slow listener
  * continues from the history, so at most one state is buffered for it.
  */
 
@@ -94,21 +94,22 @@ export class StateFollower {
   }
 }
 
-export interface ChangesOptions {
+interface ChangesOptions {
   /** Absent: the state at the time of the call. */
   readonly afterSeq?: number
   readonly signal?: AbortSignal
 }
 
 /**
- * The states after `afterSeq`, until the signal aborts.
+ * The states after `afterSeq`, until the signal aborts. Each is converted when it is requested.
  * @throws PerdureError once the runtime has ended; LaterEntryError for an entry that does not exist yet.
  */
-export function changesOf(
+export function changesOf<Item>(
   address: Address,
   service: ActorService,
   { afterSeq, signal }: ChangesOptions,
-): AsyncGenerator<CommittedState> {
+  convert: (committed: CommittedState) => Item,
+): AsyncGenerator<Item> {
   // The starting point is the state at the call, even if the first item is requested later.
   const after =
     afterSeq === 0
@@ -116,7 +117,7 @@ export function changesOf(
       : service.getState(address).then(committed => reached(address, afterSeq, committed?.seq ?? 0))
   // A caller that never requests an item must not cause an unhandled rejection.
   if (typeof after !== 'number') after.catch(() => {})
-  return read(address, service, after, signal)
+  return read(address, service, after, signal, convert)
 }
 
 /** @throws LaterEntryError */
@@ -125,12 +126,13 @@ function reached(address: Address, afterSeq: number | undefined, lastSeq: number
   return afterSeq ?? lastSeq
 }
 
-async function* read(
+async function* read<Item>(
   address: Address,
   service: ActorService,
   after: number | Promise<number>,
   signal: AbortSignal | undefined,
-): AsyncGenerator<CommittedState> {
+  convert: (committed: CommittedState) => Item,
+): AsyncGenerator<Item> {
   const arrived = new Wakeup()
   const consumed = new Wakeup()
   let next: CommittedState | undefined
@@ -151,7 +153,7 @@ async function* read(
     follower.start(await after)
     while (signal?.aborted !== true) {
       if (next !== undefined) {
-        yield next
+        yield convert(next)
         next = undefined
         consumed.notify()
       } else if (failure !== undefined) throw failure.error

@@ -18,7 +18,7 @@ import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { BLOBS_VERB, type ClusterClient } from '../../../cluster/index.js'
 import { callByName } from '../../api/common/forwarding-api.js'
-import { type About, LiveApi, type LiveDeps } from '../../api/live-api.js'
+import { type About, type LiveDeps, liveApi } from '../../api/live-api.js'
 import { QUEUE_VERB } from '../../client/cluster/cluster-queues.js'
 import { END_MESSAGE, errorMessage } from '../../client/cluster/feeds.js'
 import { isFiltered, subjectTypeOf } from '../../client/cluster/shard-requests.js'
@@ -68,9 +68,8 @@ export class ShardEndpoints {
     this.actors.add(number, shard)
     const startedAt = this.#startedAt
     const durability = 'replicated'
-    const api = new LiveApi({
+    const api = liveApi({
       service,
-      bindings,
       about,
       startedAt,
       durability,

@@ -8,7 +8,7 @@ import { LogMismatchError, PerdureError } from '../../../actors/errors/errors.js
 import type { Commit } from '../../../actors/model/commit.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { shardOf } from '../../../cluster/connection/names.js'
-import { LiveApi } from '../../../runtime/api/live-api.js'
+import { liveApi } from '../../../runtime/api/live-api.js'
 import type { AttemptRequest } from '../../../runtime/engine/step/attempt-commands.js'
 import type { ShardService } from '../../../runtime/shard/shard-service.js'
 import type { Release } from '../machines/parcel.js'
@@ -88,7 +88,7 @@ export class Members {
     if (owner === undefined || owned?.service === undefined || owned.shard === undefined) return undefined
     const { service, shard: parts } = owned
     const about = { perdure: '', path: '', pid: 0 }
-    const api = new LiveApi({ service, bindings: owner.bindings, about, startedAt: 0, shard: () => parts })
+    const api = liveApi({ service, about, startedAt: 0, shard: () => parts })
     return { alive: true, runtime: { service, shard: parts, api } }
   }
 

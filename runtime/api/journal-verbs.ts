@@ -1,0 +1,30 @@
+/** The verbs that only read a journal, and so are the same with a runtime (live-api.ts) and without one (offline-api.ts). */
+
+import type { Api } from '../../actors/contract/contract.js'
+import { auditPage } from './common/audit-page.js'
+import { timelineOf } from './common/timeline.js'
+import { letterView } from './common/views.js'
+import { definitionView } from './definition.js'
+import { counted, type ListingDeps, listed } from './listing.js'
+import { problemMembersOf, problemsOf, statesOf, suggestionsOf } from './summaries.js'
+
+/** @param source its journal is looked up for each request, since a restart opens it again */
+export function journalVerbs(source: ListingDeps) {
+  const { bindings, clock, limits } = source
+  return {
+    definition: async request => definitionView(request, source),
+    timeline: request => timelineOf(request, { journal: () => source.journal, bindings, clock, limits }),
+    list: (request = {}) => listed(request, source),
+    count: (request = {}) => counted(request, source),
+    problems: (request = {}) => problemsOf(request, source),
+    problemMembers: request => problemMembersOf(request, source),
+    states: request => statesOf(request, source),
+    suggest: request => suggestionsOf(request, source),
+    audit: async (request = {}) => auditPage(request, source),
+    async deadLetter({ id }) {
+      const letter = source.journal.deadLetter(id)
+      return letter && letterView(letter)
+    },
+    backup: async ({ to }) => ({ to, ...(await source.journal.backup(to)) }),
+  } satisfies Partial<Api>
+}
