@@ -167,6 +167,8 @@ export type Operation =
   | DeadLetterOperation
   | RevisionOperation
 
+export type OperationOf<Type extends Operation['type']> = Extract<Operation, { type: Type }>
+
 /** The operation that a batch applies to each actor. */
 export type BatchOperation =
   | { readonly send: ActorEvent }

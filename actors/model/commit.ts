@@ -80,7 +80,7 @@ export interface JournalEntry {
   readonly error?: TracedErrorValue
   /** The state's value after it, if that has changed, for display. */
   readonly value?: unknown
-  /** Hash of its effects and, on a sample of entries, of the state after it (runtime/engine/step/entry-digest.ts). */
+  /** Hash of its effects and, on a sample of entries, of the state after it (runtime/engine/step/entry.ts). */
   readonly digest?: string
   /** The newest format that the step has used (formats.ts). Absent: the first. */
   readonly format?: number

@@ -27,10 +27,9 @@ import { defined } from '../../actors/util/defined.js'
 import { admitCommandId, admitReason, admitWait } from '../client/handle/admission.js'
 import type { ActorService } from '../client/handle/service.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
-import { replay } from '../engine/step/apply-command.js'
 import { cancellationInProgress, continuing } from '../engine/step/apply-revision.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { isStartEntry, pinned, startOf } from '../engine/step/history.js'
+import { isStartEntry, replay, startOf } from '../engine/step/history.js'
 import { rememberedCommand } from '../engine/step/recent-commands.js'
 import { awaitReparsing } from '../engine/step/reparse.js'
 import { previewUpgrade } from '../engine/verify/upgrade-trial.js'
@@ -317,7 +316,7 @@ async function* stepsOf(
   for await (const entry of entries(address, from?.record.seq ?? 0)) {
     if (instance === undefined && !isStartEntry(entry)) continue
     try {
-      const application = replay(instance, pinned(entry, journal), bindings, limits)
+      const application = replay(instance, entry, bindings, limits, journal)
       if (application.kind !== 'applied') continue
       instance = application.instance
       yield application

@@ -15,9 +15,8 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { type ActorInstance, revive } from '../../engine/step/actor-instance.js'
-import { replay } from '../../engine/step/apply-command.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import { isStartEntry, pinned } from '../../engine/step/history.js'
+import { isStartEntry, replay } from '../../engine/step/history.js'
 import { assertHistoryAfter } from './views.js'
 
 export interface PublishedDeps {
@@ -75,7 +74,7 @@ function before(entry: JournalEntry, { journal, bindings }: PublishedDeps): Acto
 
 function appliedAgain(instance: ActorInstance | undefined, entry: JournalEntry, deps: PublishedDeps) {
   const { bindings, limits } = deps
-  const application = replay(instance, pinned(entry, deps.journal()), bindings, limits)
+  const application = replay(instance, entry, bindings, limits, deps.journal())
   if (application.kind === 'applied') return application
   throw new UnavailableError(
     `entry ${entry.seq} was ${entry.outcome}, but is ${application.kind} when replayed: load the code that it was applied with`,

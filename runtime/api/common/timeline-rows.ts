@@ -16,7 +16,8 @@ import type { ActorRecord, Invocation, Task } from '../../../actors/model/record
 import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
-import type { Writable } from '../../engine/step/draft.js'
+import type { Writable } from '../../engine/step/application.js'
+import { rulesOf } from '../../engine/step/apply-operation.js'
 import { linkedAddress } from '../../engine/step/linked-actors.js'
 import { taskSource } from '../../engine/step/policies.js'
 import { stateLeaves } from './views.js'
@@ -35,17 +36,6 @@ export interface KnownActor {
 type Attempt = Writable<TimelineAttempt>
 type Row = Writable<Omit<TimelineRow, 'attempts'>> & { attempts?: Attempt[] }
 
-/** Operations that only move attempts. They show in the bars, and have no rows. */
-const BOOKKEEPING: ReadonlySet<Operation['type']> = new Set([
-  'attempt',
-  'claim',
-  'unclaim',
-  'handOff',
-  'beat',
-  'away',
-  'watch',
-  'prepareResume',
-])
 const IN_PROGRESS: ReadonlySet<Task['state']> = new Set(['ready', 'started', 'elsewhere', 'asked', 'linked'])
 const STOP_CODES: ReadonlySet<string | undefined> = new Set(['Stopped', 'Terminated'])
 const TASK_KINDS = { activity: 'activity', ask: 'ask', start: 'actor' } as const
@@ -136,7 +126,7 @@ export class TimelineRows {
   #hasRow({ seq, command, outcome }: JournalEntry): boolean {
     if (command.kind === 'result' || command.kind === 'timer')
       return outcome === 'failed' || outcome === 'held'
-    if (command.kind !== 'operator' || !BOOKKEEPING.has(command.order.type)) return true
+    if (command.kind !== 'operator' || !rulesOf(command.order).isBookkeeping) return true
     if (command.order.type !== 'attempt' || command.caller === undefined) return false
     // One request to retry makes an entry for each waiting attempt.
     const isSameRequest = this.#retrySeq === seq - 1

@@ -18,10 +18,9 @@ import { defined } from '../../../actors/util/defined.js'
 import { readableState, readerOf } from '../../../machines/index.js'
 import { type ActorInstance, revive, snapshotOf } from '../../engine/step/actor-instance.js'
 import type { Applied } from '../../engine/step/application.js'
-import { replay } from '../../engine/step/apply-command.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import { digestDifference } from '../../engine/step/entry-digest.js'
-import { isStartEntry, pinned } from '../../engine/step/history.js'
+import { digestDifference } from '../../engine/step/entry.js'
+import { isStartEntry, replay } from '../../engine/step/history.js'
 import { lastSeqOf } from './history-window.js'
 import { type KnownActor, TimelineRows } from './timeline-rows.js'
 
@@ -140,7 +139,7 @@ class Replayer {
     this.instance = undefined
     if (bindings === undefined || (before === undefined && !isStartEntry(entry))) return undefined
     const applied = this.#attempt(() => {
-      const again = replay(before, pinned(entry, journal()), bindings, limits)
+      const again = replay(before, entry, bindings, limits, journal())
       if (again.kind === 'applied' && again.entry.outcome === entry.outcome)
         if (digestDifference(entry, again.entry) === undefined) return again
       throw new Error(

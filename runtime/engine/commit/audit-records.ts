@@ -5,20 +5,10 @@ import { type AuditRecord, auditKeyOf, ERASED } from '../../../actors/model/audi
 import { CALLER_REASON_CHARS_MAX, type Caller } from '../../../actors/model/caller.js'
 import type { Command, Operation } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
+import { rulesOf } from '../step/apply-operation.js'
 
 const PROGRAM: Caller = { via: 'program' }
 const DETAIL_CHARS_MAX = 200
-
-/** Operations that are recorded even if their sender has not named itself. */
-const INTERVENTIONS: ReadonlySet<Operation['type']> = new Set([
-  'terminate',
-  'cancel',
-  'quarantine',
-  'release',
-  'reset',
-  'fork',
-  'upgrade',
-])
 
 interface Action {
   readonly operation: string
@@ -56,7 +46,7 @@ export function withoutCaller(command: Command): Command {
 function isIntervention(command: Command): boolean {
   if (command.kind !== 'operator' || command.sender !== undefined) return false
   const { order } = command
-  return INTERVENTIONS.has(order.type) && !(order.type === 'terminate' && order.reason === ERASED)
+  return rulesOf(order).isAudited === true && !(order.type === 'terminate' && order.reason === ERASED)
 }
 
 function recordOf(address: Address, action: Action, caller: Caller, at: number): AuditRecord {

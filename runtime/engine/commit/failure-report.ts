@@ -7,8 +7,7 @@ import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorErrorReport } from '../ports/hooks.js'
-import type { Applied } from '../step/application.js'
-import type { CustomAction, FailedAttempt } from '../step/draft.js'
+import type { Applied, CustomAction, FailedAttempt } from '../step/application.js'
 import { policyOf } from '../step/lost-attempts.js'
 
 export interface FailureReport extends Omit<ActorErrorReport, 'actor' | 'error'> {

@@ -4,7 +4,7 @@ import type { RecordIndex } from '../../../actors/model/commit.js'
 import { type ActorRecord, dueAtOf, earliestTasks, type Invocation } from '../../../actors/model/record.js'
 import { type ById, SharedList } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from '../step/actor-instance.js'
-import type { Writable } from '../step/draft.js'
+import type { Writable } from '../step/application.js'
 
 export function indexOf(instance: ActorInstance): RecordIndex {
   const { record, state, binding } = instance

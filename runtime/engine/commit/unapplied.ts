@@ -14,7 +14,7 @@ import {
 } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
+import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { implicitStartIdOf } from '../../../actors/model/command-id.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
 import { carried } from '../../../actors/model/trace-context.js'
@@ -22,6 +22,7 @@ import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/p
 import { required } from '../../../actors/util/invariant.js'
 import { type ActorInstance, NO_STATE, snapshotOf, withState } from '../step/actor-instance.js'
 import type { Application, Applied, OlderIds } from '../step/application.js'
+import { rulesOf } from '../step/apply-operation.js'
 import { holdInstead, mayHold } from '../step/held-commands.js'
 import { findId } from '../step/recent-commands.js'
 import { deadLetterFailure, isOfAction, startFailure, undeliveredFailure } from './failure-report.js'
@@ -117,22 +118,10 @@ export function refusedBy(error: unknown, address: Address): Extract<Application
   return { kind: 'refused', error: refusal }
 }
 
-const ENGINE_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
-  'attempt',
-  'recover',
-  'away',
-  'gone',
-  'handOff',
-  'claim',
-  'unclaim',
-  'watch',
-  'resume',
-])
-
 /** Whether the engine regenerates this command from the record, so that it needs no dead letter. */
 export function isInRecord(command: Command): boolean {
   if (command.kind === 'timer') return true
-  return command.kind === 'operator' && ENGINE_OPERATIONS.has(command.order.type)
+  return command.kind === 'operator' && rulesOf(command.order).needsNoLetter === true
 }
 
 /**

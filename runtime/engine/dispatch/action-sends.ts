@@ -30,7 +30,7 @@ import { isInWindow, isReservedType } from '../../../machines/index.js'
 import { actionCommandId, actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
-import type { CustomAction } from '../step/draft.js'
+import type { CustomAction } from '../step/application.js'
 
 const running = new AsyncLocalStorage<Sender | undefined>()
 senders.ofAction = () => running.getStore()

@@ -14,7 +14,7 @@ import type { Journal } from '../../../actors/ports/journal.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import { TOO_LATE, taskNameOf } from '../step/attempt-commands.js'
-import { overdue } from '../step/external-attempts.js'
+import { overdue } from '../step/attempt-operations.js'
 import { policyOf } from '../step/lost-attempts.js'
 import { timerCommand } from '../step/timer-command.js'
 

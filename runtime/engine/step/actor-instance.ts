@@ -12,7 +12,7 @@ import type { ActorEvent } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ActorSnapshot, Parser } from '../../../actors/model/logic.js'
-import { type ActorRecord, itemCount } from '../../../actors/model/record.js'
+import { type ActorRecord, itemCount, type Timer } from '../../../actors/model/record.js'
 import { SharedList } from '../../../actors/util/shared-list.js'
 import type { ChangedPolicies } from './policies.js'
 
@@ -25,6 +25,8 @@ export interface ActorInstance {
    * limit.
    */
   readonly weight: number
+  /** Set before its first step, when it has no state yet (create-actor.ts). */
+  readonly isNew?: true
 }
 
 /** The code that an actor runs: the definition of its root actor and, for a child, the logic of that child. */
@@ -99,7 +101,7 @@ export function withState<Reply extends { state: Uint8Array }>(
   return Object.defineProperty(reply, 'state', { get, enumerable: true })
 }
 
-/** For the field that `withState` sets. */
+/** For a new actor, and for the field that `withState` sets. */
 export const NO_STATE: Uint8Array = new Uint8Array()
 
 /** Recorded steps and long lists may add that many bytes to the snapshots for each entry. */
@@ -147,4 +149,11 @@ export function recordBytesOf(
   if (quarantine !== undefined) return state.length + encode([timers, invocations, quarantine]).length
   if (timers.length === 0 && invocations.length === 0) return state.length
   return state.length + encode([timers, invocations]).length
+}
+
+/** The beginning of the id of a timer for an event that was sent with a delay. */
+export const DELAYED = 'delayed.'
+
+export function isDelayedEvent({ id }: Timer): boolean {
+  return id.startsWith(DELAYED)
 }

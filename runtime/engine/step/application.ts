@@ -4,18 +4,11 @@ import type { PerdureError, TracedErrorValue } from '../../../actors/errors/erro
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
-import type {
-  DeadLetter,
-  JournalEntry,
-  PublishedEvent,
-  RestartUpgrade,
-} from '../../../actors/model/commit.js'
-import type { Capacity } from '../../../actors/model/formats.js'
-import type { Policies } from '../../../actors/model/logic.js'
-import type { RecentCommand } from '../../../actors/model/record.js'
+import type { DeadLetter, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import type { LogLine } from '../../../actors/model/logic.js'
+import type { ActorRecord, RecentCommand } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
-import type { Act, FailedAttempt, MovedId } from './draft.js'
 
 export type OlderIds = (address: Address, commandId: string) => RecentCommand | undefined
 
@@ -38,21 +31,35 @@ export interface StepDeps {
   readonly digest?: boolean
   /** Whether the actor was started for this very message. */
   readonly isJustStarted?: boolean
-  /** Whether a journal entry is replayed. Its command was accepted then, so it is not refused now. */
+  /** Whether the command was accepted before, so that it is neither parsed nor refused now. */
   readonly isReplay?: true
-  /**
-   * The code changes that a workflow adopted in the recorded step. Absent in a live step, which adopts every change
-   * it asks for.
-   */
-  readonly patches?: readonly string[]
-  /** The changed policies that the recorded step read. Absent in a live step. */
-  readonly policies?: Policies
-  /** As in the entry that is replayed. */
-  readonly capacity?: Capacity | undefined
-  readonly keyHashes?: string | undefined
+  /** The entry that is replayed, whose decisions the step repeats (entry.ts). */
+  readonly recorded?: JournalEntry
   /** The identity of the store, for idempotency keys. Absent in a replay. */
   readonly storeId?: string | undefined
-  readonly upgrade?: RestartUpgrade | undefined
+}
+
+/** A custom action or a log line of a workflow, to be run or written once after the commit. */
+export type Act = CustomAction | { readonly address: Address; readonly line: LogLine }
+
+/** With the fields of its step that the events need which it sends. */
+export interface CustomAction extends Pick<ActorRecord, 'address' | 'incarnation' | 'seq' | 'at'> {
+  readonly trace: string | undefined
+  readonly name: string
+  readonly run: () => void
+}
+
+export interface FailedAttempt {
+  readonly activity: string
+  /** Whether the step scheduled another attempt. */
+  readonly retry: boolean
+}
+
+/** An id that the step moves from the record to the journal's index. */
+export interface MovedId {
+  readonly command: RecentCommand
+  /** How much longer it must be remembered. */
+  readonly leftMs: number
 }
 
 export interface Applied {
@@ -64,7 +71,7 @@ export interface Applied {
   readonly acts: readonly Act[]
   /** Bytes of all that the step sends and publishes. */
   readonly outgoingBytes: number
-  /** Commands that were held in quarantine, to be applied before any other command. */
+  /** Commands that the actor has held, to be applied before any other command (held-commands.ts). */
   readonly released: readonly Command[]
   readonly movedIds: readonly MovedId[]
   readonly deadLetter?: DeadLetter
@@ -95,3 +102,6 @@ export type Application =
   | { readonly kind: 'refused'; readonly error: PerdureError; readonly isKept?: true }
   /** The command is obsolete, such as the result of an old attempt or a cancelled timer. */
   | { readonly kind: 'dropped' }
+
+/** For building a value whose fields are otherwise read-only. */
+export type Writable<T> = { -readonly [Field in keyof T]: T[Field] }

@@ -1,44 +1,58 @@
 /**
- * Applies a step's effects to the actor's record and to the commands that it sends. Pure: side effects are derived
- * from the committed record later.
+ * Runs an actor's logic within a step, and applies the effects that it returns to the record and to the commands that it sends.
+ * Pure: side effects are derived from the committed record later.
  */
 
-import { toErrorValue } from '../../../actors/codec/codec.js'
+import { copyKnown, toErrorValue } from '../../../actors/codec/codec.js'
 import { isQueued } from '../../../actors/contract/queues.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
-import { type Address, addressOf, childAddress, type InstanceId } from '../../../actors/model/address.js'
-import type {
-  ActorEvent,
-  InvocationToken,
-  MessageCommand,
-  Operation,
-  Outcome,
-} from '../../../actors/model/command.js'
+import { type Address, childAddress, type InstanceId } from '../../../actors/model/address.js'
+import type { ActorEvent, MessageCommand, Outcome } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import type { Effect, TaskSource } from '../../../actors/model/logic.js'
-import { type Child, type Invocation, type Task, type Timer, taskAt } from '../../../actors/model/record.js'
+import type { ActorSnapshot, Effect, Step, Stimulus, TaskSource } from '../../../actors/model/logic.js'
+import type { Child, Invocation, Task, Timer } from '../../../actors/model/record.js'
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { carried } from '../../../actors/model/trace-context.js'
-import { OptionNames } from '../../../actors/options/option-names.js'
+import { appended } from '../../../actors/util/appended.js'
+import { required } from '../../../actors/util/invariant.js'
 import { itemIn, itemsOf, withItem, withoutItem } from '../../../actors/util/shared-list.js'
-import type { Question } from '../../../machines/index.js'
-import type { Draft, Writable } from './draft.js'
-import { withKeyHashes } from './key-hashes.js'
-import { assertNames, cancelLinked, isCancelled, startLinked } from './linked-actors.js'
+import type { Writable } from './application.js'
+import { type Draft, nextCommandId, send, sendOperation, sendResult, tokenOf } from './draft.js'
+import { ask, cancelLinked, isCancelled, startLinked } from './linked-actors.js'
 import { taskSource } from './policies.js'
+
+export function startLogic(draft: Draft, input: unknown): void {
+  const { logic } = draft.binding
+  applyStep(draft, logic.initial(logic.copiesValues === true ? input : copyKnown(input), draft.context))
+}
+
+/** The logic gets a copy of the stimulus, since user code may change it and the entry must hold the original. */
+export function stepLogic(draft: Draft, stimulus: Stimulus): void {
+  const { logic } = draft.binding
+  const needsCopy = logic.copiesValues !== true || stimulus.type !== 'done'
+  const step = logic.step(draft.state, needsCopy ? copyKnown(stimulus) : stimulus, draft.context)
+  draft.handled = step.handled
+  applyStep(draft, step)
+}
+
+export function applyStep(draft: Draft, step: Step<unknown>): void {
+  draft.take(step)
+  applyEffects(draft, step.effects)
+}
 
 /** @throws Error when an effect is malformed or exceeds a limit, which fails the step. */
 export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
-  if (effects.length > draft.effectsMax && !fitByKind(draft, effects))
-    throw new Error(`one step has ${effects.length} effects, at most ${draft.effectsMax} are allowed`)
+  const { effectsMax } = draft.decisions
+  if (effects.length > effectsMax && !fitByKind(draft, effects, effectsMax))
+    throw new Error(`one step has ${effects.length} effects, at most ${effectsMax} are allowed`)
   const sortKey = sortKeyOfStep(draft, effects)
   for (let index = 0; index < effects.length; index++) {
     const effect = effects[index]!
     // XState starts the children of a new actor before it executes any other action.
-    const turn = draft.isStartEntry && effect.type === 'spawn' ? index - effects.length : index
+    const turn = draft.before.isNew && effect.type === 'spawn' ? index - effects.length : index
     applyEffect(draft, effect, sortKey && [...sortKey, turn])
   }
-  if (draft.status !== 'active') release(draft)
+  if (draft.record.status !== 'active') stopAll(draft)
   reportOutcome(draft)
 }
 
@@ -46,11 +60,11 @@ export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
  * A workflow, the logic that has `cancel`, fills its step with the calls that it has queued. So these count apart from its
  * messages and events. Its timers and what it stops are bounded by the limits of the record.
  */
-function fitByKind(draft: Draft, effects: readonly Effect[]): boolean {
+function fitByKind(draft: Draft, effects: readonly Effect[], max: number): boolean {
   if (draft.binding.logic.cancel === undefined) return false
   const starts = effects.filter(({ type }) => type === 'invoke' || type === 'spawn')
   const sent = effects.filter(({ type }) => type === 'send' || type === 'publish')
-  return Math.max(starts.length, sent.length) <= draft.effectsMax && draft.mayUse(FORMAT_OF.queuedSteps)
+  return Math.max(starts.length, sent.length) <= max && draft.mayUse(FORMAT_OF.queuedSteps)
 }
 
 /**
@@ -58,19 +72,21 @@ function fitByKind(draft: Draft, effects: readonly Effect[]): boolean {
  * parent's step that caused it starts a child, or sends to one, before it sets a timer.
  */
 function sortKeyOfStep(draft: Draft, effects: readonly Effect[]): TimerSortKey | undefined {
-  const { place, address } = draft
+  const { place } = draft
+  const { address, position } = draft.record
   if (place !== undefined || effects.length < 2) return place
   const sent = effects.findIndex(
     effect => effect.type === 'spawn' || (effect.type === 'send' && effect.to.startsWith(`${address}/`)),
   )
   if (sent === -1) return undefined
   const timer = effects.findLastIndex(effect => effect.type === 'timer')
-  if (timer === -1 || (timer < sent && !draft.isStartEntry)) return undefined
-  return draft.mayUse(FORMAT_OF.sortKeys) ? [draft.position] : undefined
+  if (timer === -1 || (timer < sent && !draft.before.isNew)) return undefined
+  return draft.mayUse(FORMAT_OF.sortKeys) ? [position] : undefined
 }
 
 /** @param place sort key of the effect, if the position of the entry does not suffice */
 function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefined): void {
+  const { address, incarnation, seq, position, at } = draft.record
   switch (effect.type) {
     case 'invoke':
       return invoke(draft, effect)
@@ -82,22 +98,23 @@ function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefin
       return setTimer(draft, effect, place)
     case 'cancel':
       return cancelTimer(draft, effect.id)
-    case 'send':
-      return sendEvent(
-        draft,
-        effect.to,
-        draft.outgoing('an event it sends', effect.event) as ActorEvent,
-        effect.instance,
-        effect.to.startsWith(`${draft.address}/`) ? place : undefined,
-      )
-    case 'publish':
-      return draft.publish(draft.outgoing('an event it emits', effect.event) as ActorEvent)
+    case 'send': {
+      const event = draft.outgoing('an event it sends', effect.event) as ActorEvent
+      const isToDescendant = effect.to.startsWith(`${address}/`)
+      return sendEvent(draft, effect.to, event, effect.instance, isToDescendant ? place : undefined)
+    }
+    case 'publish': {
+      const event = draft.outgoing('an event it emits', effect.event) as ActorEvent
+      draft.published = appended(draft.published, { address, seq, position, at, event })
+      return
+    }
     case 'act': {
-      const { address, incarnation, seq, at, trace } = draft
-      return draft.act({ address, incarnation, seq, at, trace, name: effect.name, run: effect.run })
+      const { name, run } = effect
+      draft.acts = appended(draft.acts, { address, incarnation, seq, at, trace: draft.trace, name, run })
+      return
     }
     case 'upgrade':
-      return draft.upgrader!.apply()
+      return required(draft.upgrader, 'a logic changes its version only if it was offered one').apply()
     case 'log':
       return
   }
@@ -112,67 +129,66 @@ export function sendEvent(
 ): void {
   const message: Writable<MessageCommand> = {
     kind: 'message',
-    commandId: draft.mintCommandId(),
-    sender: draft.address,
+    commandId: nextCommandId(draft),
+    sender: draft.record.address,
     target,
-    at: draft.at,
+    at: draft.record.at,
     event,
   }
   if (instance !== undefined) message.instance = instance
   if (place !== undefined) message.place = place
-  draft.send(message)
-}
-
-/** @param at time of the outcome; absent for the reply to an ask, since the asking actor has a time of its own */
-export function sendResult(draft: Draft, token: InvocationToken, outcome: Outcome, at?: number): void {
-  draft.send({
-    kind: 'result',
-    commandId: draft.mintCommandId(),
-    sender: draft.address,
-    target: token.actor,
-    ...(at === undefined ? {} : { at }),
-    token,
-    outcome,
-  })
+  send(draft, message)
 }
 
 /** The epoch for a new child or invocation: the next number, or the one that the logic has already assigned. */
-function nextEpoch(draft: Draft, given: number | undefined): number {
-  const epoch = given ?? draft.epoch + 1
-  draft.epoch = Math.max(draft.epoch, epoch)
+function nextEpoch({ record }: Draft, given: number | undefined): number {
+  const epoch = given ?? record.epoch + 1
+  record.epoch = Math.max(record.epoch, epoch)
   return epoch
 }
 
 function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void {
   const { id, src, input } = effect
+  const { record, binding } = draft
+  const { actorInvocationsMax } = draft.deps.limits
   stop(draft, id)
-  if (draft.invocations.length >= draft.limits.actorInvocationsMax)
-    throw new Error(`more than ${draft.limits.actorInvocationsMax} invocations at once`)
-  const source = draft.binding.logic.source(src)
-  if (source === undefined || source.kind === 'child')
+  if (record.invocations.length >= actorInvocationsMax)
+    throw new Error(`more than ${actorInvocationsMax} invocations at once`)
+  const source = binding.logic.source(src)
+  const of = draft.decisions.taskSource(binding, src, DEADLINE_FIELDS)
+  if (of === undefined)
     throw new Error(`'${src}' cannot be invoked: it is no activity, ask, started actor or 'each'`)
   const epoch = nextEpoch(draft, effect.epoch)
-  const stored = draft.stored(`the input of '${id}'`, input, draft.binding.logic.copiesValues)
-  const of = source.kind === 'each' ? source.of : source
-  const startable = source.kind === 'each' ? source.concurrency : 1
-  const deadlineAt = draft.at + overallTimeoutMs(draft.taskSource(src, DEADLINE_FIELDS)!)
+  const stored = draft.stored(`the input of '${id}'`, input, binding.logic.copiesValues)
+  const startable = source?.kind === 'each' ? source.concurrency : 1
   const tasks: readonly Task[] =
-    source.kind === 'each'
+    source?.kind === 'each'
       ? inputsOf(draft, id, stored).map((one, index) => ({
           input: one,
           attempt: 1,
           state: index < startable ? startState(of, draft) : 'queued',
         }))
       : [{ input: stored, attempt: 1, state: startState(of, draft) }]
-  const { position, at: startedAt, trace } = draft
+  const { position, at: startedAt } = record
+  const deadlineAt = startedAt + overallTimeoutMs(of)
   const untraced: Invocation = { id, src, epoch, position, startedAt, deadlineAt, tasks }
-  const started = trace === undefined ? untraced : { ...untraced, ...traced(draft) }
-  const invocation = of.kind === 'activity' ? withKeyHashes(draft, started) : started
-  draft.invocations = withItem(draft.invocations, invocation)
-  if (invocation.tasks.length === 0)
-    return sendResult(draft, draft.token(id, epoch, 0, 1), { status: 'done', output: [] })
-  for (let index = 0; index < Math.min(startable, invocation.tasks.length); index++)
+  const invocation = addInvocation(
+    draft,
+    draft.trace === undefined ? untraced : { ...untraced, ...traced(draft) },
+    of,
+  )
+  if (tasks.length === 0) return sendResult(draft, tokenOf(draft, invocation), { status: 'done', output: [] })
+  for (let index = 0; index < Math.min(startable, tasks.length); index++)
     beginTask(draft, invocation, index, of)
+}
+
+/** Returns it as the record has it: that of an activity with the hashes of its idempotency keys. */
+export function addInvocation(draft: Draft, given: Invocation, source: TaskSource): Invocation {
+  const keyHashes = source.kind === 'activity' ? draft.decisions.keyHashes(given) : undefined
+  if (keyHashes !== undefined) draft.addSize(keyHashes)
+  const invocation = keyHashes === undefined ? given : { keyHashes, ...given }
+  draft.record.invocations = withItem(draft.record.invocations, invocation)
+  return invocation
 }
 
 const DEADLINE_FIELDS = ['overallMs', 'timeoutMs'] as const
@@ -183,12 +199,11 @@ function overallTimeoutMs(source: TaskSource): number {
   return source.kind === 'ask' ? source.timeoutMs : source.policy.overallMs
 }
 
-function inputsOf(draft: Draft, id: string, input: unknown): readonly unknown[] {
+function inputsOf({ deps }: Draft, id: string, input: unknown): readonly unknown[] {
+  const { eachItemsMax } = deps.limits
   if (!Array.isArray(input)) throw new Error(`'${id}' expects an array as its input, found ${typeof input}`)
-  if (input.length > draft.limits.eachItemsMax)
-    throw new Error(
-      `'${id}' was given ${input.length} items, at most ${draft.limits.eachItemsMax} are allowed`,
-    )
+  if (input.length > eachItemsMax)
+    throw new Error(`'${id}' was given ${input.length} items, at most ${eachItemsMax} are allowed`)
   return input
 }
 
@@ -200,48 +215,8 @@ export function startState(source: TaskSource, draft: Draft): 'ready' | 'offered
 
 /** Sends the event of an ask, or starts an actor. An activity needs neither: it is dispatched from the record. */
 export function beginTask(draft: Draft, invocation: Invocation, index: number, source: TaskSource): void {
-  if (source.kind === 'start') return startLinked(draft, invocation, index, source)
-  if (source.kind !== 'ask') return
-  const task = taskAt(invocation, index)!
-  const token = draft.token(invocation.id, invocation.epoch, index, task.attempt)
-  try {
-    const { key, event } = question(task.input)
-    assertNames(draft, QUESTION_NAMES, task.input)
-    const { argument } = task.input as Question<ActorEvent>
-    const hasArgument = argument !== undefined && draft.mayUse(FORMAT_OF.askArguments)
-    draft.send({
-      kind: 'message',
-      commandId: draft.mintCommandId(),
-      sender: draft.address,
-      target: addressOf(source.actorType, key),
-      at: draft.at,
-      event,
-      ask: { selector: source.selector, replyTo: token, ...(hasArgument && { argument }) },
-    })
-  } catch (error) {
-    sendResult(draft, token, { status: 'error', error: toErrorValue(error), retry: false })
-  }
-}
-
-const IN_ASKS = "set 'timeoutMs' in the options of asks()"
-const QUESTION_NAMES = new OptionNames<Question<ActorEvent>>(
-  'the input of asks',
-  { key: true, event: true, argument: true },
-  { refused: { timeout: IN_ASKS }, ignored: { timeoutMs: IN_ASKS } },
-)
-
-function question(input: unknown): { key: string; event: ActorEvent } {
-  const { key, event } = (typeof input === 'object' && input !== null ? input : {}) as {
-    key?: unknown
-    event?: unknown
-  }
-  if (typeof key !== 'string')
-    throw new TypeError(`an ask's input is { key, event }: expected a string key, found ${typeof key}`)
-  if (typeof event !== 'object' || event === null || typeof (event as { type?: unknown }).type !== 'string')
-    throw new TypeError(
-      `an ask's input is { key, event }: expected an event with a type, found ${typeof event}`,
-    )
-  return { key, event: event as ActorEvent }
+  if (source.kind === 'start') startLinked(draft, invocation, index, source)
+  else if (source.kind === 'ask') ask(draft, invocation, index, source)
 }
 
 function spawn(
@@ -250,70 +225,59 @@ function spawn(
   place: TimerSortKey | undefined,
 ): void {
   const { id, src, input, syncSnapshot } = effect
+  const { record } = draft
+  const { actorChildrenMax, childDepthMax } = draft.deps.limits
   stop(draft, id)
-  if (draft.children.length >= draft.limits.actorChildrenMax)
-    throw new Error(`more than ${draft.limits.actorChildrenMax} children at once`)
-  const srcs = [...(draft.child?.srcs ?? []), src]
-  if (srcs.length > draft.limits.childDepthMax)
-    throw new Error(`children nest deeper than ${draft.limits.childDepthMax}`)
-  const epoch = nextEpoch(draft, effect.epoch)
-  draft.children = withItem(draft.children, { id, src, epoch })
-  if (effect.resumes) return resumeChild(draft, { id, src, epoch })
-  sendOperation(draft, id, {
+  if (record.children.length >= actorChildrenMax)
+    throw new Error(`more than ${actorChildrenMax} children at once`)
+  const srcs = [...(record.child?.srcs ?? []), src]
+  if (srcs.length > childDepthMax) throw new Error(`children nest deeper than ${childDepthMax}`)
+  const child = { id, src, epoch: nextEpoch(draft, effect.epoch) }
+  record.children = withItem(record.children, child)
+  if (effect.resumes) return resumeChild(draft, child)
+  sendOperation(draft, childAddress(record.address, id), {
     type: 'spawn',
     srcs,
     input: draft.outgoing(`the input of '${id}'`, input),
-    version: draft.version,
-    token: draft.token(id, epoch, 0, 1),
+    version: record.version,
+    token: tokenOf(draft, child),
     syncSnapshot,
     ...(place === undefined ? {} : { place }),
   })
 }
 
 /** Continues a child that a retry has prepared. */
-export function resumeChild(draft: Draft, { id, epoch }: Child): void {
+export function resumeChild(draft: Draft, child: Child): void {
   draft.mayUse(FORMAT_OF.resume)
-  sendOperation(draft, id, { type: 'resume', token: draft.token(id, epoch, 0, 1) })
-}
-
-function sendOperation(draft: Draft, child: string, order: Operation): void {
-  draft.send({
-    kind: 'operator',
-    commandId: draft.mintCommandId(),
-    sender: draft.address,
-    target: childAddress(draft.address, child),
-    at: draft.at,
-    order,
+  sendOperation(draft, childAddress(draft.record.address, child.id), {
+    type: 'resume',
+    token: tokenOf(draft, child),
   })
 }
 
 /** @param cleansUp whether a child may run its clean-up */
 export function stop(draft: Draft, id: string, cleansUp = true): void {
-  const invocation = itemIn(draft.invocations, id)
+  const invocation = itemIn(draft.record.invocations, id)
   if (invocation !== undefined) {
     cancelLinked(draft, invocation)
-    draft.invocations = withoutItem(draft.invocations, invocation)
+    draft.record.invocations = withoutItem(draft.record.invocations, invocation)
   }
-  const child = itemIn(draft.children, id)
+  const child = itemIn(draft.record.children, id)
   if (child === undefined) return
-  draft.children = withoutItem(draft.children, child)
+  draft.record.children = withoutItem(draft.record.children, child)
   sendStop(draft, child, cleansUp)
 }
 
 function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
-  sendOperation(
-    draft,
-    id,
-    cleansUp && draft.mayUse(FORMAT_OF.cleanUps)
-      ? { type: 'stop', epoch, cleansUp }
-      : { type: 'stop', epoch },
-  )
+  const mayCleanUp = cleansUp && draft.mayUse(FORMAT_OF.cleanUps)
+  const target = childAddress(draft.record.address, id)
+  sendOperation(draft, target, mayCleanUp ? { type: 'stop', epoch, cleansUp } : { type: 'stop', epoch })
 }
 
 function requestStop(draft: Draft, id: string): void {
-  const child = itemIn(draft.children, id)
+  const child = itemIn(draft.record.children, id)
   if (child !== undefined) return sendStop(draft, child, true)
-  const invocation = itemIn(draft.invocations, id)
+  const invocation = itemIn(draft.record.invocations, id)
   if (invocation === undefined) return
   cancelLinked(draft, invocation)
   const source = draft.binding.logic.source(invocation.src)
@@ -323,9 +287,8 @@ function requestStop(draft: Draft, id: string): void {
   if (invocation.tasks.length === 0) return
   const tasks = awaitedTasks(invocation, isActivity ? mayBeRunning : isCancelled)
   const stopped = { ...invocation, tasks, ...(isActivity && { isStopping: true as const }) }
-  draft.invocations = withItem(draft.invocations, stopped)
-  if (tasks.length === 0)
-    sendResult(draft, draft.token(id, invocation.epoch, 0, 1), { status: 'done', output: [] })
+  draft.record.invocations = withItem(draft.record.invocations, stopped)
+  if (tasks.length === 0) sendResult(draft, tokenOf(draft, invocation), { status: 'done', output: [] })
 }
 
 /** The tasks of a stopped invocation: all are done, except those that it waits for. Empty if there are none of these. */
@@ -347,24 +310,25 @@ function setTimer(
   effect: Extract<Effect, { type: 'timer' }>,
   place: TimerSortKey | undefined,
 ): void {
-  if (draft.timers.length >= draft.limits.actorTimersMax)
-    throw new Error(`more than ${draft.limits.actorTimersMax} timers at once`)
+  const { actorTimersMax } = draft.deps.limits
+  if (draft.record.timers.length >= actorTimersMax)
+    throw new Error(`more than ${actorTimersMax} timers at once`)
   if (!Number.isFinite(effect.delayMs))
     throw new Error(
       `the delay of timer '${effect.id}' is ${effect.delayMs}, expected a number of milliseconds`,
     )
   const timer: Writable<Timer> = {
-    number: ++draft.timer,
+    number: ++draft.record.timer,
     id: effect.id,
-    dueAt: draft.at + Math.max(0, effect.delayMs),
+    dueAt: draft.record.at + Math.max(0, effect.delayMs),
     event: draft.stored('a delayed event', effect.event) as ActorEvent,
     ...(effect.to === undefined ? {} : { to: effect.to }),
     ...traced(draft),
   }
   if (effect.instance !== undefined) timer.instance = effect.instance
   if (place !== undefined) timer.place = place
-  else if (draft.mayUse(FORMAT_OF.timerPositions)) timer.position = draft.position
-  draft.timers = [...draft.timers, timer]
+  else if (draft.mayUse(FORMAT_OF.timerPositions)) timer.position = draft.record.position
+  draft.record.timers = [...draft.record.timers, timer]
 }
 
 /** The trace context of the step, stored with timers and invocations for the steps that they cause. */
@@ -374,32 +338,38 @@ function traced(draft: Draft): { readonly trace?: string } {
 }
 
 function cancelTimer(draft: Draft, id: string): void {
-  const index = draft.timers.findLastIndex(one => one.id === id)
-  if (index !== -1) draft.timers = draft.timers.filter((_, at) => at !== index)
+  const index = draft.record.timers.findLastIndex(one => one.id === id)
+  if (index !== -1) draft.record.timers = draft.record.timers.filter((_, at) => at !== index)
 }
 
 const NONE: readonly never[] = []
 
 /** Cancels everything that an ended actor still has running, and notifies its watchers. */
-export function release(draft: Draft, cleansUp = true): void {
-  for (const token of draft.watchers) sendResult(draft, token, { status: 'done', output: undefined })
-  draft.watchers = NONE
-  draft.timers = NONE
-  for (const invocation of draft.invocations) cancelLinked(draft, invocation)
-  draft.invocations = NONE
-  for (const child of itemsOf(draft.children)) stop(draft, child.id, cleansUp)
-  if (draft.successor !== undefined) draft.released = [...draft.released, ...draft.successor]
-  draft.successor = undefined
+export function stopAll(draft: Draft, cleansUp = true): void {
+  const { record } = draft
+  const { watchers, successor } = record
+  if (watchers !== undefined) {
+    for (const token of watchers) sendResult(draft, token, { status: 'done', output: undefined })
+    delete record.watchers
+  }
+  record.timers = NONE
+  for (const invocation of itemsOf(record.invocations)) cancelLinked(draft, invocation)
+  record.invocations = NONE
+  for (const child of itemsOf(record.children)) stop(draft, child.id, cleansUp)
+  if (successor === undefined) return
+  draft.released = [...draft.released, ...successor]
+  delete record.successor
 }
 
 /** Sends the outcome to the parent, or to the actor that started this one. */
 function reportOutcome(draft: Draft): void {
-  const token = draft.child?.token ?? draft.link
+  const token = draft.record.child?.token ?? draft.record.link
   if (token === undefined) return
   const snapshot = draft.binding.logic.snapshot(draft.state)
-  const report = (outcome: Outcome) => sendResult(draft, token, outcome, draft.at)
-  if (draft.status === 'done') report({ status: 'done', output: draft.stored('its output', snapshot.output) })
-  else if (draft.status === 'error') {
+  const report = (outcome: Outcome) => sendResult(draft, token, outcome, draft.record.at)
+  if (draft.record.status === 'done')
+    report({ status: 'done', output: draft.stored('its output', snapshot.output) })
+  else if (draft.record.status === 'error') {
     const isOfCleanUp =
       draft.binding.logic.isCancelled?.(draft.state) === true && draft.mayUse(FORMAT_OF.cleanUps)
     report({
@@ -408,8 +378,8 @@ function reportOutcome(draft: Draft): void {
       retry: false,
       ...(isOfCleanUp && { isOfCleanUp }),
     })
-  } else if (draft.status === 'stopped') reportTerminated(draft, 'it was cancelled')
-  else if (draft.child?.syncSnapshot === true)
+  } else if (draft.record.status === 'stopped') reportTerminated(draft, 'it was cancelled')
+  else if (draft.record.child?.syncSnapshot === true)
     report({ status: 'snapshot', snapshot: draft.stored('its snapshot', plainSnapshot(snapshot)) })
 }
 
@@ -417,14 +387,13 @@ function reportOutcome(draft: Draft): void {
 export function reportTerminated(
   draft: Draft,
   reason: string,
-  token = draft.child?.token ?? draft.link,
+  token = draft.record.child?.token ?? draft.record.link,
 ): void {
   if (token === undefined) return
   const error: ErrorValue = { name: 'Terminated', message: reason, code: 'Terminated' }
   sendResult(draft, token, { status: 'error', error, retry: false })
 }
 
-function plainSnapshot(snapshot: ReturnType<Draft['binding']['logic']['snapshot']>) {
-  const { value, context, status, output, error } = snapshot
-  return { value, context, status, output, error, tags: [...snapshot.tags] }
+function plainSnapshot({ value, context, status, output, error, tags }: ActorSnapshot): object {
+  return { value, context, status, output, error, tags: [...tags] }
 }

@@ -1,228 +1,248 @@
-/** Applies an operation of an operator or of the engine to an actor. */
+/** The rules of each kind of operation, in one table, and the operations that end or quarantine an actor. */
 
-import { type ErrorValue, QuarantinedError } from '../../../actors/errors/errors.js'
+import { NotStartedError, QuarantinedError } from '../../../actors/errors/errors.js'
 import { childAddress } from '../../../actors/model/address.js'
 import type {
   Command,
   DeadLetterOperation,
   InvocationToken,
-  MemberSession,
   Operation,
-  RecoverOperation,
+  OperationOf,
+  OperatorCommand,
 } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { type ActivityPolicy, isCancellable } from '../../../actors/model/logic.js'
-import { hasTask, type Invocation, invocationIn, type Task, taskAt } from '../../../actors/model/record.js'
-import { itemsOf, withItem } from '../../../actors/util/shared-list.js'
-import type { ActorInstance, Binding } from './actor-instance.js'
-import type { Application } from './application.js'
-import { applyEffects, release, reportTerminated, sendResult, startState } from './apply-effects.js'
-import { currentTask, isStopping } from './apply-result.js'
-import { type Draft, replaceTask } from './draft.js'
-import { applyClaim, applyExternalAttempt, isClaimable } from './external-attempts.js'
-import { addWatcher, startLinked } from './linked-actors.js'
-import { afterLosses, isSuspect, lostTask, markInTrial, OUTCOME_UNKNOWN } from './lost-attempts.js'
-import { taskSource } from './policies.js'
+import { isCancellable } from '../../../actors/model/logic.js'
+import { type ActorRecord, isRetrying } from '../../../actors/model/record.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
+import type { ActorInstance } from './actor-instance.js'
+import type { Application, StepDeps } from './application.js'
+import { applyStep, reportTerminated, startLogic, stepLogic, stopAll } from './apply-effects.js'
+import { type Perform, prepareResume, resume, resumeRoot } from './apply-resume.js'
+import { revise } from './apply-revision.js'
+import * as attempts from './attempt-operations.js'
+import { NotStarted, newChild } from './create-actor.js'
+import { type Draft, sendOperation } from './draft.js'
+import type { Revised } from './restored-work.js'
 
-type AttemptRequest = Extract<Operation, { type: 'attempt' }>
+/** Undefined if there is nothing to change. @throws the error that refuses the operation */
+export type Revise<Of = Operation> = (
+  before: ActorInstance | undefined,
+  command: OperatorCommand & { readonly order: Of },
+  deps: StepDeps,
+  perform: Perform,
+) => Revised | undefined
 
-/** Whether the operation would change the actor; if not, it is dropped. */
-export function affects(instance: ActorInstance, order: Operation): boolean {
-  if (instance.record.status !== 'active') return false
-  if (order.type === 'stop')
-    return [instance.record.child?.token, successorToken(instance.record)].some(
-      one => one?.epoch === order.epoch,
-    )
-  if (order.type === 'cancel') return 'reason' in order || isLinkedBy(instance.record.link, order.token)
-  if (order.type === 'attempt')
-    return (
-      order.token.incarnation === instance.record.incarnation &&
-      canBegin(currentTask(instance.record.invocations, order.token), order)
-    )
-  if (order.type === 'handOff' || order.type === 'beat')
-    return (
-      order.token.incarnation === instance.record.incarnation &&
-      IN_PROGRESS.has(currentTask(instance.record.invocations, order.token)?.state)
-    )
-  if (order.type === 'claim' || order.type === 'unclaim')
-    return (
-      order.token.incarnation === instance.record.incarnation &&
-      !(order.type === 'claim' && isStopping(instance.record, order.token)) &&
-      isClaimable(currentTask(instance.record.invocations, order.token), order)
-    )
-  if (order.type === 'recover')
-    return itemsOf(instance.record.invocations).some(one => one.position <= order.until)
-  if (order.type === 'retry') return hasTask(instance.record.invocations, task => task.state === 'waiting')
-  if (order.type === 'away') return hasTask(instance.record.invocations, task => isHere(task))
-  if (order.type === 'gone') return hasTask(instance.record.invocations, task => isSame(task.away, order.at))
-  if (order.type === 'quarantine') return instance.record.quarantine === undefined
-  if (order.type === 'release') return instance.record.quarantine !== undefined
-  // Operations on dead letters are executed by the batch: dead letters are not part of the actor.
-  return !isDeadLetterOperation(order)
+interface Rules<Of = Operation> {
+  /** Whether it would change an active actor. If not, or if the actor has ended, it is dropped and leaves no entry. Default: it would. */
+  readonly affects?: (record: ActorRecord, operation: Of) => boolean
+  /** Its step. If it throws, the step fails and the command becomes a dead letter. */
+  readonly apply?: (draft: Draft, operation: Of) => void
+  /** In place of both, for an operation that replaces the state. It gets any actor or none, and is refused if it throws. */
+  readonly revise?: Revise<Of>
+  /** `dropped` is for one that is issued again after the release. Default: it is refused, or held if nobody waits for it. */
+  readonly inQuarantine?: 'applied' | 'dropped'
+  /** Clients request it: the actor remembers its id, and it is refused if there is no actor. */
+  readonly isExternal?: true
+  /** It is in the audit log even if its sender has not named itself. */
+  readonly isAudited?: true
+  /** A refusal makes no dead letter: the engine issues it again from the record, or its sender gets the error as a result. */
+  readonly needsNoLetter?: true
+  /** It has no row of its own in a timeline. */
+  readonly isBookkeeping?: true
 }
 
-export function isDeadLetterOperation(order: Operation): order is DeadLetterOperation {
-  return order.type === 'redrive' || order.type === 'drop'
+const BY_OPERATOR = { isExternal: true, isAudited: true } as const
+const OF_ATTEMPT = { needsNoLetter: true, isBookkeeping: true } as const
+
+const RULES: { readonly [Type in Operation['type']]: Rules<OperationOf<Type>> } = {
+  terminate: {
+    ...BY_OPERATOR,
+    inQuarantine: 'applied',
+    apply: (draft, { reason }) => terminate(draft, reason, false),
+  },
+  cancel: { isAudited: true, affects: isCancelledBy, apply: cancel },
+  quarantine: {
+    ...BY_OPERATOR,
+    inQuarantine: 'dropped',
+    affects: record => !record.quarantine,
+    apply: quarantine,
+  },
+  release: {
+    ...BY_OPERATOR,
+    inQuarantine: 'applied',
+    affects: record => !!record.quarantine,
+    apply: release,
+  },
+  retry: { isExternal: true, affects: isRetrying, apply: attempts.beginWaiting },
+
+  reset: {
+    ...BY_OPERATOR,
+    revise: (before, command, deps, perform) =>
+      command.order.end === undefined
+        ? revise(before, command, deps)
+        : resumeRoot(before, command, deps, perform),
+  },
+  fork: { ...BY_OPERATOR, revise },
+  upgrade: { ...BY_OPERATOR, revise },
+  prepareResume: { isBookkeeping: true, revise: prepareResume },
+  resume: { needsNoLetter: true, revise: resume },
+
+  spawn: { apply: spawn },
+  stop: { inQuarantine: 'applied', affects: isStoppedBy, apply: stop },
+  watch: { needsNoLetter: true, isBookkeeping: true, inQuarantine: 'applied', apply: watch },
+
+  attempt: { ...OF_ATTEMPT, inQuarantine: 'dropped', affects: attempts.canBegin, apply: attempts.begin },
+  claim: { ...OF_ATTEMPT, inQuarantine: 'dropped', affects: attempts.canClaim, apply: attempts.claim },
+  unclaim: { ...OF_ATTEMPT, inQuarantine: 'applied', affects: attempts.canUnclaim, apply: attempts.claim },
+  handOff: { ...OF_ATTEMPT, inQuarantine: 'applied', affects: attempts.isInProgress, apply: attempts.report },
+  beat: {
+    isBookkeeping: true,
+    inQuarantine: 'applied',
+    affects: attempts.isInProgress,
+    apply: attempts.report,
+  },
+  away: { ...OF_ATTEMPT, inQuarantine: 'applied', affects: attempts.canDetach, apply: attempts.detach },
+  gone: {
+    needsNoLetter: true,
+    inQuarantine: 'applied',
+    affects: attempts.areAt,
+    apply: attempts.loseDetached,
+  },
+  recover: {
+    needsNoLetter: true,
+    inQuarantine: 'applied',
+    affects: attempts.canRecover,
+    apply: attempts.recover,
+  },
+
+  // The commit carries these out, since dead letters are no part of an actor.
+  redrive: { affects: () => false },
+  drop: { affects: () => false },
 }
 
-function isLinkedBy(link: InvocationToken | undefined, token: InvocationToken): boolean {
-  const { actor, incarnation, epoch, task } = token
-  if (link?.actor !== actor || link.incarnation !== incarnation) return false
-  return link.epoch === epoch && link.task === task
+/** An operation of a newer release has no rules, and changes nothing. */
+export function rulesOf({ type }: Operation): Rules {
+  return Object.hasOwn(RULES, type) ? (RULES[type] as Rules) : {}
 }
 
-/** Whether the attempt runs, or will run, on the owner of the shard. */
-function isHere({ state, away }: Task): boolean {
-  return away === undefined && (state === 'ready' || state === 'started')
+export function isDeadLetterOperation(operation: Operation): operation is DeadLetterOperation {
+  return operation.type === 'redrive' || operation.type === 'drop'
 }
 
-function isSame(one: MemberSession | undefined, other: MemberSession): boolean {
-  return one !== undefined && one.member === other.member && one.life === other.life
+export function isExternalOperation(operation: Operation): boolean {
+  return rulesOf(operation).isExternal ?? isExternalCancel(operation)
 }
 
-const EXTERNAL_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
-  'reset',
-  'fork',
-  'upgrade',
-  'terminate',
-  'quarantine',
-  'release',
-  'retry',
-])
-
-/** Whether the command is an operation that an operator requests. */
-export function isExternalOperation(command: Command): boolean {
-  return (
-    command.kind === 'operator' && (EXTERNAL_OPERATIONS.has(command.order.type) || isExternalCancel(command))
-  )
+/** The actor that has started another one may cancel it too. */
+export function isExternalCancel(operation: Operation): boolean {
+  return operation.type === 'cancel' && 'reason' in operation
 }
 
-export function isExternalCancel(command: Command): boolean {
-  return command.kind === 'operator' && command.order.type === 'cancel' && 'reason' in command.order
+/** The actor that an operation applies to. If there is none, what becomes of the operation. */
+export function operationSubject(
+  before: ActorInstance | undefined,
+  { target, order }: OperatorCommand,
+  deps: StepDeps,
+): ActorInstance | Application {
+  if (order.type === 'spawn') return newChild(before, target, order, deps)
+  if (before?.record.status === 'active')
+    return rulesOf(order).affects?.(before.record, order) === false ? { kind: 'dropped' } : before
+  if (order.type === 'watch') return { kind: 'refused', error: new NotStartedError(target), isKept: true }
+  return before === undefined && isExternalOperation(order) ? new NotStarted(target) : { kind: 'dropped' }
 }
 
-function canBegin(task: Task | undefined, { begunWith }: AttemptRequest): boolean {
-  if (task?.state === 'started') return isSuspect(task) && begunWith === undefined
-  return task?.state === 'ready' || task?.state === 'waiting'
+/** The actor, if it takes the command although it is quarantined. Otherwise what becomes of the command. */
+export function duringQuarantine(
+  actor: ActorInstance,
+  command: Command,
+  reason: string,
+): ActorInstance | Application {
+  const operation = command.kind === 'operator' ? command.order : undefined
+  const rule = operation && rulesOf(operation).inQuarantine
+  const runsCleanUp = operation?.type === 'stop' && operation.cleansUp && isCancellable(actor.binding)
+  if (rule === 'applied' && !runsCleanUp) return actor
+  if (rule === 'dropped' || command.kind === 'timer') return { kind: 'dropped' }
+  return { kind: 'refused', error: new QuarantinedError(actor.record.address, reason) }
 }
 
-const IN_PROGRESS: ReadonlySet<string | undefined> = new Set(['ready', 'started', 'elsewhere'])
-
-export function applyOperation(draft: Draft, order: Operation): void {
-  switch (order.type) {
-    case 'spawn':
-      draft.place = order.place
-      return applyEffects(draft, draft.begin(order.input))
-    case 'terminate':
-      return terminate(draft, order.reason, false)
-    case 'cancel':
-      return cancel(draft, order)
-    case 'watch':
-      return addWatcher(draft, order.token)
-    case 'stop':
-      return stopChild(draft, order)
-    case 'quarantine':
-      draft.quarantine = { reason: order.reason, since: draft.at, held: [] }
-      return sendToChildren(draft, order)
-    case 'release':
-      endQuarantine(draft)
-      return sendToChildren(draft, order)
-    case 'attempt':
-      return beginAttempt(draft, order)
-    case 'retry':
-      return beginWaitingAttempts(draft)
-    case 'claim':
-    case 'unclaim':
-      return applyClaim(draft, order)
-    case 'away':
-      return detachAttempts(draft, order)
-    case 'gone':
-      for (const invocation of draft.invocations)
-        loseAttempts(draft, invocation, (task, policy) => {
-          if (!isSame(task.away, order.at)) return task
-          const isRepeated = order.isInOrder === true && !policy.once && draft.mayUse(FORMAT_OF.orderedLosses)
-          return isRepeated ? returnToOwner(task) : lostTask(task, policy, draft)
-        })
-      return
-    case 'handOff':
-    case 'beat':
-      return applyExternalAttempt(draft, order)
-    case 'recover':
-      for (const invocation of draft.invocations)
-        if (invocation.position <= order.until)
-          recoverInvocation(draft, invocation, lossesOf(order, invocation))
-      return
-  }
+function spawn(draft: Draft, { place, input }: OperationOf<'spawn'>): void {
+  draft.place = place
+  startLogic(draft, input)
 }
 
-function beginAttempt(draft: Draft, { token, begunWith }: AttemptRequest): void {
-  const invocation = invocationIn(draft.invocations, token)!
-  const of = taskSource(draft.binding.logic.source(invocation.src))
-  if (of?.kind === 'start') return startLinked(draft, invocation, token.task, of)
-  const { dueAt: _, ...task } = taskAt(invocation, token.task)!
-  let begun: Task = { ...task, state: of?.kind === 'activity' && of.policy.once ? 'started' : 'ready' }
-  if (isSuspect(task)) begun = markInTrial(task, begunWith)
-  else if (task.state === 'waiting' && of !== undefined && startState(of, draft) === 'offered')
-    begun = { ...task, state: 'offered', dueAt: draft.at }
-  replaceTask(draft, invocation, token.task, begun)
+/** An actor watches with one invocation at a time, so its newest token replaces the one before. */
+function watch(draft: Draft, { token }: OperationOf<'watch'>): void {
+  const { watchers = [] } = draft.record
+  draft.mayUse(FORMAT_OF.watchers)
+  draft.record.watchers = [...watchers.filter(({ actor }) => actor !== token.actor), token]
 }
 
-function beginWaitingAttempts(draft: Draft): void {
-  for (const { id, epoch, tasks } of draft.invocations)
-    for (const [index, { state, attempt }] of itemsOf(tasks).entries())
-      if (state === 'waiting')
-        beginAttempt(draft, { type: 'attempt', token: draft.token(id, epoch, index, attempt) })
+function quarantine(draft: Draft, operation: OperationOf<'quarantine'>): void {
+  draft.record.quarantine = { reason: operation.reason, since: draft.record.at, held: [] }
+  sendToChildren(draft, operation)
 }
 
-/** Assigns the attempt to the owner of the shard again. */
-function returnToOwner({ away: _, ...task }: Task): Task {
-  return task
+function release(draft: Draft, operation: OperationOf<'release'>): void {
+  endQuarantine(draft)
+  sendToChildren(draft, operation)
 }
 
 /**
- * Sends the operation to all children, since a tree of actors is quarantined and released as a whole. It is queued
- * with the other commands to a child, so that it does not reach a child started later.
+ * A tree of actors is quarantined and released as a whole. The operation is queued with the other commands to a child, so that
+ * it does not reach a child started later.
  */
-function sendToChildren(draft: Draft, order: Operation): void {
-  for (const { id } of itemsOf(draft.children))
-    draft.send({
-      kind: 'operator',
-      commandId: draft.mintCommandId(),
-      sender: draft.address,
-      target: childAddress(draft.address, id),
-      at: draft.at,
-      order,
-    })
+function sendToChildren(draft: Draft, operation: Operation): void {
+  const { address, children } = draft.record
+  for (const { id } of itemsOf(children)) sendOperation(draft, childAddress(address, id), operation)
 }
 
 function endQuarantine(draft: Draft): void {
-  draft.released = draft.quarantine?.held ?? []
-  draft.quarantine = undefined
+  draft.released = draft.record.quarantine?.held ?? []
+  delete draft.record.quarantine
 }
 
 /** @param cleansUp whether its children may run their clean-up */
 function end(draft: Draft, cleansUp: boolean): void {
-  draft.status = 'stopped'
+  draft.record.status = 'stopped'
   endQuarantine(draft)
-  release(draft, cleansUp)
+  stopAll(draft, cleansUp)
 }
 
 function terminate(draft: Draft, reason: string, cleansUp: boolean): void {
-  draft.terminated = reason
+  draft.record.terminated = reason
   reportTerminated(draft, reason)
   end(draft, cleansUp)
 }
 
-function cancel(draft: Draft, order: Extract<Operation, { type: 'cancel' }>): void {
-  const reason = 'reason' in order ? order.reason : `cancelled by ${order.token.actor}, which started it`
-  if (draft.mayUse(FORMAT_OF.cancelReasons)) draft.cancelled ??= reason
+function isCancelledBy({ link }: ActorRecord, operation: OperationOf<'cancel'>): boolean {
+  if ('reason' in operation) return true
+  const { actor, incarnation, epoch, task } = operation.token
+  return (
+    link?.actor === actor && link.incarnation === incarnation && link.epoch === epoch && link.task === task
+  )
+}
+
+function cancel(draft: Draft, operation: OperationOf<'cancel'>): void {
+  const reason =
+    'reason' in operation ? operation.reason : `cancelled by ${operation.token.actor}, which started it`
+  if (draft.mayUse(FORMAT_OF.cancelReasons)) draft.record.cancelled ??= reason
   if (!cleanUp(draft)) terminate(draft, reason, true)
 }
 
-function stopChild(draft: Draft, { epoch, cleansUp }: Extract<Operation, { type: 'stop' }>): void {
-  const successor = successorToken(draft)
+function isStoppedBy(record: ActorRecord, { epoch }: OperationOf<'stop'>): boolean {
+  return record.child?.token.epoch === epoch || successorToken(record)?.epoch === epoch
+}
+
+/** The invocation of the child that waits to be started at this address (held-commands.ts). */
+function successorToken({ successor }: ActorRecord): InvocationToken | undefined {
+  const first = successor?.[0]
+  return first?.kind === 'operator' && first.order.type === 'spawn' ? first.order.token : undefined
+}
+
+function stop(draft: Draft, { epoch, cleansUp }: OperationOf<'stop'>): void {
+  const successor = successorToken(draft.record)
   if (successor?.epoch === epoch) {
-    draft.successor = undefined
+    delete draft.record.successor
     reportTerminated(draft, 'it was cancelled before it started', successor)
     if (cleansUp) return
   }
@@ -232,116 +252,8 @@ function stopChild(draft: Draft, { epoch, cleansUp }: Extract<Operation, { type:
 /** Cancels the actor by the event that its definition names, or by the clean-up of its logic. Returns false if it has neither. */
 function cleanUp(draft: Draft): boolean {
   const { cancelEvent, logic } = draft.binding
-  if (cancelEvent !== undefined) applyEffects(draft, draft.step({ type: 'event', event: cancelEvent }))
-  else if (logic.cancel !== undefined) applyEffects(draft, draft.cancel())
+  if (cancelEvent !== undefined) stepLogic(draft, { type: 'event', event: cancelEvent })
+  else if (logic.cancel !== undefined) applyStep(draft, logic.cancel(draft.state, draft.context))
   else return false
   return true
-}
-
-/**
- * Marks running attempts as detached. An attempt that is recorded as started but not running was never begun, and may
- * begin again.
- */
-function detachAttempts(draft: Draft, { at, running }: Extract<Operation, { type: 'away' }>): void {
-  for (const { id, epoch, tasks } of draft.invocations)
-    for (const [index, task] of itemsOf(tasks).entries()) {
-      if (!isHere(task)) continue
-      const runs = running.some(
-        one =>
-          one.incarnation === draft.incarnation &&
-          one.epoch === epoch &&
-          one.task === index &&
-          one.attempt === task.attempt,
-      )
-      const now = invocationIn(draft.invocations, { id, epoch })!
-      if (runs) replaceTask(draft, now, index, { ...task, away: at })
-      else if (task.state === 'started') replaceTask(draft, now, index, { ...task, state: 'ready' })
-    }
-}
-
-function lossesOf({ until, earlier = [] }: RecoverOperation, { position }: Invocation): number {
-  return [...earlier, until].filter(one => position <= one).length
-}
-
-/** Counts attempts whose processes ended. Every attempt that may have begun counts as lost. */
-function recoverInvocation(draft: Draft, invocation: Invocation, lost: number): void {
-  const now: Invocation = { ...invocation, position: draft.position }
-  draft.invocations = withItem(draft.invocations, now)
-  loseAttempts(draft, now, (task, policy) => afterLosses(task, lost, policy, draft))
-}
-
-function loseAttempts(
-  draft: Draft,
-  invocation: Invocation,
-  after: (task: Task, policy: ActivityPolicy) => Task,
-): void {
-  const of = draft.taskSource(invocation.src, ['attempts'])
-  if (of?.kind !== 'activity') return
-  let now = invocation
-  for (const [index, task] of itemsOf(invocation.tasks).entries()) {
-    const counted = after(task, of.policy)
-    if (counted === task) continue
-    now = replaceTask(draft, now, index, counted)
-    // A parked attempt is not run again, even if its error result is stepped in a later commit.
-    if (counted.state !== 'parked') continue
-    sendResult(draft, draft.token(invocation.id, invocation.epoch, index, counted.attempt), {
-      status: 'error',
-      error: of.policy.once ? OUTCOME_UNKNOWN : attemptsExhausted(counted),
-      retry: false,
-    })
-  }
-}
-
-function attemptsExhausted(task: Task): ErrorValue {
-  return (
-    task.error ?? {
-      name: 'AttemptsExhausted',
-      message: `the process ended during attempt ${task.attempt}, the last allowed`,
-      code: 'AttemptsExhausted',
-    }
-  )
-}
-
-/** Operations that are applied during quarantine: they end the actor, or only update its record. */
-const APPLIED_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
-  'release',
-  'terminate',
-  'stop',
-  'watch',
-  'recover',
-  'away',
-  'gone',
-  'handOff',
-  'beat',
-  'unclaim',
-])
-/** Operations that are dropped, since they are issued again after the release. */
-const DROPPED_OPERATIONS: ReadonlySet<Operation['type']> = new Set(['attempt', 'claim', 'quarantine'])
-
-/** The result of a command to a quarantined actor; undefined when the command is applied as usual. */
-export function duringQuarantine(
-  { record, binding }: ActorInstance,
-  command: Command,
-): Application | undefined {
-  if (record.quarantine === undefined) return undefined
-  if (command.kind === 'timer') return { kind: 'dropped' }
-  if (command.kind === 'operator') {
-    if (APPLIED_OPERATIONS.has(command.order.type) && !runsCleanUp(command.order, binding)) return undefined
-    if (DROPPED_OPERATIONS.has(command.order.type)) return { kind: 'dropped' }
-  }
-  return { kind: 'refused', error: new QuarantinedError(record.address, record.quarantine.reason) }
-}
-
-function runsCleanUp(order: Operation, binding: Binding): boolean {
-  return order.type === 'stop' && order.cleansUp === true && isCancellable(binding)
-}
-
-/** The invocation of the child that waits to be started. */
-function successorToken({
-  successor,
-}: {
-  readonly successor?: readonly Command[] | undefined
-}): InvocationToken | undefined {
-  const spawn = successor?.[0]
-  return spawn?.kind === 'operator' && spawn.order.type === 'spawn' ? spawn.order.token : undefined
 }

@@ -20,14 +20,11 @@ import {
 import { defined } from '../../../actors/util/defined.js'
 import { type ById, itemIn, itemsOf, withoutItem } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from './actor-instance.js'
-import { beginTask, startState } from './apply-effects.js'
+import { beginTask, startState, stepLogic } from './apply-effects.js'
 import { hasKeyOf } from './attempt-commands.js'
-import { type Draft, replaceTask } from './draft.js'
+import { type Draft, invocationOf, replaceTask, taskOf } from './draft.js'
 import { withoutCrashCount } from './lost-attempts.js'
 import { taskSource } from './policies.js'
-
-/** What follows from a result: a stimulus for the actor's logic, or only a change in the record. */
-export type ResultMeaning = { readonly stimulus: Stimulus } | 'bookkeeping'
 
 const AWAITED: ReadonlySet<Task['state']> = new Set([
   'offered',
@@ -69,37 +66,41 @@ export function isStopping(record: Pick<ActorRecord, 'invocations'>, token: Invo
 
 const EMPTY: Task = { input: undefined, attempt: 1, state: 'done' }
 
-export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning {
-  const { token, outcome } = command
+export function applyResult(draft: Draft, command: ResultCommand): void {
+  const stimulus = settle(draft, command)
+  if (stimulus !== undefined) stepLogic(draft, stimulus)
+}
+
+/** Enters the result into the record. Returns what the logic gets, unless the invocation continues. */
+function settle(draft: Draft, { token, outcome }: ResultCommand): Stimulus | undefined {
   if (outcome.status === 'error' && outcome.ends !== undefined && draft.mayUse(FORMAT_OF.failureHints))
     return endAll(draft, token, outcome)
-  const child = itemIn(draft.children, token.id)
+  const child = itemIn(draft.record.children, token.id)
   if (child?.epoch === token.epoch) {
-    if (outcome.status === 'snapshot')
-      return { stimulus: { type: 'snapshot', id: child.id, snapshot: outcome.snapshot } }
-    draft.children = withoutItem(draft.children, child)
-    return { stimulus: ended(child.id, outcome) }
+    if (outcome.status === 'snapshot') return { type: 'snapshot', id: child.id, snapshot: outcome.snapshot }
+    draft.record.children = withoutItem(draft.record.children, child)
+    return ended(child.id, outcome)
   }
-  const invocation = invocationIn(draft.invocations, token)!
+  const invocation = invocationOf(draft, token)
   const source = draft.binding.logic.source(invocation.src)
   if (outcome.status === 'error' && taskSource(source)?.kind === 'activity' && !invocation.isStopping) {
     const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome)
     draft.failedAttempt = { activity: invocation.src, retry: isRetried }
-    if (isRetried) return 'bookkeeping'
+    if (isRetried) return undefined
   }
   if (source?.kind !== 'each') {
-    draft.invocations = withoutItem(draft.invocations, invocation)
-    return { stimulus: ended(invocation.id, outcome) }
+    draft.record.invocations = withoutItem(draft.record.invocations, invocation)
+    return ended(invocation.id, outcome)
   }
   return applyItem(draft, invocation, token.task, outcome, source)
 }
 
 /** Ends the child or invocation of the token, with all its tasks and attempts. */
-function endAll(draft: Draft, { id, epoch }: InvocationToken, { error, ends }: Failure): ResultMeaning {
-  const child = itemIn(draft.children, id)
-  if (child?.epoch === epoch) draft.children = withoutItem(draft.children, child)
-  draft.invocations = itemsOf(draft.invocations).filter(one => one.epoch !== epoch)
-  return { stimulus: ends === 'actor' ? { type: 'fatal', error } : { type: 'error', id, error } }
+function endAll(draft: Draft, { id, epoch }: InvocationToken, { error, ends }: Failure): Stimulus {
+  const child = itemIn(draft.record.children, id)
+  if (child?.epoch === epoch) draft.record.children = withoutItem(draft.record.children, child)
+  draft.record.invocations = itemsOf(draft.record.invocations).filter(one => one.epoch !== epoch)
+  return ends === 'actor' ? { type: 'fatal', error } : { type: 'error', id, error }
 }
 
 function ended(id: string, outcome: Outcome): Stimulus {
@@ -109,16 +110,22 @@ function ended(id: string, outcome: Outcome): Stimulus {
 }
 
 function retry(draft: Draft, invocation: Invocation, index: number, failure: Failure): boolean {
-  const of = draft.taskSource(invocation.src, ['attempts', 'initialMs', 'factor', 'maxMs', 'nonRetryable'])
+  const of = draft.decisions.taskSource(draft.binding, invocation.src, [
+    'attempts',
+    'initialMs',
+    'factor',
+    'maxMs',
+    'nonRetryable',
+  ])
   if (of?.kind !== 'activity') return false
   // These three fields belong to the attempt that has failed.
-  const { away: _, endsAt: __, lease: ___, ...task } = withoutCrashCount(taskAt(invocation, index)!)
+  const { away: _, endsAt: __, lease: ___, ...task } = withoutCrashCount(taskOf(invocation, index))
   if (task.attempt >= of.policy.attempts || isFinal(of.policy, failure.error)) return false
   const { retryAfterMs = 0 } = failure
-  const key = `${draft.address}.${draft.incarnation}.${invocation.epoch}.${index}`
+  const { address, incarnation, at } = draft.record
+  const key = `${address}.${incarnation}.${invocation.epoch}.${index}`
   const waitMs = backoffMs(of.policy, key, task.attempt)
-  const dueAt =
-    draft.at + (retryAfterMs > waitMs && draft.mayUse(FORMAT_OF.failureHints) ? retryAfterMs : waitMs)
+  const dueAt = at + (retryAfterMs > waitMs && draft.mayUse(FORMAT_OF.failureHints) ? retryAfterMs : waitMs)
   if (dueAt >= invocation.deadlineAt) return false
   const { error, heartbeat = task.heartbeat } = failure
   const next: Task = { ...task, attempt: task.attempt + 1, state: 'waiting', dueAt, error }
@@ -139,12 +146,12 @@ function applyItem(
   index: number,
   outcome: Outcome,
   source: Extract<Source, { kind: 'each' }>,
-): ResultMeaning {
+): Stimulus | undefined {
   const task = taskAt(invocation, index)
   // Of a cancelled `each`, only the error of a clean-up counts.
   const isEnding = () =>
     source.of.kind === 'start' &&
-    draft.binding.logic.reader?.ending(draft.bytes).includes(invocation.id) === true
+    draft.binding.logic.reader?.ending(draft.record.state).includes(invocation.id) === true
   let now = invocation
   if (task !== undefined) {
     const done: Task =
@@ -161,19 +168,19 @@ function applyItem(
     const next = firstQueued(now)
     if (next !== -1) {
       const state = startState(source.of, draft)
-      const begun: Task = { ...taskAt(now, next)!, state }
-      now = replaceTask(draft, now, next, state === 'offered' ? { ...begun, dueAt: draft.at } : begun)
+      const begun: Task = { ...taskOf(now, next), state }
+      now = replaceTask(draft, now, next, state === 'offered' ? { ...begun, dueAt: draft.record.at } : begun)
       beginTask(draft, now, next, source.of)
     }
   }
-  if (hasUnfinishedTask(now)) return 'bookkeeping'
-  draft.invocations = withoutItem(draft.invocations, now)
+  if (hasUnfinishedTask(now)) return undefined
+  draft.record.invocations = withoutItem(draft.record.invocations, now)
   const error = isEnding() ? itemsOf(now.tasks).findLast(one => one.state === 'failed')?.error : undefined
-  if (error !== undefined) return { stimulus: { type: 'error', id: now.id, error, isOfCleanUp: true } }
-  return { stimulus: { type: 'done', id: now.id, output: itemsOf(now.tasks).map(settled) } }
+  if (error !== undefined) return { type: 'error', id: now.id, error, isOfCleanUp: true }
+  return { type: 'done', id: now.id, output: itemsOf(now.tasks).map(settledResult) }
 }
 
-function settled(task: Task): PromiseSettledResult<unknown> {
+function settledResult(task: Task): PromiseSettledResult<unknown> {
   return task.state === 'failed'
     ? { status: 'rejected', reason: task.error }
     : { status: 'fulfilled', value: task.output }
@@ -181,7 +188,7 @@ function settled(task: Task): PromiseSettledResult<unknown> {
 
 /** Marks an attempt whose result is stored elsewhere, so that it is not run again. */
 export function parkResult(draft: Draft, token: InvocationToken): void {
-  const invocation = invocationIn(draft.invocations, token)
+  const invocation = invocationIn(draft.record.invocations, token)
   const task = invocation && taskAt(invocation, token.task)
   if (invocation !== undefined && task !== undefined)
     replaceTask(draft, invocation, token.task, { ...task, state: 'parked' })

@@ -6,45 +6,66 @@
  */
 
 import { decode } from '../../../actors/codec/codec.js'
-import { PerdureError } from '../../../actors/errors/errors.js'
-import type { Command, InvocationToken } from '../../../actors/model/command.js'
+import { NotStartedError, PerdureError } from '../../../actors/errors/errors.js'
+import type { Command, Operation, OperationOf, OperatorCommand } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { type ActorRecord, endOf, type PlainInvocation, type Task } from '../../../actors/model/record.js'
-import type { ResumePoint, ResumptionCommand } from '../../../actors/model/revision.js'
+import type { ResumePoint } from '../../../actors/model/revision.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
-import { applyEffects, resumeChild } from './apply-effects.js'
+import { applyEffects, applyStep, resumeChild, startLogic } from './apply-effects.js'
 import { Draft } from './draft.js'
-import { beginAgain, restoredTimer } from './restored-work.js'
+import { beginAgain, type Revised, recordAt, restoredTimer } from './restored-work.js'
 
-interface ResumeStep extends StepDeps {
-  readonly at: number
-  readonly trace: string | undefined
-  /** Applies a command within the step. */
-  perform(draft: Draft, command: Command): void
-}
+/** Applies a command within the step. */
+export type Perform = (draft: Draft, command: Command) => void
 
-/** @throws the error that refuses the operation */
-export function resumed(before: ActorInstance, order: ResumptionCommand['order'], step: ResumeStep): Draft {
-  const { record } = before
-  if (order.type === 'resume') return resumePrepared(record, order.token, step)
-  if (step.isReplay !== true && endOf(record) !== order.end) throw hasChanged(record)
-  if (order.type === 'reset') return resume(record, order.point, step)
-  const draft = new Draft(before, step)
+type Resuming<Type extends Operation['type']> = OperatorCommand & { readonly order: OperationOf<Type> }
+
+export function prepareResume(
+  before: ActorInstance | undefined,
+  command: Resuming<'prepareResume'>,
+  deps: StepDeps,
+): Revised {
+  const draft = new Draft(withSameEnd(before, command, deps), command, deps)
   draft.mayUse(FORMAT_OF.resume)
-  draft.resumePoint = order.point
-  return draft
+  draft.record.resumePoint = command.order.point
+  return { draft, recorded: command }
 }
 
-/** Resumes a child or a started actor from its stored point. It will report its end under `token`. */
-function resumePrepared(record: ActorRecord, token: InvocationToken, step: ResumeStep): Draft {
+export function resumeRoot(
+  before: ActorInstance | undefined,
+  command: Resuming<'reset'>,
+  deps: StepDeps,
+  perform: Perform,
+): Revised {
+  return resumeAt(command.order.point, withSameEnd(before, command, deps).record, command, deps, perform)
+}
+
+/** Resumes a child or a started actor from its stored point. It will report its end under the operation's token. */
+export function resume(
+  before: ActorInstance | undefined,
+  command: Resuming<'resume'>,
+  deps: StepDeps,
+  perform: Perform,
+): Revised {
+  if (before === undefined) throw new NotStartedError(command.target)
+  const { record } = before
   const { child, link, resumePoint } = record
+  const { token } = command.order
   if (resumePoint === undefined || (child?.token ?? link)?.actor !== token.actor) throw hasChanged(record)
-  return resume(
-    { ...record, ...(child ? { child: { ...child, token } } : { link: token }) },
-    resumePoint,
-    step,
-  )
+  const ended = { ...record, ...(child ? { child: { ...child, token } } : { link: token }) }
+  return resumeAt(resumePoint, ended, command, deps, perform)
+}
+
+function withSameEnd(
+  before: ActorInstance | undefined,
+  { target, order }: Resuming<'prepareResume' | 'reset'>,
+  { isReplay }: StepDeps,
+): ActorInstance {
+  if (before === undefined) throw new NotStartedError(target)
+  if (!isReplay && endOf(before.record) !== order.end) throw hasChanged(before.record)
+  return before
 }
 
 function hasChanged({ address: actorId }: ActorRecord): PerdureError {
@@ -52,38 +73,42 @@ function hasChanged({ address: actorId }: ActorRecord): PerdureError {
   return new PerdureError('NotHandled', message, { actorId })
 }
 
-function resume(ended: ActorRecord, encoded: Uint8Array, step: ResumeStep): Draft {
+function resumeAt(
+  encoded: Uint8Array,
+  ended: ActorRecord,
+  command: OperatorCommand,
+  deps: StepDeps,
+  perform: Perform,
+): Revised {
   const point = decode(encoded) as ResumePoint
-  const { version, status, state } = point
-  const { attributes: _, resumePoint: __, ...rest } = ended
   const freed = new Set(point.freedIds)
   // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
   const recent = ended.recent.filter(({ commandId }) => !freed.has(commandId)).map(one => ({ ...one }))
-  const record = { ...rest, version, status, state, recent, timers: [], invocations: [], children: [] }
-  const draft = new Draft(revive(record, step.bindings.of(record)), step)
+  const record = { ...recordAt(point, ended), recent, timers: [], invocations: [], children: [] }
+  const draft = new Draft(revive(record, deps.bindings.of(record)), command, deps)
   draft.mayUse(FORMAT_OF.resume)
-  draft.terminated = point.terminated
-  draft.cancelled = point.cancelled
-  if (point.start !== undefined) applyEffects(draft, draft.begin(point.start.input))
+  if (point.start !== undefined) startLogic(draft, point.start.input)
   // An actor that keeps its end only reports it again.
-  else if (status !== 'active') applyEffects(draft, [])
-  else continueWork(draft, point, step)
+  else if (point.status !== 'active') applyEffects(draft, [])
+  else continueWork(draft, point, perform)
   draft.handled = true
-  return draft
+  return { draft, recorded: command }
 }
 
-function continueWork(draft: Draft, point: ResumePoint, { perform }: ResumeStep): void {
+function continueWork(draft: Draft, point: ResumePoint, perform: Perform): void {
+  const { record } = draft
   const hasResult = new Set(point.commands.map(one => (one.kind === 'result' ? one.token.epoch : undefined)))
-  draft.timers = point.timers.map(timer => restoredTimer(draft, timer))
-  draft.invocations = point.invocations.filter(({ epoch }) => hasResult.has(epoch))
-  draft.children = point.children
+  record.timers = point.timers.map(timer => restoredTimer(draft, timer))
+  record.invocations = point.invocations.filter(({ epoch }) => hasResult.has(epoch))
+  record.children = point.children
   for (const invocation of point.invocations)
     if (!hasResult.has(invocation.epoch))
-      beginAgain(draft, { ...invocation, epoch: ++draft.epoch, tasks: withFirstBegun(draft, invocation) })
+      beginAgain(draft, { ...invocation, epoch: ++record.epoch, tasks: withFirstBegun(draft, invocation) })
   for (const child of point.children) if (!hasResult.has(child.epoch)) resumeChild(draft, child)
-  draft.addSize([draft.timers, draft.invocations])
-  if (draft.binding.logic.items !== undefined) applyEffects(draft, draft.resumeFailedItems())
-  for (const command of point.commands) if (draft.status === 'active') perform(draft, command)
+  draft.addSize([record.timers, record.invocations])
+  const { items } = draft.binding.logic
+  if (items !== undefined) applyStep(draft, items.resumeFailed(draft.state, draft.context))
+  for (const command of point.commands) if (record.status === 'active') perform(draft, command)
 }
 
 /** As many of the queued tasks begin as the invocation runs at once. */

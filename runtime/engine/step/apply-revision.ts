@@ -1,6 +1,6 @@
 /** Applies the operations `reset`, `fork` and `upgrade` (actors/model/revision.ts). */
 
-import { decode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decode } from '../../../actors/codec/codec.js'
 import { joined } from '../../../actors/codec/split-bytes.js'
 import {
   AlreadyStartedError,
@@ -9,8 +9,7 @@ import {
   QuarantinedError,
   UnavailableError,
 } from '../../../actors/errors/errors.js'
-import { type Address, typeOf } from '../../../actors/model/address.js'
-import type { OperatorCommand } from '../../../actors/model/command.js'
+import { typeOf } from '../../../actors/model/address.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import {
   type ActorRecord,
@@ -23,22 +22,16 @@ import {
   type RevisionCommand,
   WorkInProgressError,
 } from '../../../actors/model/revision.js'
+import { required } from '../../../actors/util/invariant.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { type Relocated, readerOf, relocateMachine } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
 import { applyEffects, stop } from './apply-effects.js'
 import { upgrade } from './apply-upgrade.js'
+import { firstRecord } from './create-actor.js'
 import { Draft } from './draft.js'
-import { beginAgain, restoredTimer } from './restored-work.js'
-
-type DraftStep = ConstructorParameters<typeof Draft>[1]
-
-interface Revised {
-  readonly draft: Draft
-  /** The command for the entry. */
-  readonly recorded: RevisionCommand
-}
+import { beginAgain, type Revised, recordAt, restoredTimer } from './restored-work.js'
 
 /** Undefined for the upgrade of an actor that has that version already. @throws the error that refuses the operation */
 export function revise(
@@ -46,39 +39,47 @@ export function revise(
   command: RevisionCommand,
   deps: StepDeps,
 ): Revised | undefined {
-  const { order, target, trace } = command
+  const { order, target } = command
   if (deps.format < FORMAT_OF.revisions)
     throw new UnavailableError(
       `'${order.type}' needs a newer Perdure on every member of the cluster`,
       target,
       false,
     )
-  const { version } = order
-  const binding = deps.bindings.find(typeOf(target), version, [], target)
-  const at = Math.max(before?.record.at ?? Number.NEGATIVE_INFINITY, command.at ?? deps.now)
-  const step: DraftStep = { ...deps, at, trace }
+  const binding = deps.bindings.find(typeOf(target), order.version, [], target)
   if (order.type === 'fork') {
     if (before !== undefined) throw new AlreadyStartedError(target, before.record.status)
     const point = decode(order.point) as RestorePoint
-    const first = { ...step, at: Math.max(at, point.at) }
-    return {
-      draft: restore(emptyRecord(target, point, first), { ...order, point }, binding, first),
-      recorded: command,
-    }
+    // The id of what is spawned without one contains the number of its entry, so those numbers must not be used again.
+    const hasNumberedIds = [...point.children, ...point.invocations].some(({ id }) => id.startsWith('x:'))
+    const empty = firstRecord(
+      target,
+      point.version,
+      { seq: hasNumberedIds ? point.seq : 0, at: point.at },
+      deps,
+    )
+    return restore(empty, { ...order, point }, binding, command, deps)
   }
   if (before === undefined) throw new NotStartedError(target)
   const { record } = before
   if (record.quarantine !== undefined) throw new QuarantinedError(target, record.quarantine.reason)
   if (order.type === 'upgrade')
-    return record.version === version ? undefined : upgrade(before, { ...command, order }, binding, step)
+    return record.version === order.version
+      ? undefined
+      : upgrade(before, { ...command, order }, binding, deps)
   if (order.incarnation !== record.incarnation)
     throw new UnavailableError('it was restarted while its history was being read: try again', target)
-  const point = decode(order.point) as RestorePoint
-  const draft = restore(record, { ...order, point }, binding, step)
+  const reset = restore(
+    record,
+    { ...order, point: decode(order.point) as RestorePoint },
+    binding,
+    command,
+    deps,
+  )
   // The owner has looked for a cancellation in the history, but one may have been applied since.
-  if (deps.isReplay !== true && isCleaningUp(before) && !binding.logic.isCancelled?.(draft.state))
+  if (!deps.isReplay && isCleaningUp(before) && !binding.logic.isCancelled?.(reset.draft.state))
     throw cancellationInProgress(record, order.toSeq)
-  return { draft, recorded: command }
+  return reset
 }
 
 function isCleaningUp({ record, binding, state }: ActorInstance): boolean {
@@ -89,33 +90,13 @@ function isCleaningUp({ record, binding, state }: ActorInstance): boolean {
 
 /** A cancellation is sent once. If a reset undid it, the starter would wait forever for the actor to end. */
 export function cancellationInProgress({ address: actorId, link }: ActorRecord, toSeq: number): PerdureError {
-  const cancelledBy = link!.actor
+  const cancelledBy = required(link, 'an actor that was cancelled by its starter has a link').actor
   return new PerdureError(
     'NotHandled',
     `${actorId}: cannot reset to entry ${toSeq}: ${cancelledBy} cancelled this actor after that entry, and its clean-up is ` +
       'still running. Wait until it has ended, or terminate it first',
     { actorId, details: { cancelledBy } },
   )
-}
-
-export function refusalOf({ target: actorId, order }: OperatorCommand, thrown: unknown): PerdureError {
-  if (thrown instanceof PerdureError) return thrown
-  const reason = toErrorValue(thrown).message
-  const what = order.type === 'upgrade' ? `upgrade to version ${order.version}` : order.type
-  return new PerdureError('StepFailed', `${actorId}: the ${what} failed and changed nothing: ${reason}`, {
-    actorId,
-    details: { reason },
-    cause: thrown,
-  })
-}
-
-function emptyRecord(address: Address, point: RestorePoint, { position, at }: DraftStep): ActorRecord {
-  const { version, status, state } = point
-  // The id of what is spawned without one contains the number of its entry, so those numbers must not be used again.
-  const hasNumberedIds = [...point.children, ...point.invocations].some(({ id }) => id.startsWith('x:'))
-  const seq = hasNumberedIds ? point.seq : 0
-  const none = { timers: [], invocations: [], children: [], recent: [], epoch: 0, timer: 0 }
-  return { address, incarnation: position, version, seq, position, at, status, state, ...none }
 }
 
 interface Restoring {
@@ -135,8 +116,9 @@ function restore(
   now: ActorRecord,
   order: Restoring,
   binding: Binding,
-  step: ConstructorParameters<typeof Draft>[1],
-): Draft {
+  command: RevisionCommand,
+  deps: StepDeps,
+): Revised {
   const { point } = order
   const isSameActor = point.address === now.address && point.incarnation === now.incarnation
   const present = [...now.invocations, ...now.children]
@@ -155,31 +137,33 @@ function restore(
           state: binding.logic.reader?.relocated(point.state, point.address, now.address) ?? point.state,
           relocate: value => value,
         }
-  const { attributes: _, resumePoint: __, ...rest } = now
-  const draft = new Draft(
-    revive({ ...rest, version: point.version, status: point.status, state }, binding),
-    step,
-  )
-  draft.terminated = point.terminated
-  draft.cancelled = point.cancelled
+  const draft = new Draft(revive({ ...recordAt(point, now), state }, binding), command, deps)
+  const { record } = draft
+  draft.mayUse(FORMAT_OF.revisions)
   for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
   // An upgrade since the point may have renamed them.
-  draft.invocations = itemsOf(draft.invocations).map(one => {
-    const { id, src } = then.get(one.epoch)!
+  record.invocations = itemsOf(record.invocations).map(one => {
+    const { id, src } = required(then.get(one.epoch), 'an invocation that continues ran at the restore point')
     return { ...one, id, src }
   })
-  draft.timers = point.timers.map(timer => restoredTimer(draft, timer, relocate))
-  draft.epoch += again.length
+  record.timers = point.timers.map(timer => restoredTimer(draft, timer, relocate))
+  record.epoch += again.length
   const spawns = again.flatMap((one, index) => {
     const epoch = epochOf(index)
     if (!('tasks' in one))
-      return { type: 'spawn' as const, id: one.id, src: one.src, epoch, ...relocate(one.start!) }
+      return {
+        type: 'spawn' as const,
+        id: one.id,
+        src: one.src,
+        epoch,
+        ...relocate(required(one.start, 'a child that runs again has its input')),
+      }
     beginAgain(draft, { ...relocate(one), epoch, tasks: relocate(one.tasks).map(asNewCall) })
     return []
   })
-  draft.addSize([draft.timers, draft.invocations])
+  draft.addSize([record.timers, record.invocations])
   applyEffects(draft, spawns)
-  return draft
+  return { draft, recorded: command }
 }
 
 /** Without what an earlier call has left in it, such as its idempotency key. */

@@ -11,28 +11,29 @@ import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { plainRecord } from '../../../actors/model/record.js'
 import type { RevisionCommand } from '../../../actors/model/revision.js'
 import { defined } from '../../../actors/util/defined.js'
+import { required } from '../../../actors/util/invariant.js'
 import { runDeterministically } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
-import { applyEffects } from './apply-effects.js'
-import { Draft } from './draft.js'
+import { applyEffects, stepLogic } from './apply-effects.js'
+import { Draft, timeOf } from './draft.js'
 import { convertDelayed, type Reparser, recordedReparser, SchemaReparser } from './reparse.js'
-
-type UpgradeStep = ConstructorParameters<typeof Draft>[1] & Pick<StepDeps, 'isReplay'>
+import type { Revised } from './restored-work.js'
 
 interface Upgrading {
   readonly old: OldActor
   readonly binding: Binding
   readonly reparser: Reparser
-  readonly step: UpgradeStep
+  readonly command: RevisionCommand
+  readonly deps: StepDeps
 }
 
 export function upgrade(
   before: ActorInstance,
   command: RevisionCommand & { readonly order: UpgradeOperation },
   binding: Binding,
-  step: UpgradeStep,
-): { readonly draft: Draft; readonly recorded: RevisionCommand } {
+  deps: StepDeps,
+): Revised {
   const { order, target: address } = command
   const { attributes: _, ...record } = plainRecord(before.record)
   const { status } = record
@@ -42,13 +43,19 @@ export function upgrade(
       details: { status },
     })
   const [from, to] = [before.binding.behavior, binding.behavior]
-  const reparser = step.isReplay
+  const reparser = deps.isReplay
     ? recordedReparser(order.reparsed)
-    : new SchemaReparser(from, to, { ...step, address })
-  const upgrading = { old: { behavior: from, record }, binding, reparser, step }
-  const isReplayed = step.isReplay ? order.isReplayed === true : upgradesByReplay(from, to)
+    : new SchemaReparser(
+        from,
+        to,
+        { address, position: deps.position, at: timeOf(record, command, deps) },
+        deps.limits,
+      )
+  const upgrading = { old: { behavior: from, record }, binding, reparser, command, deps }
+  const isReplayed = deps.isReplay ? order.isReplayed === true : upgradesByReplay(from, to)
   const { draft, ...how } = isReplayed ? byReplay(upgrading) : byMigrate(before, order, upgrading)
   const reparsed = reparser.changed
+  draft.mayUse(FORMAT_OF.revisions)
   if ((isReplayed || reparsed !== undefined) && !draft.mayUse(FORMAT_OF.workflowUpgrades))
     throw new UnavailableError(
       `an upgrade ${isReplayed ? "without 'migrate'" : 'in which a schema changes a stored event'} needs a newer Perdure on every member of the cluster`,
@@ -64,16 +71,16 @@ export function upgrade(
   return { draft, recorded: { ...command, order: recorded } }
 }
 
-function byReplay({ old, binding, reparser, step }: Upgrading): { draft: Draft; isReplayed: true } {
+function byReplay({ old, binding, reparser, command, deps }: Upgrading): { draft: Draft; isReplayed: true } {
   const { migration, version } = binding.behavior
-  const workflow = migration.workflow!
+  const workflow = required(migration.workflow, 'only a workflow is upgraded by a replay')
   const state = workflow.convert(old, reparser, true)
   const timers = convertDelayed(old.record.timers, reparser)
-  if (step.isReplay !== true) workflow.assertReplays(old, state)
-  const draft = new Draft(revive({ ...old.record, version, state, timers }, binding), step)
+  if (deps.isReplay !== true) workflow.assertReplays(old, state)
+  const draft = new Draft(revive({ ...old.record, version, state, timers }, binding), command, deps)
   // The new code has its own context, and may wait for an event that is in the mailbox.
-  applyEffects(draft, draft.step(workflow.resumption))
-  if (draft.status === 'error' && step.isReplay !== true)
+  stepLogic(draft, workflow.resumption)
+  if (draft.record.status === 'error' && deps.isReplay !== true)
     throw new Error(`the new version failed at once: ${toErrorValue(draft.thrown).message}`)
   return { draft, isReplayed: true }
 }
@@ -81,10 +88,10 @@ function byReplay({ old, binding, reparser, step }: Upgrading): { draft: Draft; 
 function byMigrate(
   before: ActorInstance,
   order: UpgradeOperation,
-  { old, binding, reparser, step }: Upgrading,
+  { old, binding, reparser, command, deps }: Upgrading,
 ): { draft: Draft; migrated: unknown } {
   const { migration, version } = binding.behavior
-  const draft = new Draft({ ...before, binding, record: { ...old.record, version } }, step)
+  const draft = new Draft({ ...before, binding, record: { ...old.record, version } }, command, deps)
   const { context } = draft
   const run = (): unknown => normalize(migration.run(old, copyKnown(order.start)))
   const migrated = 'migrated' in order ? order.migrated : runDeterministically(context, run)
@@ -95,15 +102,15 @@ function byMigrate(
   }
   const resumed = migration.resume(copyKnown(migrated), { ...old, record }, context)
   const { state, effects } = resumed
-  const { stateBytesMax } = step.limits
+  const { stateBytesMax } = deps.limits
   if (state.length > stateBytesMax)
-    throw new ValueTooLargeError(draft.address, 'its state', state.length, stateBytesMax)
+    throw new ValueTooLargeError(draft.record.address, 'its state', state.length, stateBytesMax)
   draft.addSize([state, reparser.changed])
-  draft.bytes = state
+  draft.record.state = state
   draft.state = binding.logic.decode(state)
-  draft.invocations = resumed.invocations
-  draft.timers = resumed.timers
-  draft.status = binding.logic.status(draft.state)
+  draft.record.invocations = resumed.invocations
+  draft.record.timers = resumed.timers
+  draft.record.status = binding.logic.status(draft.state)
   draft.effects = effects
   draft.unreceived = resumed.unreceived
   applyEffects(draft, effects)

@@ -1,7 +1,6 @@
 /**
  * Makes the commands by which attempts report to their actors: results, heartbeats, hand-offs and losses.
  */
-
 import type { Address } from '../../../actors/model/address.js'
 import { numbersOfKey } from '../../../actors/model/attempt-token.js'
 import type {

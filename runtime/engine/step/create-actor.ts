@@ -4,17 +4,15 @@
  */
 
 import { decode, encodePayload } from '../../../actors/codec/codec.js'
-import { NotStartedError } from '../../../actors/errors/errors.js'
+import { AlreadyStartedError, NotStartedError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
-import type { Command, OperatorCommand, StartCommand } from '../../../actors/model/command.js'
+import type { Command, OperationOf, StartCommand } from '../../../actors/model/command.js'
 import { implicitStartIdOf } from '../../../actors/model/command-id.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
-import type { ActorInstance } from './actor-instance.js'
-import type { Application, StepDeps } from './application.js'
-import { isExternalOperation } from './apply-operation.js'
+import { type ActorInstance, type Binding, NO_STATE } from './actor-instance.js'
+import type { Application, StepDeps, Writable } from './application.js'
 import type { Bindings } from './bindings.js'
-import type { Creation } from './draft.js'
 
 /**
  * The start command to apply before this one, whose target does not exist. Undefined when the command must be
@@ -45,29 +43,68 @@ export function implicitStartFor(
   }
 }
 
-/** @param before the ended actor that a start replaces */
-export function rootCreation(
-  command: Command,
+/** The actor that a start creates. It has no effect on an existing one, but an actor that waits for the end of that gets an error. */
+export function startSubject(
+  before: ActorInstance | undefined,
+  command: StartCommand,
   deps: StepDeps,
-  before?: ActorInstance,
-): Creation | Application {
-  if (command.kind === 'start') {
-    const { type, key } = idOf(command.target)
-    const version = command.version ?? deps.bindings.current(type).version
-    return {
-      address: addressOf(type, key),
-      binding: deps.bindings.find(type, version, [], command.target),
-      version,
-      child: undefined,
-      link: command.isDetached === true ? undefined : command.link,
-      seqBefore: before?.record.seq ?? 0,
-      atBefore: before?.record.at ?? Number.NEGATIVE_INFINITY,
-    }
+): ActorInstance | Application {
+  const { target, link, isDetached } = command
+  if (before !== undefined && !deps.isReplay && !mayReopen(before.record, deps)) {
+    const { address, status } = before.record
+    if (link === undefined) return { kind: 'existing' }
+    return { kind: 'refused', error: new AlreadyStartedError(address, status), isKept: true }
   }
-  // The message was for an earlier instance, and no sender waits for it.
-  if (command.kind === 'message' && command.instance !== undefined) return { kind: 'dropped' }
-  if (command.kind === 'message' || isExternalOperation(command)) return new NotStarted(command.target)
-  return { kind: 'dropped' }
+  const { type, key } = idOf(target)
+  const version = command.version ?? deps.bindings.current(type).version
+  const record = firstRecord(addressOf(type, key), version, before?.record, deps)
+  if (link !== undefined && !isDetached) record.link = link
+  return newActor(record, deps.bindings.find(type, version, [], target))
+}
+
+export function newChild(
+  before: ActorInstance | undefined,
+  address: Address,
+  { version, srcs, token, syncSnapshot }: OperationOf<'spawn'>,
+  deps: StepDeps,
+): ActorInstance {
+  const record = firstRecord(address, version, before?.record, deps)
+  record.child = { srcs, token, syncSnapshot }
+  return newActor(record, deps.bindings.find(idOf(address).type, version, srcs, address))
+}
+
+function newActor(record: ActorRecord, binding: Binding): ActorInstance {
+  return { record, state: undefined, binding, weight: 0, isNew: true }
+}
+
+const NONE: readonly never[] = []
+
+/**
+ * What the first step of an actor begins with.
+ * @param last the last entry at that address. No entry's number is used twice there, and time never decreases.
+ */
+export function firstRecord(
+  address: Address,
+  version: string,
+  last: Pick<ActorRecord, 'seq' | 'at'> | undefined,
+  { position }: StepDeps,
+): Writable<ActorRecord> {
+  return {
+    address,
+    incarnation: position,
+    version,
+    seq: last?.seq ?? 0,
+    position,
+    at: last?.at ?? Number.NEGATIVE_INFINITY,
+    status: 'active',
+    state: NO_STATE,
+    timers: NONE,
+    invocations: NONE,
+    children: NONE,
+    epoch: 0,
+    timer: 0,
+    recent: NONE,
+  }
 }
 
 /** The refusal of a command without an actor. Most of these start one instead, so the error is created when it is read. */
@@ -83,23 +120,6 @@ export class NotStarted {
   get error(): NotStartedError {
     this.#error ??= new NotStartedError(this.#address)
     return this.#error
-  }
-}
-
-export function childCreation(
-  before: ActorInstance | undefined,
-  command: OperatorCommand,
-  deps: StepDeps,
-): Creation {
-  const order = command.order as Extract<OperatorCommand['order'], { type: 'spawn' }>
-  const { type } = idOf(command.target)
-  return {
-    address: command.target,
-    binding: deps.bindings.find(type, order.version, order.srcs, command.target),
-    version: order.version,
-    child: { srcs: order.srcs, token: order.token, syncSnapshot: order.syncSnapshot },
-    seqBefore: before?.record.seq ?? 0,
-    atBefore: before?.record.at ?? Number.NEGATIVE_INFINITY,
   }
 }
 

@@ -4,13 +4,13 @@ import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors
 import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import type { DeadLetter } from '../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
 import { carried } from '../../../actors/model/trace-context.js'
 import { isWorkflowMistake } from '../../../machines/index.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
-import { sendResult } from './apply-effects.js'
 import { parkResult } from './apply-result.js'
-import { type Creation, Draft } from './draft.js'
+import { Draft, sendResult, timeOf } from './draft.js'
 import { remember } from './recent-commands.js'
 
 /**
@@ -19,49 +19,28 @@ import { remember } from './recent-commands.js'
  * error.
  */
 export function failed(
-  of: ActorInstance | Creation,
+  actor: ActorInstance,
   command: Command,
-  at: number,
   deps: StepDeps,
   thrown: TracedErrorValue,
+  at = timeOf(actor.record, command, deps),
 ): Application {
   // Only the entry holds the stack.
   const { stack: _, ...error } = thrown
   const deadLetter: DeadLetter = { position: deps.position, at, command: withoutStack(command), error }
-  if (!('record' in of)) return failedStart(of, command, deadLetter, thrown)
+  if (actor.isNew) return failedStart(actor.record, command, deadLetter, thrown)
   // The step may have changed its state in place before it threw, so the state is decoded again.
-  const before = revive(of.record, of.binding)
-  of.state = before.state
-  const draft = new Draft(before, { ...deps, at, trace: command.trace })
+  const before = revive(actor.record, actor.binding)
+  actor.state = before.state
+  const draft = new Draft(before, command, deps, at)
   park(draft, command)
   remember(draft, command, error)
   if (command.kind === 'message' && command.ask !== undefined)
     sendResult(draft, command.ask.replyTo, { status: 'error', error: asStepFailed(error), retry: false })
   if (command.kind === 'result') followWithError(draft, command, error)
-  const { address, seq, position } = draft
-  const recordedError = draft.mayUse(FORMAT_OF.errorStacks) ? thrown : error
-  const entry = draft.withFormat({
-    address,
-    seq,
-    position,
-    at,
-    command,
-    outcome: 'failed',
-    error: recordedError,
-  })
-  return {
-    kind: 'applied',
-    instance: draft.finish(),
-    entry,
-    sends: draft.sends,
-    published: [],
-    acts: [],
-    outgoingBytes: 0,
-    released: [],
-    movedIds: draft.movedIds,
-    deadLetter,
-    thrown,
-  }
+  const entry = draft.entry(command, 'failed')
+  entry.error = draft.mayUse(FORMAT_OF.errorStacks) ? thrown : error
+  return { ...draft.finish(entry), deadLetter, thrown }
 }
 
 /** Without the stack of the activity's error, so that redriving the letter does not log it again. */
@@ -76,19 +55,19 @@ function withoutStack(command: Command): Command {
  * it.
  */
 function failedStart(
-  of: Creation,
+  { address, child }: ActorRecord,
   command: Command,
   deadLetter: DeadLetter,
   thrown: TracedErrorValue,
 ): Application {
   const { error, position } = deadLetter
   const sends: Command[] = []
-  const token = of.child?.token ?? (command.kind === 'start' ? command.link : undefined)
+  const token = child?.token ?? (command.kind === 'start' ? command.link : undefined)
   if (token !== undefined)
     sends.push({
       kind: 'result',
-      commandId: `${of.address}.${position}.stillborn`,
-      sender: of.address,
+      commandId: `${address}.${position}.stillborn`,
+      sender: address,
       target: token.actor,
       ...(command.at === undefined ? {} : { at: command.at }),
       ...carried(command.trace),
@@ -100,7 +79,7 @@ function failedStart(
 
 function park(draft: Draft, command: Command): void {
   if (command.kind === 'timer')
-    draft.timers = draft.timers.map(one =>
+    draft.record.timers = draft.record.timers.map(one =>
       one.number === command.timer ? { ...one, dueAt: Number.POSITIVE_INFINITY } : one,
     )
   if (command.kind === 'result') parkResult(draft, command.token)

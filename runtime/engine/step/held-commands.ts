@@ -25,7 +25,7 @@ import type { Delivery } from '../../../actors/ports/inbox.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { parkResult } from './apply-result.js'
-import { Draft, timeOf } from './draft.js'
+import { Draft } from './draft.js'
 import { commandHash } from './recent-commands.js'
 
 /** Undefined for a command that the engine or an actor has sent. */
@@ -33,30 +33,19 @@ type Sender = Pick<Delivery, 'wantsNoReply' | 'holdIfFailed'> | undefined
 
 /** Adds the command to the actor's record. @throws TooLargeError when the record would exceed its limit. */
 export function hold(before: ActorInstance, command: Command, deps: StepDeps): Applied {
-  const at = timeOf(before, command, deps)
-  const draft = new Draft(before, { ...deps, at, trace: command.trace })
+  const draft = new Draft(before, command, deps)
+  const { record } = draft
   const { attempts: _, ...kept } = command
-  const { quarantine, successor = [], undelivered = [] } = before.record
-  if (isForSuccessor(before.record, command) && draft.mayUse(FORMAT_OF.successors))
-    draft.successor = [...successor, kept]
-  else if (quarantine !== undefined) draft.quarantine = { ...quarantine, held: [...quarantine.held, kept] }
-  else if (draft.mayUse(FORMAT_OF.undeliveredCommands)) draft.undelivered = [...undelivered, kept]
+  const { quarantine, successor = [], undelivered = [] } = record
+  if (isForSuccessor(record, command) && draft.mayUse(FORMAT_OF.successors))
+    record.successor = [...successor, kept]
+  else if (quarantine !== undefined) record.quarantine = { ...quarantine, held: [...quarantine.held, kept] }
+  else if (draft.mayUse(FORMAT_OF.undeliveredCommands)) record.undelivered = [...undelivered, kept]
   draft.addSize(kept)
   // The result is now stored in the record, so the attempt must not run again.
   if (command.kind === 'result') parkResult(draft, command.token)
   draft.assertFits()
-  const { address, seq, position } = draft
-  return {
-    kind: 'applied',
-    instance: draft.finish(),
-    entry: draft.withFormat({ address, seq, position, at, command, outcome: 'held' }),
-    sends: [],
-    published: [],
-    acts: [],
-    outgoingBytes: 0,
-    released: [],
-    movedIds: [],
-  }
+  return draft.finish(draft.entry(command, 'held'))
 }
 
 /**
@@ -141,9 +130,9 @@ export function isForSuccessor(record: ActorRecord, command: Command): boolean {
  * Another actor that starts at its address gets only the events.
  */
 export function releaseUndelivered(draft: Draft, { status, undelivered: held = [] }: ActorRecord): void {
-  if ((draft.status === 'error' || draft.status === status) && !draft.isStartEntry) return
-  const isReleased = (one: Command) => (draft.isStartEntry ? one.kind === 'message' : !isTermination(one))
-  draft.undelivered = undefined
+  if ((draft.record.status === 'error' || draft.record.status === status) && !draft.before.isNew) return
+  const isReleased = (one: Command) => (draft.before.isNew ? one.kind === 'message' : !isTermination(one))
+  delete draft.record.undelivered
   draft.released = [...held.filter(isReleased), ...draft.released]
 }
 

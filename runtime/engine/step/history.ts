@@ -1,19 +1,106 @@
 /**
- * Reads the history of an actor: finds its start input, and reconstructs past states by folding entries onto an earlier
- * record. A fold has no side effects: those were dispatched when the entries were first committed.
+ * Reads the history of an actor: replays an entry, finds its start input, and reconstructs past states by folding entries onto an
+ * earlier record. A fold has no side effects: those were dispatched when the entries were first committed.
  */
 
 import { decode } from '../../../actors/codec/codec.js'
-import { UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
+import { FIRST_FORMAT } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { RestorePoint, StartInput } from '../../../actors/model/revision.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import { required } from '../../../actors/util/invariant.js'
 import { type ActorInstance, revive } from './actor-instance.js'
-import { replay } from './apply-command.js'
+import type { Application, StepDeps } from './application.js'
+import { applyCommand } from './apply-command.js'
 import type { Bindings } from './bindings.js'
+import { coversState } from './entry.js'
+import { failed } from './failed-step.js'
+import { hold } from './held-commands.js'
+import { withStartVersion } from './legacy.js'
+
+/**
+ * Replays a journal entry. A failed step is not run again, since its result is known. Limits that could fail a step
+ * are ignored: the step was within the limits of its time.
+ * @param journal for an entry that may be of the first releases
+ */
+export function replay(
+  before: ActorInstance | undefined,
+  stored: JournalEntry,
+  bindings: Bindings,
+  limits: Limits,
+  journal?: Pick<Journal, 'read'>,
+): Application {
+  const entry = journal === undefined ? stored : withStartVersion(stored, journal)
+  const deps: StepDeps = {
+    position: entry.position,
+    now: entry.at,
+    limits: withoutStepBounds(limits),
+    bindings,
+    format: entry.format ?? FIRST_FORMAT,
+    sendsMax: Number.POSITIVE_INFINITY,
+    sendsBytesMax: Number.POSITIVE_INFINITY,
+    digest: coversState(entry),
+    isReplay: true,
+    recorded: entry,
+  }
+  const version = versionBegunBy(entry)
+  if (version !== undefined)
+    bindings.assertCode({ address: entry.address, version, generation: entry.generation })
+  // The held command is stored unchanged: adding a time to it would make the record differ.
+  if (entry.outcome === 'held' && before !== undefined) return hold(before, entry.command, deps)
+  const command = { ...entry.command, at: entry.at }
+  const instance = before && withoutId(before, command)
+  if (entry.outcome !== 'failed' || instance === undefined) return applyCommand(instance, command, deps)
+  return failed(instance, command, deps, required(entry.error, 'a failed entry has its error'), entry.at)
+}
+
+/** The entry shows that the actor had forgotten this id by then, even if today's limits would keep it. */
+function withoutId(before: ActorInstance, { commandId, sender }: Command): ActorInstance {
+  const { record } = before
+  if (sender !== undefined || !record.recent.some(one => one.commandId === commandId)) return before
+  const recent = record.recent.filter(one => one.commandId !== commandId)
+  return { ...before, record: { ...record, recent } }
+}
+
+/** The version that the actor has from this entry on, if the entry sets one. */
+export function versionBegunBy({ command, upgrade }: JournalEntry): string | undefined {
+  if (upgrade !== undefined) return upgrade.version
+  if (command.kind !== 'operator') return command.kind === 'start' ? command.version : undefined
+  return 'version' in command.order ? command.order.version : undefined
+}
+
+/** Not Infinity: V8 would change the layout of all limits for it, and discard all optimized code that reads one. */
+const UNLIMITED = 2 ** 31 - 1
+
+const unlimitedBy = new WeakMap<Limits, Limits>()
+
+/** The limits without those that can fail a step. */
+function withoutStepBounds(limits: Limits): Limits {
+  let found = unlimitedBy.get(limits)
+  if (found === undefined) {
+    const max = UNLIMITED
+    found = {
+      ...limits,
+      stateBytesMax: max,
+      recordBytesMax: max,
+      payloadBytesMax: max,
+      stepSendsBytesMax: max,
+      stepEffectsMax: max,
+      format4StepEffectsMax: max,
+      actorTimersMax: max,
+      actorInvocationsMax: max,
+      actorChildrenMax: max,
+      childDepthMax: max,
+      eachItemsMax: max,
+    }
+    unlimitedBy.set(limits, found)
+  }
+  return found
+}
 
 /** An actor's entries after `after`, page by page, none after `until`. */
 export function* entriesOf(
@@ -133,27 +220,8 @@ export function instanceAfter(
   { journal, bindings, limits }: FoldDeps,
 ): ActorInstance | undefined {
   if (before === undefined && entry.seq > 1 && !isStartEntry(entry)) return undefined
-  const application = replay(before, pinned(entry, journal), bindings, limits)
+  const application = replay(before, entry, bindings, limits, journal)
   return application.kind === 'applied' ? application.instance : before
-}
-
-/**
- * Prepares an entry for replay. Start entries of the first releases have no version. Such an actor still runs the
- * version it started on, so that is taken from its record.
- * @throws UnavailableError if there is no record.
- */
-export function pinned(entry: JournalEntry, journal: Pick<Journal, 'read'>): JournalEntry {
-  const { address, command } = entry
-  if (command.kind !== 'start' || command.version !== undefined) return entry
-  const version = journal.read(address)?.record.version
-  if (version === undefined)
-    throw new UnavailableError(
-      `entry ${entry.seq} cannot be replayed: this start entry names no version, ` +
-        'and no record of the actor is retained',
-      address,
-      false,
-    )
-  return { ...entry, command: { ...command, version } }
 }
 
 export function isStartEntry(entry: JournalEntry): boolean {

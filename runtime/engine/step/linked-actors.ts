@@ -1,6 +1,6 @@
 /**
- * Root actors that an actor starts and waits for. Each has its own key, version and history, in the shard of its key.
- * The start command carries the token of the waiting task, and the actor's outcome is sent back under that token.
+ * Root actors that an actor asks, or starts and waits for. Each has its own key, version and history, in the shard of its key.
+ * The command carries the token of the waiting task, and the reply or the actor's outcome is sent back under that token.
  *
  * Invariant: a task stays `linked` while its actor may have to be cancelled. Meanwhile its input is replaced by the
  * actor's address.
@@ -8,14 +8,24 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
-import type { InvocationToken } from '../../../actors/model/command.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import type { StartSource } from '../../../actors/model/logic.js'
-import { type Invocation, invocationIn, type Task, taskAt } from '../../../actors/model/record.js'
+import type { AskSource, StartSource } from '../../../actors/model/logic.js'
+import type { Invocation, Task } from '../../../actors/model/record.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
-import type { Start } from '../../../machines/index.js'
-import { type Draft, replaceTask } from './draft.js'
+import type { Question, Start } from '../../../machines/index.js'
+import {
+  type Draft,
+  invocationOf,
+  nextCommandId,
+  replaceTask,
+  send,
+  sendOperation,
+  sendResult,
+  taskOf,
+  tokenOf,
+} from './draft.js'
 
 /** Replaces the input of a linked task. */
 interface LinkedActor {
@@ -27,64 +37,47 @@ interface LinkedActor {
 /** Milliseconds between checks whether all members support a start command with a link. */
 const FORMAT_WAIT_MS = 5_000
 
-export function startLinked(
-  draft: Draft,
-  { id, epoch }: Invocation,
-  index: number,
-  { actorType, isWatch, isDetached }: StartSource,
-): void {
-  const invocation = invocationIn(draft.invocations, { id, epoch })!
-  const task = taskAt(invocation, index)!
-  const link = draft.token(id, epoch, index, task.attempt)
+export function startLinked(draft: Draft, begun: Invocation, index: number, source: StartSource): void {
+  const { actorType, isWatch, isDetached } = source
+  const { address: sender, at } = draft.record
+  const invocation = invocationOf(draft, begun)
+  const task = taskOf(invocation, index)
+  const { attempt } = task
+  const link = tokenOf(draft, begun, index, attempt)
   if (task.resumes) {
-    const { address: sender, at } = draft
-    const { address: target } = task.input as LinkedActor
-    replaceTask(draft, invocation, index, { input: task.input, attempt: task.attempt, state: 'linked' })
-    const order = { type: 'resume', token: link } as const
-    return draft.send({ kind: 'operator', commandId: draft.mintCommandId(), sender, target, at, order })
+    replaceTask(draft, invocation, index, { input: task.input, attempt, state: 'linked' })
+    return sendOperation(draft, (task.input as LinkedActor).address, { type: 'resume', token: link })
   }
   try {
-    const { key, input, cancel } = requestIn(task.input)
+    const { key, input, cancel } = startIn(task.input)
     assertNames(draft, START_NAMES, task.input)
-    if (isDetached && (task.input as Start<unknown>).cancel !== undefined)
+    if (isDetached && cancel !== undefined)
       throw new TypeError('cancel: not allowed with { wait: false }, since such an actor is never cancelled')
     const target = addressOf(actorType, key)
     if (!draft.mayUse(isDetached ? FORMAT_OF.detachedStarts : FORMAT_OF.links)) {
-      replaceTask(draft, invocation, index, { ...task, state: 'waiting', dueAt: draft.at + FORMAT_WAIT_MS })
+      replaceTask(draft, invocation, index, { ...task, state: 'waiting', dueAt: at + FORMAT_WAIT_MS })
       return
     }
     const linked: LinkedActor = {
       address: target,
       isAbandoned: isWatch ?? isDetached ?? cancel === 'abandon',
     }
-    replaceTask(draft, invocation, index, { input: linked, attempt: task.attempt, state: 'linked' })
-    const { address: sender, at } = draft
-    const commandId = draft.mintCommandId()
-    if (isWatch)
-      draft.send({ kind: 'operator', commandId, sender, target, at, order: { type: 'watch', token: link } })
-    else
-      draft.send({
-        kind: 'start',
-        commandId,
-        sender,
-        target,
-        at,
-        input,
-        link,
-        ...(isDetached && { isDetached }),
-      })
+    replaceTask(draft, invocation, index, { input: linked, attempt, state: 'linked' })
+    if (isWatch) return sendOperation(draft, target, { type: 'watch', token: link })
+    const commandId = nextCommandId(draft)
+    send(draft, {
+      kind: 'start',
+      commandId,
+      sender,
+      target,
+      at,
+      input,
+      link,
+      ...(isDetached && { isDetached }),
+    })
   } catch (error) {
     replaceTask(draft, invocation, index, { ...task, state: 'parked' })
-    const commandId = draft.mintCommandId()
-    const outcome = { status: 'error', error: toErrorValue(error), retry: false } as const
-    draft.send({
-      kind: 'result',
-      commandId,
-      sender: draft.address,
-      target: draft.address,
-      token: link,
-      outcome,
-    })
+    sendResult(draft, link, { status: 'error', error: toErrorValue(error), retry: false })
   }
 }
 
@@ -95,47 +88,34 @@ const START_NAMES = new OptionNames<Start<unknown>>('the input of starts', {
 })
 
 /** Before format 5 wrong names in the input of a start or an ask were ignored. @throws TypeError */
-export function assertNames(draft: Draft, names: OptionNames<never>, input: unknown): void {
+function assertNames(draft: Draft, names: OptionNames<never>, input: unknown): void {
   const problem = names.problem(input)
   if (problem !== undefined && draft.mayUse(FORMAT_OF.checkedInputNames)) throw new TypeError(problem.message)
 }
 
-/** An actor watches with one invocation at a time, so its newest token replaces the one before. */
-export function addWatcher(draft: Draft, token: InvocationToken): void {
-  draft.mayUse(FORMAT_OF.watchers)
-  draft.watchers = [...draft.watchers.filter(({ actor }) => actor !== token.actor), token]
-}
+const CANCEL: readonly unknown[] = ['wait', 'request', 'abandon']
 
-const CANCEL = ['wait', 'request', 'abandon']
-
-function requestIn(given: unknown): { key: string; input: unknown; cancel: unknown } {
-  const {
-    key,
-    input,
-    cancel = 'wait',
-  } = (typeof given === 'object' && given !== null ? given : {}) as {
-    key?: unknown
-    input?: unknown
-    cancel?: unknown
-  }
+function startIn(given: unknown): Start<unknown> {
+  const { key, cancel } = fieldsOf(given)
   if (typeof key !== 'string')
     throw new TypeError(`an actor is started with { key, input }: expected a string key, found ${typeof key}`)
-  if (!CANCEL.includes(cancel as string))
+  if (cancel !== undefined && !CANCEL.includes(cancel))
     throw new TypeError(
       `cancel: expected ${CANCEL.map(one => `'${one}'`).join(', ')}, found ${String(cancel)}`,
     )
-  return { key, input, cancel }
+  return given as Start<unknown>
+}
+
+function fieldsOf(input: unknown): Readonly<Record<string, unknown>> {
+  return typeof input === 'object' && input !== null ? (input as Record<string, unknown>) : {}
 }
 
 /** Cancels the actors that an invocation started, except abandoned ones. */
-export function cancelLinked(draft: Draft, { id, epoch, tasks }: Invocation): void {
-  for (const [index, { state, input, attempt }] of itemsOf(tasks).entries()) {
-    if (state !== 'linked') continue
-    const { address: target, isAbandoned } = input as LinkedActor
-    if (isAbandoned) continue
-    const { address: sender, at } = draft
-    const order = { type: 'cancel', token: draft.token(id, epoch, index, attempt) } as const
-    draft.send({ kind: 'operator', commandId: draft.mintCommandId(), sender, target, at, order })
+export function cancelLinked(draft: Draft, invocation: Invocation): void {
+  for (const [index, task] of itemsOf(invocation.tasks).entries()) {
+    if (!isCancelled(task)) continue
+    const token = tokenOf(draft, invocation, index, task.attempt)
+    sendOperation(draft, (task.input as LinkedActor).address, { type: 'cancel', token })
   }
 }
 
@@ -152,4 +132,36 @@ export function startedAddress({ input }: Task): Address | undefined {
 /** The actor that a task has started and waits for. */
 export function linkedAddress({ state, input }: Task): Address | undefined {
   return state === 'linked' ? (input as LinkedActor).address : undefined
+}
+
+export function ask(draft: Draft, invocation: Invocation, index: number, source: AskSource): void {
+  const { address: sender, at } = draft.record
+  const { input, attempt } = taskOf(invocation, index)
+  const replyTo = tokenOf(draft, invocation, index, attempt)
+  try {
+    const { key, event, argument } = questionIn(input)
+    assertNames(draft, QUESTION_NAMES, input)
+    const hasArgument = argument !== undefined && draft.mayUse(FORMAT_OF.askArguments)
+    const ask = { selector: source.selector, replyTo, ...(hasArgument && { argument }) }
+    const target = addressOf(source.actorType, key)
+    send(draft, { kind: 'message', commandId: nextCommandId(draft), sender, target, at, event, ask })
+  } catch (error) {
+    sendResult(draft, replyTo, { status: 'error', error: toErrorValue(error), retry: false })
+  }
+}
+
+const IN_ASKS = "set 'timeoutMs' in the options of asks()"
+const QUESTION_NAMES = new OptionNames<Question<ActorEvent>>(
+  'the input of asks',
+  { key: true, event: true, argument: true },
+  { refused: { timeout: IN_ASKS }, ignored: { timeoutMs: IN_ASKS } },
+)
+
+function questionIn(given: unknown): Question<ActorEvent> {
+  const { key, event } = fieldsOf(given)
+  const expected = "an ask's input is { key, event }: expected"
+  if (typeof key !== 'string') throw new TypeError(`${expected} a string key, found ${typeof key}`)
+  if (typeof fieldsOf(event).type !== 'string')
+    throw new TypeError(`${expected} an event with a type, found ${typeof event}`)
+  return given as Question<ActorEvent>
 }

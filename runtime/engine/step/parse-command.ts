@@ -25,7 +25,8 @@ const SEED_MASK = 0x7f4a7c15
 export function parseCommand(
   command: Command,
   { parser }: Binding,
-  { position, at, limits }: { readonly position: number; readonly at: number; readonly limits: Limits },
+  { position, at }: { readonly position: number; readonly at: number },
+  limits: Limits,
 ): Command {
   if (parser === undefined) return command
   const { target } = command

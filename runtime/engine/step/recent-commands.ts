@@ -30,7 +30,7 @@ import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, OlderIds } from './application.js'
 import { isExternalOperation } from './apply-operation.js'
 import type { Draft } from './draft.js'
-import { parseCommand } from './parse-command.js'
+import { parsedAsThen } from './legacy.js'
 
 /** Cached hashes of events that have only a type, and the length of such a type. */
 const CACHED_HASHES_MAX = 1_024
@@ -43,14 +43,16 @@ export function remember(draft: Draft, command: Command, error: ErrorValue | und
   if (command.sender !== undefined || !isFromOutside(command)) return
   // A redriven command, or a further result of an attempt, replaces its earlier outcome. Any other id is new.
   const isAgain = command.redriven !== undefined || command.kind === 'result'
-  const others = isAgain ? draft.recent.filter(one => one.commandId !== command.commandId) : draft.recent
-  const since = draft.at - recordAgeMsOf(draft)
-  let expired = Math.max(0, others.length + 1 - recordIdsMax(draft.limits))
+  const others = isAgain
+    ? draft.record.recent.filter(one => one.commandId !== command.commandId)
+    : draft.record.recent
+  const since = draft.record.at - recordAgeMsOf(draft)
+  let expired = Math.max(0, others.length + 1 - recordIdsMax(draft.deps.limits))
   while (expired < others.length && others[expired]!.at < since) expired++
   for (let index = 0; index < expired; index++) moveToIndex(draft, others[index]!)
   const kept = others.slice(expired)
   kept.push(recentOf(draft, command, error))
-  draft.recent = kept
+  draft.record.recent = kept
 }
 
 /** In event time, ids do not expire by the time of entries (`eventTimeLimits`). */
@@ -58,7 +60,7 @@ function isAgeless({ recentCommandAgeMsMax }: Limits): boolean {
   return recentCommandAgeMsMax === Number.MAX_SAFE_INTEGER
 }
 
-function recordAgeMsOf({ binding, limits }: Draft): number {
+function recordAgeMsOf({ binding, deps: { limits } }: Draft): number {
   const { rememberIdsMs } = binding.behavior
   return rememberIdsMs === undefined || isAgeless(limits) ? limits.recentCommandAgeMsMax : rememberIdsMs
 }
@@ -66,8 +68,8 @@ function recordAgeMsOf({ binding, limits }: Draft): number {
 function moveToIndex(draft: Draft, command: RecentCommand): void {
   const leftMs = leftMsOf(draft, command)
   if (leftMs <= 0 || !draft.mayUse(FORMAT_OF.idIndex)) return
-  draft.hasOlderIds = true
-  draft.movedIds = appended(draft.movedIds, { command: forIndex(draft.address, command), leftMs })
+  draft.record.hasOlderIds = true
+  draft.movedIds = appended(draft.movedIds, { command: forIndex(draft.record.address, command), leftMs })
 }
 
 /** The errors of a consumer group quote other actors, whose erasure does not reach its index. */
@@ -81,22 +83,23 @@ function leftMsOf(draft: Draft, { commandId, at }: RecentCommand): number {
   const origin = originOf(commandId)
   if (origin === 'local') return 0
   // Counted from now, since a copy of the command may have waited in a stream during an outage.
-  if (origin === 'resent') return draft.at - at < OUTAGE_MS_MAX || isAgeless(draft.limits) ? RESENT_ID_MS : 0
+  if (origin === 'resent')
+    return draft.record.at - at < OUTAGE_MS_MAX || isAgeless(draft.deps.limits) ? RESENT_ID_MS : 0
   const { rememberIdsMs } = draft.binding.behavior
-  if (rememberIdsMs === undefined && limitsIdsByCount(draft.limits)) return 0
-  if (isAgeless(draft.limits)) return rememberIdsMs ?? limits.recentCommandAgeMsMax
-  return at + recordAgeMsOf(draft) + 1 - draft.at
+  if (rememberIdsMs === undefined && limitsIdsByCount(draft.deps.limits)) return 0
+  if (isAgeless(draft.deps.limits)) return rememberIdsMs ?? limits.recentCommandAgeMsMax
+  return at + recordAgeMsOf(draft) + 1 - draft.record.at
 }
 
 /** The ids of an ended actor stay known to the next one at its address, so that a repeated start does not begin yet another. */
 export function inheritIds(draft: Draft, { recent, hasOlderIds }: ActorRecord): void {
   const isKept =
-    draft.child === undefined
+    draft.record.child === undefined
       ? draft.mayUse(FORMAT_OF.reopening)
       : recent.length > 0 && draft.mayUse(FORMAT_OF.idIndex)
   if (!isKept) return
-  draft.recent = recent
-  draft.hasOlderIds = hasOlderIds
+  draft.record.recent = recent
+  if (hasOlderIds) draft.record.hasOlderIds = true
 }
 
 /** The ids that a step has moved, as its commit holds them. @param now the time of the commit */
@@ -139,7 +142,8 @@ export function rememberedCommand(
 
 function recentOf(draft: Draft, command: Command, error: ErrorValue | undefined): RecentCommand {
   const { commandId } = command
-  const { seq, position, at, handled } = draft
+  const { handled } = draft
+  const { seq, position, at } = draft.record
   const payload = commandHash(command)
   const recent: RecentCommand =
     command.kind === 'start'
@@ -149,8 +153,7 @@ function recentOf(draft: Draft, command: Command, error: ErrorValue | undefined)
 }
 
 function isFromOutside(command: Command): boolean {
-  const { kind } = command
-  return kind === 'start' || kind === 'message' || kind === 'result' || isExternalOperation(command)
+  return command.kind === 'operator' ? isExternalOperation(command.order) : command.kind !== 'timer'
 }
 
 /** Hash of the command's content, to detect that an id is reused for another command. */
@@ -163,14 +166,14 @@ export function commandHash(command: Command): string {
 }
 
 /** Hashes of messages that have only a type. These are frequent and few, so they are cached. */
-const bareHashes = new BoundedMap<string, string>(CACHED_HASHES_MAX)
+const typeHashes = new BoundedMap<string, string>(CACHED_HASHES_MAX)
 
 function messageHash({ event, delayMs, isCall }: MessageCommand): string {
   if (isCall === true) return payloadHash(['call', event])
   const { type } = event
   if (delayMs !== undefined || type.length > CACHED_TYPE_CHARS_MAX || !isOnlyType(event))
     return payloadHash(['message', event, delayMs])
-  return bareHashes.get(type) ?? bareHashes.keep(type, payloadHash(['message', event, undefined]))
+  return typeHashes.get(type) ?? typeHashes.keep(type, payloadHash(['message', event, undefined]))
 }
 
 function isOnlyType(event: ActorEvent): boolean {
@@ -188,29 +191,6 @@ export function withSentHash(parsed: Command, sent: Command, draft: Draft): Comm
     : parsed
 }
 
-/** Before format 5, only the hash of the parsed command is known. */
-function isParsedAs(
-  { payload, position, at }: RecentCommand,
-  command: Command,
-  { binding }: ActorInstance,
-): boolean {
-  try {
-    return payload === commandHash(parseCommand(command, binding, { position, at, limits }))
-  } catch {
-    return false
-  }
-}
-
-/** For replay: the entry shows that the actor had forgotten this id by then, even if today's limits would keep it. */
-export function withoutId(before: ActorInstance, { commandId, sender }: Command): ActorInstance {
-  const { record } = before
-  if (sender !== undefined || !record.recent.some(one => one.commandId === commandId)) return before
-  return {
-    ...before,
-    record: { ...record, recent: record.recent.filter(one => one.commandId !== commandId) },
-  }
-}
-
 /** The remembered outcome of this command id. @returns undefined when the actor does not remember it */
 export function repetition(
   before: ActorInstance,
@@ -221,7 +201,11 @@ export function repetition(
     return undefined
   const recent = findId(before.record, command.commandId, olderId)
   if (recent === undefined) return undefined
-  if (recent.payload === commandHash(command) || isParsedAs(recent, command, before))
+  const { payload } = recent
+  if (
+    payload === commandHash(command) ||
+    payload === commandHash(parsedAsThen(command, before.binding, recent))
+  )
     return { kind: 'repeated', recent }
   // Another result for that attempt: its token decides whether it still counts.
   if (command.kind === 'result') return undefined

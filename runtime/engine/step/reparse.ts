@@ -7,16 +7,16 @@
 
 import { digest } from '../../../actors/codec/digest.js'
 import { InvalidEventError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
 import type { ActorEvent, ReparsedValues } from '../../../actors/model/command.js'
 import { type Behavior, type Conversion, upgradesByReplay } from '../../../actors/model/definition.js'
 import type { Parsed, Parser } from '../../../actors/model/logic.js'
-import { plainRecord, type Timer } from '../../../actors/model/record.js'
+import { type ActorRecord, plainRecord, type Timer } from '../../../actors/model/record.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
-import type { ActorInstance } from './actor-instance.js'
-import { DELAYED, type Draft } from './draft.js'
+import { type ActorInstance, isDelayedEvent } from './actor-instance.js'
 import { storable } from './parse-command.js'
 
-type Moment = Pick<Draft, 'address' | 'position' | 'at' | 'limits'>
+type Moment = Pick<ActorRecord, 'address' | 'position' | 'at'>
 
 export interface Reparser extends Conversion {
   /** Undefined while no value has changed. */
@@ -39,15 +39,17 @@ export class SchemaReparser implements Reparser {
   readonly #from: Parser | undefined
   readonly #to: Behavior
   readonly #moment: Moment
+  readonly #limits: Limits
   readonly #changed: [number, unknown][] = []
   /** An asynchronous schema has one result ready for equal values. */
   readonly #passed = new Map<string, Parsed>()
   #count = 0
 
-  constructor(from: Behavior, to: Behavior, moment: Moment) {
+  constructor(from: Behavior, to: Behavior, moment: Moment, limits: Limits) {
     this.#from = from.parser
     this.#to = to
     this.#moment = moment
+    this.#limits = limits
   }
 
   get changed(): ReparsedValues | undefined {
@@ -81,13 +83,13 @@ export class SchemaReparser implements Reparser {
     const index = this.#count++
     const { parser, version } = this.#to
     if (parser === undefined) return stored
-    const { address, position, at, limits } = this.#moment
+    const { address, position, at } = this.#moment
     const run = (one: Parser): Parsed => {
       const seed = seedWithActor(position, `${address} ${index}`)
       const { value, problem } = runDeterministically({ at, seed }, () => parse(one))
       const key = `${one === parser} ${what === INPUT} ${digest(stored)}`
       if (problem !== undefined) return this.#passed.get(key) ?? { problem }
-      const passed = { value: storable(address, `what the schema returns for ${what}`, value, limits) }
+      const passed = { value: storable(address, `what the schema returns for ${what}`, value, this.#limits) }
       this.#passed.set(key, passed)
       return passed
     }
@@ -164,7 +166,7 @@ export async function awaitReparsing({ record, binding }: ActorInstance, to: Beh
 /** The timers, with the events that were sent with a delay converted. */
 export function convertDelayed(timers: readonly Timer[], conversion: Conversion): readonly Timer[] {
   return timers.map(timer =>
-    timer.id.startsWith(DELAYED)
+    isDelayedEvent(timer)
       ? { ...timer, event: conversion.event(timer.event, 'that was sent with a delay') }
       : timer,
   )

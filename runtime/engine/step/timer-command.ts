@@ -18,8 +18,14 @@ export function timerCommand(record: ActorRecord, { number, trace }: Timer): Tim
   }
 }
 
-export function isOwnTimer(record: ActorRecord, { commandId, timer }: TimerCommand): boolean {
-  return commandId === commandIdOf(record, timer)
+/** Earlier releases also applied the timers of a previous child at the same address, and a replay does as they did. */
+export function isTimerSet(
+  record: ActorRecord,
+  { commandId, timer }: TimerCommand,
+  isReplay = false,
+): boolean {
+  const isSet = record.status === 'active' && record.timers.some(({ number }) => number === timer)
+  return isSet && (isReplay || commandId === commandIdOf(record, timer))
 }
 
 function commandIdOf({ address, incarnation }: ActorRecord, number: number): string {

@@ -14,10 +14,9 @@ import { inputHash } from '../../../machines/index.js'
 import type { Difference } from '../ports/observer.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Applied } from '../step/application.js'
-import { replay, versionBegunBy } from '../step/apply-command.js'
 import type { Bindings } from '../step/bindings.js'
-import { coversEffects, coversState, digestDifference } from '../step/entry-digest.js'
-import { entriesOf, isStartEntry, lastEntryLost, pinned } from '../step/history.js'
+import { coversEffects, coversState, digestDifference } from '../step/entry.js'
+import { entriesOf, isStartEntry, lastEntryLost, replay, versionBegunBy } from '../step/history.js'
 
 export interface VerifyReport {
   readonly actors: number
@@ -151,7 +150,7 @@ export class VerifyingReplay {
     try {
       if (this.#skips(entry)) return undefined
       if (this.#instance === undefined && entry.seq > 1) this.#instance = baseBefore(entry, journal, bindings)
-      const application = replay(this.#instance, pinned(entry, journal), bindings, limits)
+      const application = replay(this.#instance, entry, bindings, limits, journal)
       if (application.kind !== 'applied')
         return this.#differs(entry.seq, `the command is ${application.kind} now, and was ${entry.outcome}`)
       const what = difference(entry, application.entry)

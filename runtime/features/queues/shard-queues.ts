@@ -32,7 +32,7 @@ import {
 import type { ShardOptions } from '../../engine/ports/shard-options.js'
 import { currentTask } from '../../engine/step/apply-result.js'
 import { idempotencyKeyOf, reportCommand } from '../../engine/step/attempt-commands.js'
-import { heartbeatDueMs } from '../../engine/step/external-attempts.js'
+import { heartbeatDueMs } from '../../engine/step/attempt-operations.js'
 import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
 import { Coordinator } from './coordinator.js'
 import { type IndexedAttempt, QueueIndex } from './queue-index.js'

@@ -8,10 +8,9 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
-import { replay } from '../../engine/step/apply-command.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import { effectsDiffer, hadNoEffects } from '../../engine/step/entry-digest.js'
-import { pinned } from '../../engine/step/history.js'
+import { effectsDiffer, hadNoEffects } from '../../engine/step/entry.js'
+import { replay } from '../../engine/step/history.js'
 
 export interface History {
   readonly journal: Journal
@@ -93,7 +92,7 @@ export async function* stepsBetween(
     if (instance === undefined && entry.position !== incarnation)
       throw new NotResumable(address, `its state before entry ${first} is not kept here`)
     const before = isStart ? undefined : instance
-    const application = replay(instance, pinned(entry, journal), bindings, limits)
+    const application = replay(instance, entry, bindings, limits, journal)
     const applied = application.kind === 'applied' ? application : undefined
     instance = applied?.instance ?? instance
     const differs = applied === undefined || entry.outcome !== applied.entry.outcome

@@ -13,9 +13,8 @@ import {
 import type { ResumePoint, Waiter } from '../../../actors/model/revision.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
-import type { ActorInstance } from '../../engine/step/actor-instance.js'
+import { type ActorInstance, DELAYED } from '../../engine/step/actor-instance.js'
 import { applyCommand } from '../../engine/step/apply-command.js'
-import { DELAYED } from '../../engine/step/draft.js'
 import { holdsTermination } from '../../engine/step/held-commands.js'
 import { failedItemsOf, failingStep, invocationOf, isUndoneStop, resultIn, whyNotUndone } from './failure.js'
 import {

@@ -9,8 +9,9 @@ import { CURRENT_FORMAT, mayUse, schemaFormats } from '../../../actors/model/for
 import { schemaVersion } from '../../../journal/index.js'
 import type { ActorInstance } from '../../../runtime/engine/step/actor-instance.js'
 import type { Application, Applied } from '../../../runtime/engine/step/application.js'
-import { applyCommand, replay } from '../../../runtime/engine/step/apply-command.js'
+import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { replay } from '../../../runtime/engine/step/history.js'
 import { defineActor } from '../../../runtime/index.js'
 import { counterMachine } from '../../support/engine-counter.js'
 

@@ -5,8 +5,9 @@ import type { Command, MemberSession, Operation } from '../../../../actors/model
 import type { JournalEntry } from '../../../../actors/model/commit.js'
 import { plainRecord } from '../../../../actors/model/record.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
-import { applyCommand, replay } from '../../../../runtime/engine/step/apply-command.js'
+import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
+import { replay } from '../../../../runtime/engine/step/history.js'
 import { workerOf } from '../../../support/engine-worker.js'
 
 const target = 'worker/w'

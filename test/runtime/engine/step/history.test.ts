@@ -9,7 +9,7 @@ import { offlineApi } from '../../../../runtime/api/offline-api.js'
 import { sequentialIds } from '../../../../runtime/compose.js'
 import { EmbeddedRuntime } from '../../../../runtime/embedded/embedded-runtime.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
-import { pinned } from '../../../../runtime/engine/step/history.js'
+import { withStartVersion } from '../../../../runtime/engine/step/legacy.js'
 import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
 import { type AnyDefinition, defineActor } from '../../../../runtime/index.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
@@ -70,7 +70,7 @@ test('every reader replays a start entry without a version with the version of t
     events.map(one => one.event.n),
     [1, 2, 3],
   )
-  assert.throws(() => pinned(birth, { read: () => undefined }), {
+  assert.throws(() => withStartVersion(birth, { read: () => undefined }), {
     code: 'Unavailable',
     message: /counter\/c: entry 1 cannot be replayed: this start entry names no version, and no record/,
   })
