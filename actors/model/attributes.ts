@@ -132,6 +132,12 @@ function compare(one: Comparable, bound: AttributeValue): number | undefined {
   return Number(one) - Number(other)
 }
 
+/** Numbers and booleans come before strings. */
+export function compareValues(a: Comparable, b: Comparable): number {
+  if (typeof a === 'string') return typeof b === 'string' ? compareStrings(a, b) : 1
+  return typeof b === 'string' ? -1 : Number(a) - Number(b)
+}
+
 /** Compares by code point, which is UTF-8 byte order. JavaScript's own order differs above U+FFFF. */
 export function compareStrings(one: string, other: string): number {
   const length = Math.min(one.length, other.length)

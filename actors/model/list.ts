@@ -6,7 +6,7 @@
 
 import { InvalidEventError } from '../errors/errors.js'
 import type { Address } from './address.js'
-import { type Attributes, comparable, compareStrings, type Where } from './attributes.js'
+import { type Attributes, comparable, compareStrings, compareValues, type Where } from './attributes.js'
 
 export interface SortKey {
   readonly address: Address
@@ -40,9 +40,7 @@ export class AttributeOrder {
   }
 
   compareValues(one: SortKey['value'], other: SortKey['value']): number {
-    const [a, b] = this.isDescending ? [other, one] : [one, other]
-    if (typeof a === 'string') return typeof b === 'string' ? compareStrings(a, b) : 1
-    return typeof b === 'string' ? -1 : a - b
+    return this.isDescending ? compareValues(other, one) : compareValues(one, other)
   }
 
   compare(one: SortKey, other: SortKey): number {

@@ -261,6 +261,7 @@ export function isInstance({ incarnation, child }: ActorRecord, instance: Instan
   return child !== undefined && instance === childInstance(child.token.incarnation, child.token.epoch)
 }
 
+/** A long list of tasks by their index, with what would otherwise take a pass over all of them after each result. */
 class SharedTasks extends SharedList<number, Task> {
   readonly unfinished: number
   /** No task before this index is queued. */

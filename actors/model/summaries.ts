@@ -1,7 +1,7 @@
 /** Joins parts of counts by state and of suggestions: those of a journal's rows and memtables, and those of a cluster's shards. */
 
 import { encodeToken } from './address.js'
-import { type Comparable, compareStrings } from './attributes.js'
+import { type Comparable, compareStrings, compareValues } from './attributes.js'
 
 export interface StatesQuery {
   readonly type?: string
@@ -73,10 +73,4 @@ export function joinedSuggestions(parts: readonly Partial<Suggested>[], limit: n
     keys: first(keys, (a, b) => compareStrings(encodeToken(a), encodeToken(b))),
     values: first(values, compareValues),
   }
-}
-
-/** Numbers and booleans come before strings. */
-function compareValues(a: Comparable, b: Comparable): number {
-  if (typeof a === 'string') return typeof b === 'string' ? compareStrings(a, b) : 1
-  return typeof b === 'string' ? -1 : Number(a) - Number(b)
 }
