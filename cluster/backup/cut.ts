@@ -6,8 +6,8 @@
  * before the cut relies on.
  */
 
-import { AckPolicy, DeliverPolicy, type JsMsg } from '@nats-io/jetstream'
-import { type MsgHdrs, nanos } from '@nats-io/transport-node'
+import type { JsMsg } from '@nats-io/jetstream'
+import type { MsgHdrs } from '@nats-io/transport-node'
 import { type PerdureError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Command } from '../../actors/model/command.js'
 import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js'
@@ -23,6 +23,7 @@ import { readSentCommands } from '../inbox/stream-inbox.js'
 import { HEADER } from '../log/log-message.js'
 import { messageAt } from '../log/stream-reads.js'
 import type { VerifyDeps } from '../log/verify-position.js'
+import { readerConfig } from '../streams/stream-session.js'
 import { commandGroupSubject, unpackCommands } from '../wire/command-message.js'
 import { headerFields } from '../wire/header.js'
 import { readCommand, type StoredMessage } from '../wire/read-command.js'
@@ -160,15 +161,8 @@ export class ClusterCut {
     for (let failures = 0; next <= to; failures++) {
       if (failures >= FAILURES_MAX)
         throw new UnavailableError(`stream ${stream} does not deliver its messages from sequence ${next} on`)
-      const { name, num_pending: pending } = await jsm.consumers.add(stream, {
-        ack_policy: AckPolicy.None,
-        deliver_policy: DeliverPolicy.StartSequence,
-        opt_start_seq: next,
-        filter_subject: filter,
-        inactive_threshold: nanos(6 * FETCH_MS),
-        mem_storage: true,
-        num_replicas: 1,
-      })
+      const config = readerConfig(filter, next, 6 * FETCH_MS)
+      const { name, num_pending: pending } = await jsm.consumers.add(stream, config)
       try {
         if (pending === 0) return
         const consumer = await js.consumers.get(stream, name)

@@ -5,12 +5,7 @@
  * read it is not deleted, and one that was deleted cannot be touched.
  */
 
-import {
-  JetStreamApiCodes,
-  JetStreamApiError,
-  type JetStreamClient,
-  type StoredMsg,
-} from '@nats-io/jetstream'
+import { JetStreamApiError, type JetStreamClient, type StoredMsg } from '@nats-io/jetstream'
 import { headers } from '@nats-io/transport-node'
 import { chunksOf } from '../../actors/codec/blob.js'
 import {
@@ -29,7 +24,7 @@ import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { messageOf } from '../connection/message-of.js'
 import { isRevisionConflict } from '../members/buckets.js'
 import { accountCapacity, blobBucketBytes } from '../streams/account-limits.js'
-import { isFull } from '../streams/check-streams.js'
+import { isFull, unlessGone } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 
 /** The verb of requests about blobs to the owner of a shard. */
@@ -150,7 +145,7 @@ export class BlobBucket implements BlobStore {
     const { connection, layout } = this.#deps
     const max_chunk_size = Math.min(CHUNK_BYTES_MAX, layout.maxPayload - HEADER_RESERVE_BYTES)
     return this.#request(async () => {
-      if ((await orNoStream(connection.slow.jsm.streams.info(this.#stream))) === undefined)
+      if ((await unlessGone(connection.slow.jsm.streams.info(this.#stream))) === undefined)
         await this.#deps.requestBucket()
       const store = await (await this.#objectStores()).open(this.#bucket, false)
       while ((await this.touch(hash)) === undefined) {
@@ -193,7 +188,7 @@ export class BlobBucket implements BlobStore {
   /** The objects that were last touched before a time. At the end it deletes older chunks without an object, which a killed writer has left. */
   async *untouchedSince(time: number): AsyncGenerator<BlobObject> {
     const { streams } = this.#deps.connection.slow.jsm
-    const stream = await orNoStream(streams.info(this.#stream, { subjects_filter: this.#chunks('*') }))
+    const stream = await unlessGone(streams.info(this.#stream, { subjects_filter: this.#chunks('*') }))
     if (stream === undefined) return
     const orphans = new Set(Object.keys(stream.state.subjects ?? {}))
     for await (const message of this.#messages(`$O.${this.#bucket}.M.*`)) {
@@ -222,7 +217,7 @@ export class BlobBucket implements BlobStore {
     const { streams } = this.#deps.connection.jsm
     const name = Buffer.from(hash).toString('base64').replaceAll('+', '-').replaceAll('/', '_')
     return this.#retried(async () => {
-      const message = await orNoStream(
+      const message = await unlessGone(
         streams.getMessage(this.#stream, { last_by_subj: `$O.${this.#bucket}.M.${name}` }),
       )
       return message ? objectOf(message) : undefined
@@ -292,15 +287,5 @@ function objectOf(message: StoredMsg): BlobObject {
     subject: message.subject,
     revision: message.seq,
     at: message.time.getTime(),
-  }
-}
-
-async function orNoStream<Result>(request: Promise<Result>): Promise<Result | undefined> {
-  try {
-    return await request
-  } catch (error) {
-    if (error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamNotFound)
-      return undefined
-    throw error
   }
 }

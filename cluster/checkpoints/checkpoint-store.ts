@@ -7,8 +7,8 @@
  */
 
 import { createHash } from 'node:crypto'
-import { AckPolicy, type Consumer, DeliverPolicy, type JsMsg } from '@nats-io/jetstream'
-import { headers, nanos, nuid } from '@nats-io/transport-node'
+import type { Consumer, JsMsg } from '@nats-io/jetstream'
+import { headers, nuid } from '@nats-io/transport-node'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
@@ -17,7 +17,9 @@ import { sleep } from '../../actors/ports/timers.js'
 import { type ClusterConnection, messagesAtOnce } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { isRevisionConflict } from '../members/buckets.js'
+import { readObject } from '../members/member-record.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
+import { readerConfig } from '../streams/stream-session.js'
 
 /** Checkpoints kept for each shard. The log keeps everything after the oldest, and is not purged until there are this many. */
 export const CHECKPOINTS_KEPT = 2
@@ -153,14 +155,12 @@ export class CheckpointStore {
     const { connection, layout } = this.#deps
     const { checkpointsStream } = layout.names
     await this.#assertComplete(shard, checkpoint)
-    const { name } = await connection.jsm.consumers.add(checkpointsStream, {
-      ack_policy: AckPolicy.None,
-      deliver_policy: DeliverPolicy.All,
-      filter_subject: layout.names.checkpointChunks(shard, checkpoint.id),
-      inactive_threshold: nanos(4 * READ_TIMEOUT_MS),
-      mem_storage: true,
-      num_replicas: 1,
-    })
+    const config = readerConfig(
+      layout.names.checkpointChunks(shard, checkpoint.id),
+      undefined,
+      4 * READ_TIMEOUT_MS,
+    )
+    const { name } = await connection.jsm.consumers.add(checkpointsStream, config)
     const consumer = await connection.js.consumers.get(checkpointsStream, name)
     try {
       for (let next = 0; next < checkpoint.chunks; )
@@ -290,14 +290,10 @@ const NUMBERS = [
 
 /** Undefined for a malformed manifest. */
 export function readManifest(bytes: Uint8Array, sequence: number): StoredCheckpoint | undefined {
-  try {
-    const manifest = JSON.parse(Buffer.from(bytes).toString()) as CheckpointManifest
-    const { id, member, chain, journalSha256, log } = manifest
-    if (!NUMBERS.every(name => Number.isSafeInteger(manifest[name]))) return undefined
-    if (![id, member, chain, journalSha256, log.hash].every(one => typeof one === 'string')) return undefined
-    if (![log.incarnation, log.sequence].every(Number.isSafeInteger)) return undefined
-    return { ...manifest, sequence }
-  } catch {
-    return undefined
-  }
+  const manifest = (readObject(bytes) ?? {}) as Partial<CheckpointManifest>
+  const { id, member, chain, journalSha256, log } = manifest
+  const numbers = [...NUMBERS.map(name => manifest[name]), log?.incarnation, log?.sequence]
+  const texts = [id, member, chain, journalSha256, log?.hash]
+  const isValid = numbers.every(Number.isSafeInteger) && texts.every(one => typeof one === 'string')
+  return isValid ? { ...(manifest as CheckpointManifest), sequence } : undefined
 }

@@ -5,10 +5,12 @@
  * Invariants: a floor only rises. It is the position of a commit that a checkpoint ends with; that commit's message stays in the
  * log, since checkpoints are checked against it. So the last message of a shard is never purged.
  */
-import { type KV, Kvm } from '@nats-io/kv'
+
+import { type KV, type KvEntry, Kvm } from '@nats-io/kv'
 import type { LogPosition } from '../../actors/ports/journal.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { isRevisionConflict } from '../members/buckets.js'
+import { readObject } from '../members/member-record.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 
 export interface LogFloor {
@@ -32,8 +34,7 @@ export class LogFloors {
   }
 
   async get(shard: number): Promise<LogFloor | undefined> {
-    const entry = await (await this.#bucket()).get(floorKey(shard))
-    return entry === null || entry.operation !== 'PUT' ? undefined : readFloor(entry.value)
+    return floorIn(await (await this.#bucket()).get(floorKey(shard)))
   }
 
   /**
@@ -43,7 +44,7 @@ export class LogFloors {
   async raise(shard: number, floor: LogFloor): Promise<boolean> {
     const bucket = await this.#bucket()
     const entry = await bucket.get(floorKey(shard))
-    const known = entry === null || entry.operation !== 'PUT' ? undefined : readFloor(entry.value)
+    const known = floorIn(entry)
     if (known === undefined || isBelow(known.log, floor.log)) {
       try {
         await bucket.put(floorKey(shard), JSON.stringify(floor), { previousSeq: entry?.revision ?? 0 })
@@ -70,15 +71,11 @@ function floorKey(shard: number): string {
   return `${KEY}.${shard}`
 }
 
-/** Undefined for an invalid floor. */
-function readFloor(bytes: Uint8Array): LogFloor | undefined {
-  try {
-    const floor = JSON.parse(Buffer.from(bytes).toString()) as LogFloor
-    const { log, position, at } = floor
-    return [log.incarnation, log.sequence, position, at].every(Number.isFinite) ? floor : undefined
-  } catch {
-    return undefined
-  }
+/** Undefined also for an invalid floor. */
+function floorIn(entry: KvEntry | null): LogFloor | undefined {
+  const floor = entry?.operation === 'PUT' ? (readObject(entry.value) as LogFloor | undefined) : undefined
+  const numbers = [floor?.log?.incarnation, floor?.log?.sequence, floor?.position, floor?.at]
+  return numbers.every(Number.isFinite) ? floor : undefined
 }
 
 function isBelow(a: LogPosition, b: LogPosition): boolean {

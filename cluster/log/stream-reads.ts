@@ -2,14 +2,11 @@
  * Reads single messages of the log from its leader. A replica may lag, and would make the stream look shorter than it is.
  */
 
-import { JetStreamApiError, type MsgRequest, type StoredMsg } from '@nats-io/jetstream'
-import { UnavailableError } from '../../actors/errors/errors.js'
+import type { MsgRequest, StoredMsg } from '@nats-io/jetstream'
 import { type ClusterConnection, whileConnected } from '../connection/connection.js'
-import { messageOf } from '../connection/message-of.js'
+import { requestFailed, unlessGone } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { type StoredLogMessage, storedMessage } from './log-message.js'
-
-const NO_STREAM_CODE = 10059
 
 /** What is needed to read the log. */
 export interface LogDeps {
@@ -82,9 +79,8 @@ async function request<T>(
   ask: () => Promise<T | null>,
 ): Promise<T | null> {
   try {
-    return await whileConnected(connection, ask)
+    return (await unlessGone(whileConnected(connection, ask))) ?? null
   } catch (error) {
-    if (error instanceof JetStreamApiError && error.code === NO_STREAM_CODE) return null
-    throw new UnavailableError(`request for stream ${stream} failed: ${messageOf(error)}`)
+    throw requestFailed(stream, error)
   }
 }

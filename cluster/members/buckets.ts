@@ -2,6 +2,7 @@
  * The key-value buckets of a cluster: opens them, creates them when they are missing, and stores small shared values in
  * them.
  */
+
 import { JetStreamApiCodes, JetStreamApiError, jetstreamManager, type StreamInfo } from '@nats-io/jetstream'
 import { type KV, Kvm } from '@nats-io/kv'
 import type { NatsConnection } from '@nats-io/transport-node'
@@ -9,6 +10,7 @@ import type { ClusterConnection } from '../connection/connection.js'
 import { domainOf } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { accountCapacity, bucketSize } from '../streams/account-limits.js'
+import { unlessGone } from '../streams/check-streams.js'
 import { bucketPlan } from '../streams/stream-plans.js'
 
 /** How long the marker of a removed member stays in the bucket, so that every watcher sees it. */
@@ -27,13 +29,7 @@ export async function openBucket(nc: NatsConnection, bucket: string, replicas: n
 /** The stream behind the bucket; undefined when there is none. */
 export async function bucketInfo(nc: NatsConnection, bucket: string): Promise<StreamInfo | undefined> {
   const jsm = await jetstreamManager(nc, { ...domainOf(nc), checkAPI: false })
-  try {
-    return await jsm.streams.info(`KV_${bucket}`)
-  } catch (error) {
-    const { StreamNotFound } = JetStreamApiCodes
-    if (error instanceof JetStreamApiError && error.code === StreamNotFound) return undefined
-    throw error
-  }
+  return await unlessGone(jsm.streams.info(`KV_${bucket}`))
 }
 
 /** Whether a conditional write failed because the value has another revision: nothing was written. */

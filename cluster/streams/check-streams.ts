@@ -2,25 +2,35 @@
  * Checks whether the cluster's streams exist and have space, and recognizes the errors of full servers. Without these checks
  * an idle member would not notice that the streams were deleted.
  */
-import { JetStreamApiError, type StreamInfo } from '@nats-io/jetstream'
+
+import { JetStreamApiCodes, JetStreamApiError, type StreamInfo } from '@nats-io/jetstream'
+import { UnavailableError } from '../../actors/errors/errors.js'
 import { type ClusterConnection, whileConnected } from '../connection/connection.js'
+import { messageOf } from '../connection/message-of.js'
 import type { ClusterLayout } from './stream-plans.js'
 
-const NOT_FOUND_CODE = 10059
 /** Size of a small commit; an account with less space than that counts as full. */
 const FREE_BYTES_MIN = 64 * 1024
+
+/** The result of a request about a stream; undefined if there is no such stream. */
+export function unlessGone<Result>(request: Promise<Result>): Promise<Result | undefined> {
+  return request.catch((error: unknown) => {
+    if (error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamNotFound)
+      return undefined
+    throw error
+  })
+}
+
+export function requestFailed(stream: string, error: unknown): UnavailableError {
+  return new UnavailableError(`request for stream ${stream} failed: ${messageOf(error)}`)
+}
 
 /** @throws the servers' error, or one when they do not reply in time. */
 export async function streamInfo(
   connection: ClusterConnection,
   stream: string,
 ): Promise<StreamInfo | 'gone'> {
-  try {
-    return await whileConnected(connection, () => connection.jsm.streams.info(stream))
-  } catch (error) {
-    if (error instanceof JetStreamApiError && error.code === NOT_FOUND_CODE) return 'gone'
-    throw error
-  }
+  return (await unlessGone(whileConnected(connection, () => connection.jsm.streams.info(stream)))) ?? 'gone'
 }
 
 export function streamGone(stream: string): string {

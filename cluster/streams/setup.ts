@@ -17,7 +17,6 @@ import { limits as defaultLimits, type Limits } from '../../actors/limits/limits
 import { defined } from '../../actors/util/defined.js'
 import { required } from '../../actors/util/invariant.js'
 import { type ClusterConnection, domainOf } from '../connection/connection.js'
-import { messageOf } from '../connection/message-of.js'
 import { journalSubject, type Names, namesOf } from '../connection/names.js'
 import {
   type AccountCapacity,
@@ -28,7 +27,7 @@ import {
   shardsWithin,
   sizesWithin,
 } from './account-limits.js'
-import { isRestored, streamGone } from './check-streams.js'
+import { isRestored, requestFailed, streamGone, unlessGone } from './check-streams.js'
 import {
   bucketPlan,
   type ClusterLayout,
@@ -71,7 +70,6 @@ const SHARDS_MAX = 1_024
 
 /** Codes for a stream that exists already under that name or with those subjects: another member was faster. */
 const TAKEN_CODES: readonly number[] = [10058, 10065]
-const NOT_FOUND_CODE = 10059
 /** Code when the server's disk space, or its share for JetStream, is reserved already. */
 const NO_SPACE_CODE = 10047
 const NO_STREAM = 'no such stream'
@@ -235,13 +233,10 @@ async function createSized(
   }
 }
 
-async function infoOf(jsm: JetStreamManager, stream: string): Promise<StreamInfo | undefined> {
-  try {
-    return await jsm.streams.info(stream)
-  } catch (error) {
-    if (error instanceof JetStreamApiError && error.code === NOT_FOUND_CODE) return undefined
+function infoOf(jsm: JetStreamManager, stream: string): Promise<StreamInfo | undefined> {
+  return unlessGone(jsm.streams.info(stream)).catch((error: unknown) => {
     throw requestFailed(stream, error)
-  }
+  })
 }
 
 function mismatch(
@@ -252,10 +247,6 @@ function mismatch(
   message = `stream ${stream}: expected ${field} to be ${expected}, found ${found}`,
 ): SetupError {
   return new SetupError('StreamMismatch', message, { stream, field, expected, found })
-}
-
-function requestFailed(stream: string, error: unknown): UnavailableError {
-  return new UnavailableError(`request for stream ${stream} failed: ${messageOf(error)}`)
 }
 
 function warningsOf(info: StreamInfo, asked: ClusterShape, wanted: StreamShape): string[] {

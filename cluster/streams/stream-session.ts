@@ -7,7 +7,7 @@
  *
  * Invariant: only what was requested is delivered, and requests are bounded in messages and bytes.
  */
-import { AckPolicy, type ConsumerInfo, DeliverPolicy } from '@nats-io/jetstream'
+import { AckPolicy, type ConsumerConfig, type ConsumerInfo, DeliverPolicy } from '@nats-io/jetstream'
 import { createInbox, type Msg, nanos, type Subscription } from '@nats-io/transport-node'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -71,16 +71,8 @@ export class StreamSession {
    */
   static async open(deps: SessionDeps, first: number | undefined): Promise<StreamSession> {
     const { connection, limits, stream, filter } = deps
-    const info = await connection.jsm.consumers.add(stream, {
-      ack_policy: AckPolicy.None,
-      mem_storage: true,
-      num_replicas: 1,
-      inactive_threshold: nanos(CONSUMER_INTERVALS * limits.clusterInboxHeartbeatMs),
-      filter_subject: filter,
-      ...(first === undefined
-        ? { deliver_policy: DeliverPolicy.All }
-        : { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: first }),
-    })
+    const config = readerConfig(filter, first, CONSUMER_INTERVALS * limits.clusterInboxHeartbeatMs)
+    const info = await connection.jsm.consumers.add(stream, config)
     return new StreamSession(deps, info)
   }
 
@@ -285,5 +277,26 @@ function numbersOf(reply: string): Record<'sequence' | 'delivery' | 'waiting', n
     sequence: Number(tokens[at]),
     delivery: Number(tokens[at + 1]),
     waiting: Number(tokens[at + 3]),
+  }
+}
+
+/**
+ * A consumer that only reads: it stores no position, and the servers delete it when it has not been used for `idleMs`.
+ * @param first the sequence at which it begins; undefined: at the beginning.
+ */
+export function readerConfig(
+  filter: string,
+  first: number | undefined,
+  idleMs: number,
+): Partial<ConsumerConfig> {
+  return {
+    ack_policy: AckPolicy.None,
+    mem_storage: true,
+    num_replicas: 1,
+    inactive_threshold: nanos(idleMs),
+    filter_subject: filter,
+    ...(first === undefined
+      ? { deliver_policy: DeliverPolicy.All }
+      : { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: first }),
   }
 }

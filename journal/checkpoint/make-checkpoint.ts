@@ -12,8 +12,8 @@ import { pipeline } from 'node:stream/promises'
 import { crc32, createDeflateRaw } from 'node:zlib'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
-import { type Connection, connect } from '../files/database.js'
-import { fileBytes, journalFiles } from '../files/directory.js'
+import { type Connection, connect, fileBytes, listedTables } from '../files/database.js'
+import { journalFiles } from '../files/directory.js'
 import { endOf } from '../sqlite/memtable/load.js'
 import { FACT, readMetadata, writeFact } from '../sqlite/tables/facts.js'
 import { migrate } from '../sqlite/tables/migrate.js'
@@ -114,7 +114,8 @@ function removeDatabase(file: string): void {
 }
 
 function copyState(db: Connection, file: string): JournalSummary {
-  const tables = knownTables(db)
+  const listed = [...COPIED, ...Object.keys(COPIED_FILTERED), ...OMITTED]
+  const tables = listedTables(db, 'live', listed, 'create a checkpoint')
   db.function('checksum_of', { deterministic: true }, bytes => crc32(bytes as Buffer))
   const damaged = db.value<string>(
     'SELECT address FROM live.actor WHERE checksum_of(record) <> checksum LIMIT 1',
@@ -165,15 +166,6 @@ function withoutTriggers(db: Connection, copy: () => void): void {
   for (const { name } of triggers) db.exec(`DROP TRIGGER main.${name}`)
   copy()
   for (const { sql } of triggers) db.exec(sql)
-}
-
-/** The tables of the journal. @throws if one is not listed */
-function knownTables(db: Connection): string[] {
-  const tables = db.values<string>("SELECT name FROM live.sqlite_schema WHERE type = 'table'")
-  const known = [...COPIED, ...Object.keys(COPIED_FILTERED), ...OMITTED]
-  const unknown = tables.filter(name => !known.includes(name) && !/^sqlite_/.test(name))
-  if (unknown.length > 0) throw new Error(`cannot create a checkpoint: unknown tables: ${unknown.join(', ')}`)
-  return tables
 }
 
 /** Returns the SHA-256 of the uncompressed file, in hex. */

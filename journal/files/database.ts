@@ -155,6 +155,19 @@ export function checkpointWal(db: Connection, mode: 'TRUNCATE' | 'RESTART' = 'TR
   }
 }
 
+/** The tables of a database. @throws if one is not `listed`, so that a `task` cannot silently lose its data. */
+export function listedTables(
+  db: Connection,
+  database: string,
+  listed: readonly string[],
+  task: string,
+): string[] {
+  const tables = db.values<string>(`SELECT name FROM ${database}.sqlite_schema WHERE type = 'table'`)
+  const unknown = tables.filter(name => !listed.includes(name) && !name.startsWith('sqlite_'))
+  if (unknown.length > 0) throw new Error(`cannot ${task}: unknown tables: ${unknown.join(', ')}`)
+  return tables
+}
+
 /** Runs `work` and translates its errors, attributing them to `file`. */
 export function translating<T>(file: string, work: () => T): T {
   try {
@@ -219,7 +232,7 @@ function probeWrite(file: string): string | undefined {
   let opened: number | undefined
   try {
     opened = openSync(probe, 'w', 0o600)
-    const end = Math.max(sizeOf(file), sizeOf(`${file}-wal`))
+    const end = Math.max(fileBytes(file), fileBytes(`${file}-wal`))
     return writeSync(opened, Buffer.alloc(PROBE_BYTES), 0, PROBE_BYTES, end) < PROBE_BYTES
       ? 'EFBIG'
       : undefined
@@ -231,7 +244,8 @@ function probeWrite(file: string): string | undefined {
   }
 }
 
-function sizeOf(file: string): number {
+/** 0 for a missing file. */
+export function fileBytes(file: string): number {
   return statSync(file, { throwIfNoEntry: false })?.size ?? 0
 }
 

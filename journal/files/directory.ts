@@ -1,7 +1,7 @@
 /** The file names in a journal's directory, and helpers to create and sync it. */
-import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readdirSync, statSync } from 'node:fs'
+import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { translated } from './database.js'
+import { fileBytes, translated } from './database.js'
 
 export interface JournalFiles {
   readonly directory: string
@@ -56,11 +56,6 @@ export function syncFile(file: string): void {
   } finally {
     closeSync(fd)
   }
-}
-
-/** 0 for a missing file. */
-export function fileBytes(file: string): number {
-  return statSync(file, { throwIfNoEntry: false })?.size ?? 0
 }
 
 export function directoryBytes(directory: string): number {

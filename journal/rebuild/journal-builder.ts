@@ -20,6 +20,7 @@ import type { EntryHead } from '../segment/heads.js'
 import { joinEntries, sealSegment } from '../segment/segment.js'
 import { endOf } from '../sqlite/memtable/load.js'
 import { insertLetter } from '../sqlite/query/dead-letters.js'
+import type { StoredRow } from '../sqlite/tables/actor-table.js'
 import { AuditTable } from '../sqlite/tables/audit-table.js'
 import {
   addDetachedEvents,
@@ -35,13 +36,7 @@ import { HistoryJson } from '../sqlite/writer/history-json.js'
 import { KindRows } from '../sqlite/writer/kind-rows.js'
 import { PAGE_ENTRIES_MAX } from '../sqlite/writer/prepared-rows.js'
 import { SummaryRows } from '../sqlite/writer/summary-rows.js'
-import {
-  type BlobReferenceRow,
-  type JournalTotals,
-  type RecordRow,
-  type SourceActor,
-  totalsOf,
-} from './journal-source.js'
+import { type BlobReferenceRow, type JournalTotals, type SourceActor, totalsOf } from './journal-source.js'
 
 /** Reading one entry loads and hashes its whole segment. */
 const SEGMENT_ENTRIES_MAX = 256
@@ -115,7 +110,7 @@ export class JournalBuilder {
       `INSERT INTO actor (${columns.join(', ')}) VALUES (${columns.map(name => `@${name}`).join(', ')})`,
     )
     const actor = this.#insertActor.run(values).lastInsertRowid
-    const insert = (table: string, row: RecordRow) =>
+    const insert = (table: string, row: StoredRow) =>
       this.#db.run(
         `INSERT INTO ${table} (actor, seq, checksum, record) VALUES (?, @seq, @checksum, @record)`,
         actor,

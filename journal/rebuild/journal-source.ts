@@ -5,7 +5,7 @@
  */
 
 import type { BlobSource } from '../../actors/codec/blob.js'
-import { BlobNotFoundError, SetupError } from '../../actors/errors/errors.js'
+import { SetupError } from '../../actors/errors/errors.js'
 import { type Address, encodeToken } from '../../actors/model/address.js'
 import type { StoredAuditRecord } from '../../actors/model/audit.js'
 import type { Command } from '../../actors/model/command.js'
@@ -13,14 +13,15 @@ import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js
 import type { CausedOccurrence } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { ActorTimes, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
-import { type Connection, connect } from '../files/database.js'
+import { type Connection, connect, listedTables } from '../files/database.js'
 import { journalFiles } from '../files/directory.js'
 import type { Holder } from '../files/lock.js'
 import { entryBytesAt, keptIndexes, tailOf } from '../segment/segment.js'
+import { blobChunks, blobSize } from '../sqlite/blob-table.js'
 import { openJournal } from '../sqlite/open.js'
 import { lettersBetween } from '../sqlite/query/dead-letters.js'
 import { Derived } from '../sqlite/query/derived.js'
-import { ActorTable } from '../sqlite/tables/actor-table.js'
+import { ActorTable, type StoredRow } from '../sqlite/tables/actor-table.js'
 import { AuditTable } from '../sqlite/tables/audit-table.js'
 import type { FingerprintRow } from '../sqlite/tables/facts.js'
 import { type IdRow, IdTable } from '../sqlite/tables/id-table.js'
@@ -59,18 +60,12 @@ const OMITTED = [
   'segment_to_check',
 ]
 
-/** An encoded record with its checksum. A damaged one is copied as it is, so that it is still recognized and rebuilt. */
-export interface RecordRow {
-  readonly seq: number
-  readonly checksum: number
-  readonly record: Buffer
-}
-
+/** A damaged record is copied as it is, so that it is still recognized and rebuilt. */
 export interface SourceActor {
   /** All columns of the table `actor`. */
-  readonly row: KindOf & RecordRow & { readonly no: number }
-  readonly snapshots: readonly RecordRow[]
-  readonly base: RecordRow | undefined
+  readonly row: KindOf & StoredRow & { readonly no: number }
+  readonly snapshots: readonly StoredRow[]
+  readonly base: StoredRow | undefined
   /** Of a root. */
   readonly times: ActorTimes | undefined
   readonly problems: readonly CausedOccurrence[]
@@ -133,9 +128,7 @@ export class JournalSource {
     this.#db = connect(file, { readOnly: true, durability: 'normal' })
     this.#db.pragma(`cache_size = -${options.cacheKib}`)
     this.#segments = new SegmentTable(this.#db)
-    const tables = this.#db.values<string>("SELECT name FROM sqlite_schema WHERE type = 'table'")
-    const unknown = tables.filter(name => !/^sqlite_/.test(name) && !isListed(name))
-    if (unknown.length > 0) throw new Error(`cannot rebuild a journal: unknown tables: ${unknown.join(', ')}`)
+    listedTables(this.#db, 'main', [...READ, ...OMITTED], 'rebuild a journal')
   }
 
   *actors(): Generator<SourceActor> {
@@ -224,22 +217,12 @@ export class JournalSource {
   }
 
   readonly blobs: BlobSource = {
-    size: async hash => this.#db.value<number>('SELECT size FROM blob WHERE hash = ?', hash),
+    size: async hash => blobSize(this.#db, hash),
     read: hash => this.#chunks(hash),
   }
 
   async *#chunks(hash: string): AsyncGenerator<Uint8Array> {
-    const size = (await this.blobs.size(hash)) ?? 0
-    for (let [number, at] = [0, 0]; at < size; number++) {
-      const chunk = this.#db.value<Buffer>(
-        'SELECT bytes FROM blob_chunk WHERE hash = ? AND number = ?',
-        hash,
-        number,
-      )
-      if (chunk === undefined) throw new BlobNotFoundError(hash)
-      at += chunk.length
-      yield chunk
-    }
+    yield* blobChunks(hash, blobSize(this.#db, hash) ?? 0, read => read(this.#db))
   }
 
   *#hashes(from: string): Generator<string> {
@@ -262,10 +245,6 @@ export class JournalSource {
   close(): void {
     this.#db.close()
   }
-}
-
-function isListed(table: string): boolean {
-  return READ.includes(table) || OMITTED.includes(table)
 }
 
 /** For a journal that is fully materialized. */

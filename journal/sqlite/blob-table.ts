@@ -59,24 +59,19 @@ export class BlobTable implements BlobStore, BlobReferences {
   }
 
   #size(hash: string): number | undefined {
-    const [row] = this.#rows<{ size: number | null }>('SELECT size FROM blob WHERE hash = ?', hash)
-    return hash === this.#deleting ? undefined : (row?.size ?? undefined)
+    const size = this.#deps.read(({ db }) => blobSize(db, hash))
+    return hash === this.#deleting ? undefined : size
   }
 
   async *read(hash: string): AsyncGenerator<Uint8Array> {
     const { clock } = this.#deps
     const size = this.#size(hash)
     if (size === undefined) throw new BlobNotFoundError(hash)
-    for (let number = 0, at = 0; at < size; number++) {
-      if (number > 0 && clock !== undefined) await new Promise<void>(resolve => clock.soon(resolve))
-      const [row] = this.#rows<{ bytes: Buffer }>(
-        'SELECT bytes FROM blob_chunk WHERE hash = ? AND number = ?',
-        hash,
-        number,
-      )
-      if (row === undefined) throw new BlobNotFoundError(hash)
-      at += row.bytes.length
-      yield row.bytes
+    let left = size
+    for (const bytes of blobChunks(hash, size, read => this.#deps.read(({ db }) => read(db)))) {
+      yield bytes
+      left -= bytes.length
+      if (left > 0 && clock !== undefined) await new Promise<void>(resolve => clock.soon(resolve))
     }
   }
 
@@ -226,5 +221,25 @@ export class BlobTable implements BlobStore, BlobReferences {
 
   #rows<Row>(sql: string, ...values: unknown[]): Row[] {
     return this.#deps.read(({ db }) => db.all<Row>(sql, ...values))
+  }
+}
+
+/** Undefined until all its chunks are written. */
+export function blobSize(db: Connection, hash: string): number | undefined {
+  return db.value('SELECT size FROM blob WHERE hash = ?', hash)
+}
+
+/** @param withFile runs the read of one chunk. A compaction may replace the file between two. */
+export function* blobChunks(
+  hash: string,
+  size: number,
+  withFile: (read: (db: Connection) => Buffer | undefined) => Buffer | undefined,
+): Generator<Buffer> {
+  const sql = 'SELECT bytes FROM blob_chunk WHERE hash = ? AND number = ?'
+  for (let number = 0, at = 0; at < size; number++) {
+    const bytes = withFile(db => db.value(sql, hash, number))
+    if (bytes === undefined) throw new BlobNotFoundError(hash)
+    at += bytes.length
+    yield bytes
   }
 }

@@ -6,6 +6,7 @@
  * older or equal.
  */
 
+import TinyQueue from 'tinyqueue'
 import type { Address } from '../../../actors/model/address.js'
 import type { StoredAuditRecord } from '../../../actors/model/audit.js'
 import type { IndexedId } from '../../../actors/model/command-id.js'
@@ -15,7 +16,6 @@ import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
 import type { ActorTable } from '../tables/actor-table.js'
 import { type BlobReference, blobReferencesIn } from './blob-references.js'
 import {
-  DueHeap,
   type EntryLocation,
   type KeptRecord,
   MemTable,
@@ -248,8 +248,8 @@ class IndexedMemTable extends MemTable {
   override add(segment: PackedSegment, contents: SegmentContents): Address[] {
     const added = super.add(segment, contents)
     for (const { record, index } of contents.records) {
-      pushDue(this.due.timer, record.address, index.timerDueAt)
-      pushDue(this.due.retry, record.address, index.retryDueAt)
+      this.due.timer.add(record.address, index.timerDueAt)
+      this.due.retry.add(record.address, index.retryDueAt)
     }
     return added
   }
@@ -261,6 +261,43 @@ class IndexedMemTable extends MemTable {
   }
 }
 
-function pushDue(heap: DueHeap, address: Address, dueAt: number | undefined): void {
-  if (dueAt !== undefined && dueAt !== Number.POSITIVE_INFINITY) heap.push({ address, dueAt })
+/**
+ * Min-heap of due times for the actors in a memtable. Deletion is lazy: an updated actor is pushed again, and outdated
+ * items are dropped when they reach the top.
+ */
+class DueHeap {
+  readonly #items = new TinyQueue<DueActor>([], (a, b) => (isBefore(a, b) ? -1 : 1))
+  readonly #isCurrent: (item: DueActor) => boolean
+
+  /** @param isCurrent whether the actor is still due at the item's time. */
+  constructor(isCurrent: (item: DueActor) => boolean) {
+    this.#isCurrent = isCurrent
+  }
+
+  add(address: Address, dueAt: number | undefined): void {
+    if (dueAt !== undefined && dueAt !== Number.POSITIVE_INFINITY) this.#items.push({ address, dueAt })
+  }
+
+  peek(): DueActor | undefined {
+    while (this.#items.length > 0 && !this.#isCurrent(this.#items.peek()!)) this.#items.pop()
+    return this.#items.peek()
+  }
+
+  /** Up to `limit` actors that are due by `until`, earliest first. Does not remove them. */
+  upTo(until: number, limit: number): DueActor[] {
+    const found = new Map<Address, DueActor>()
+    while (found.size < limit) {
+      const next = this.peek()
+      if (next === undefined || next.dueAt > until) break
+      found.set(next.address, next)
+      this.#items.pop()
+    }
+    for (const item of found.values()) this.#items.push(item)
+    return [...found.values()]
+  }
+}
+
+/** The order used by all journal implementations: earliest first, then by address. */
+export function isBefore(a: DueActor, b: DueActor): boolean {
+  return a.dueAt < b.dueAt || (a.dueAt === b.dueAt && a.address < b.address)
 }

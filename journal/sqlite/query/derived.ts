@@ -1,16 +1,14 @@
 /**
- * Derives what the tables `actor_time` and `problem_member` hold about an actor: from its entries in memtables, and for rows of an
- * earlier release from its stored history. The writer and the readers derive the same.
+ * Derives what the tables `actor_time` and `problem_member` hold about an actor: from its entries in memtables, and where
+ * those do not say, from its stored history. The writer and the readers derive the same.
  */
 
-import { crc32 } from 'node:zlib'
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Cause, CausedOccurrence, Occurrence } from '../../../actors/model/problem.js'
 import type { ActorTimes } from '../../../actors/ports/journal.js'
 import { failedOccurrence, type Past, retryingOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
-import { decompressed } from '../../segment/compression.js'
 import { changesValue, entryTime, incarnationIn, recordWithError } from '../../segment/heads.js'
 import { entryAt, entryBytesAt } from '../../segment/segment.js'
 import type { EntryLocation, MemTableActor } from '../memtable/memtable.js'
@@ -97,24 +95,9 @@ export class Derived {
         for (const { segment, index } of entries().toReversed()) yield entryAt(segment.entries, index)
       },
       known: () => (isNew ? [] : this.known(address)),
-      older: () => (isNew ? [] : this.#storedEntries(address)),
+      older: () => (isNew ? [] : this.storedEntries(address)),
     }
     return problemsOf({ address, status, at }, actor.bytesWithLists, past)
-  }
-
-  storedProblems(address: Address): CausedOccurrence[] {
-    const row = this.#db.get(
-      "SELECT address, status, at, checksum, record FROM actor WHERE address = ? AND (status = 'error' OR owes = 1)",
-      address,
-    ) as (Head & { readonly checksum: number; readonly record: Buffer }) | undefined
-    if (row === undefined) return []
-    const past = {
-      recent: () => [],
-      known: () => this.known(address),
-      older: () => this.#storedEntries(address),
-    }
-    // A damaged record is reported when the actor is read.
-    return problemsOf(row, crc32(row.record) === row.checksum ? decompressed(row.record) : undefined, past)
   }
 
   /** The problems of an actor that the tables have. */
@@ -141,7 +124,7 @@ export class Derived {
   }
 
   /** Newest first. */
-  *#storedEntries(address: Address): Generator<JournalEntry> {
+  *storedEntries(address: Address): Generator<JournalEntry> {
     let count = 0
     for (const [, position] of this.#pageEntries(address)) {
       const entry = unlessDamaged(() => {
@@ -154,10 +137,10 @@ export class Derived {
   }
 }
 
-type Head = Pick<MemTableActor, 'address' | 'status' | 'at'>
+export type Head = Pick<MemTableActor, 'address' | 'status' | 'at'>
 
 /** The error of a child goes to its parent. */
-function problemsOf(
+export function problemsOf(
   { address, status, at }: Head,
   bytes: Buffer | undefined,
   past: Past,

@@ -3,8 +3,7 @@
 import type { Address } from '../../../actors/model/address.js'
 import type { DueActor } from '../../../actors/ports/journal.js'
 import type { Connection } from '../../files/database.js'
-import { isBefore } from '../memtable/memtable.js'
-import type { DueKind, MemTables } from '../memtable/memtables.js'
+import { type DueKind, isBefore, type MemTables } from '../memtable/memtables.js'
 
 export class Due {
   readonly #memTables: () => MemTables

@@ -1,9 +1,8 @@
 /**
  * Problems as of the last commit: the rows that no memtable shadows, and what the memtables add. The cost grows with the memtables
- * and the number of groups. Until the backfill is complete, all actors and dead letters are read instead.
+ * and the number of groups. Until the backfill is complete, legacy-problems.ts reads all actors and dead letters instead.
  */
 
-import type { Address } from '../../../actors/model/address.js'
 import {
   byMember,
   bySize,
@@ -27,10 +26,10 @@ import type { MemTables } from '../memtable/memtables.js'
 import { inFamilies } from '../tables/actor-table.js'
 import type { Letters } from './dead-letters.js'
 import { type Derived, OCCURRENCE_COLUMNS } from './derived.js'
+import { scanProblems } from './legacy-problems.js'
 
 /** What one time slice reads. */
 const SLICE_MEM_TABLE_ACTORS = 512
-const SLICE_ROWS = 1_024
 const SLICE_PROBLEMS = 32
 
 interface GroupRow {
@@ -163,29 +162,14 @@ export class ProblemIndex {
     return problems
   }
 
-  /** All problems, without the index. */
-  *#all(): TimeSliced<CausedOccurrence[]> {
-    const addresses = new Set([...this.#memTables().actors()].map(({ address }) => address))
-    const end = this.#db.value<number>('SELECT max(no) FROM actor') ?? 0
-    const sql = "SELECT address FROM actor WHERE no > ? AND no <= ? AND (status = 'error' OR owes = 1)"
-    for (let no = 0; no < end; no += SLICE_ROWS) {
-      for (const address of this.#db.values<Address>(sql, no, no + SLICE_ROWS)) addresses.add(address)
-      yield
+  #all(): TimeSliced<CausedOccurrence[]> {
+    const sources = {
+      db: this.#db,
+      derived: this.#derived,
+      letters: this.#letters,
+      memTables: this.#memTables,
     }
-    const found: CausedOccurrence[] = []
-    let count = 0
-    for (const address of addresses) {
-      const actor = this.#memTables().find(address)
-      if (actor !== undefined) found.push(...this.#ofActor(actor))
-      else if (!this.#memTables().isRemoved(address)) found.push(...this.#derived.storedProblems(address))
-      if (++count % SLICE_PROBLEMS === 0) yield
-    }
-    for (let after: string | undefined; ; yield) {
-      const page = this.#letters.page(after, SLICE_PROBLEMS)
-      if (page.length === 0) return found
-      found.push(...page.flatMap(letterOccurrences))
-      after = page.at(-1)!.id
-    }
+    return scanProblems(sources, actor => this.#ofActor(actor))
   }
 }
 

@@ -45,7 +45,7 @@ interface ListedRow extends Pick<ListedActor, 'address' | 'status' | 'version' |
   readonly attributes: string | null
 }
 
-interface StoredRow {
+export interface StoredRow {
   readonly seq: number
   readonly checksum: number
   readonly record: Buffer
@@ -253,7 +253,7 @@ export class ActorTable {
 }
 
 /** The bytes of a row's record, which may be stored compressed; undefined if it is damaged. */
-function recordIn({ record, checksum }: StoredRow): Buffer | undefined {
+export function recordIn({ record, checksum }: StoredRow): Buffer | undefined {
   return crc32(record) === checksum ? decompressed(record) : undefined
 }
 

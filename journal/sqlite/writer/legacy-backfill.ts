@@ -10,6 +10,7 @@ import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { Connection } from '../../files/database.js'
 import { unpackRecord } from '../../segment/rows.js'
 import { lettersBetween } from '../query/dead-letters.js'
+import { storedProblems } from '../query/legacy-problems.js'
 import { FACT, readFact, writeFact } from '../tables/facts.js'
 import type { CommitStore } from './commit-store.js'
 import type { KindOf } from './kind-rows.js'
@@ -96,7 +97,7 @@ export class Backfill {
       const row = this.#db.get<ActorRow & { at: number; hasTimes: 0 | 1; mayFail: 0 | 1 }>(sql, last)
       if (row === undefined) break
       last = row.no
-      const problems = row.mayFail === 1 ? summaries.derived.storedProblems(row.address) : []
+      const problems = row.mayFail === 1 ? storedProblems(this.#db, summaries.derived, row.address) : []
       summaries.addProblems(problems)
       work += 10 * ENTRIES_PER_ROW * problems.length
       if (row.hasTimes === 1 || parentOf(row.address) !== undefined) continue

@@ -6,8 +6,13 @@
  * load another thread does most of the copying (wal-copier.ts).
  */
 import type { Limits } from '../../../actors/limits/limits.js'
-import { type Connection, checkpointWal, isDiskFull, type Statement } from '../../files/database.js'
-import { fileBytes } from '../../files/directory.js'
+import {
+  type Connection,
+  checkpointWal,
+  fileBytes,
+  isDiskFull,
+  type Statement,
+} from '../../files/database.js'
 import type { WalCopier } from './wal-copier.js'
 
 const SHRINK_BYTES = 4 * 1024 * 1024

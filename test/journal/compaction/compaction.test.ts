@@ -1,10 +1,11 @@
 /** Compaction by copying, concurrent with commits and readers; and the reuse of space without compaction. */
+
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { runToCompletion } from '../../../journal/common/query.js'
-import { fileBytes } from '../../../journal/files/directory.js'
+import { fileBytes } from '../../../journal/files/database.js'
 import { openJournal, type WriterOptions } from '../../../journal/index.js'
 import { slowTest } from '../../support/effort.js'
 import { CommitMaker, remove } from '../../support/journal-commits.js'

@@ -1,0 +1,67 @@
+/**
+ * Finds problems in rows of schemas up to 11, which had no table of them. Until writer/legacy-backfill.ts has filled
+ * that table, a query scans all actors and dead letters.
+ */
+
+import type { Address } from '../../../actors/model/address.js'
+import type { CausedOccurrence } from '../../../actors/model/problem.js'
+import type { TimeSliced } from '../../../actors/ports/journal.js'
+import { letterOccurrences } from '../../common/occurrences.js'
+import type { Connection } from '../../files/database.js'
+import type { MemTableActor } from '../memtable/memtable.js'
+import type { MemTables } from '../memtable/memtables.js'
+import { recordIn, type StoredRow } from '../tables/actor-table.js'
+import type { Letters } from './dead-letters.js'
+import { type Derived, type Head, problemsOf } from './derived.js'
+
+/** What one time slice reads. */
+const SLICE_ROWS = 1_024
+const SLICE_PROBLEMS = 32
+
+const MAY_FAIL = "(status = 'error' OR owes = 1)"
+
+interface Sources {
+  readonly db: Connection
+  readonly derived: Derived
+  readonly letters: Letters
+  memTables(): MemTables
+}
+
+export function storedProblems(db: Connection, derived: Derived, address: Address): CausedOccurrence[] {
+  const sql = `SELECT address, status, at, seq, checksum, record FROM actor WHERE address = ? AND ${MAY_FAIL}`
+  const row = db.get<Head & StoredRow>(sql, address)
+  const past = {
+    recent: () => [],
+    known: () => derived.known(address),
+    older: () => derived.storedEntries(address),
+  }
+  // A damaged record is reported when the actor is read.
+  return row === undefined ? [] : problemsOf(row, recordIn(row), past)
+}
+
+export function* scanProblems(
+  { db, derived, letters, memTables }: Sources,
+  ofRecentActor: (actor: MemTableActor) => CausedOccurrence[],
+): TimeSliced<CausedOccurrence[]> {
+  const addresses = new Set([...memTables().actors()].map(({ address }) => address))
+  const end = db.value<number>('SELECT max(no) FROM actor') ?? 0
+  const sql = `SELECT address FROM actor WHERE no > ? AND no <= ? AND ${MAY_FAIL}`
+  for (let no = 0; no < end; no += SLICE_ROWS) {
+    for (const address of db.values<Address>(sql, no, no + SLICE_ROWS)) addresses.add(address)
+    yield
+  }
+  const found: CausedOccurrence[] = []
+  let count = 0
+  for (const address of addresses) {
+    const actor = memTables().find(address)
+    if (actor !== undefined) found.push(...ofRecentActor(actor))
+    else if (!memTables().isRemoved(address)) found.push(...storedProblems(db, derived, address))
+    if (++count % SLICE_PROBLEMS === 0) yield
+  }
+  for (let after: string | undefined; ; yield) {
+    const page = letters.page(after, SLICE_PROBLEMS)
+    if (page.length === 0) return found
+    found.push(...page.flatMap(letterOccurrences))
+    after = page.at(-1)?.id
+  }
+}
