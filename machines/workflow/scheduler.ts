@@ -20,6 +20,7 @@ import {
 } from './branch.js'
 import { Join, type JoinRequest } from './join.js'
 import type { Claim } from './mailbox.js'
+import { watchGenerators } from './own-generators.js'
 import type { Recorder } from './recorder.js'
 import { Awaitable, type Request, type StepMaker, WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
@@ -86,6 +87,17 @@ export class Scheduler {
 
   /** Returns when all branches wait. */
   run(): void {
+    const outer = watchGenerators(this.#maker)
+    try {
+      this.#takeTurns()
+    } finally {
+      watchGenerators(outer)
+    }
+    if (this.#waits.isEmpty && this.#result === undefined && this.#next === undefined)
+      throw new WorkflowMistake('deadlock: tasks of begin wait for each other or for themselves')
+  }
+
+  #takeTurns(): void {
     for (let turn = this.#turns.first; turn !== undefined && this.#next === undefined; turn = turn.next) {
       if (this.#turnsTaken++ > TURNS_MAX)
         throw new WorkflowMistake(
@@ -98,8 +110,6 @@ export class Scheduler {
         for (const task of this.#tasksToStop.splice(0)) this.stop(task.branch)
     }
     this.#turns.clear()
-    if (this.#waits.isEmpty && this.#result === undefined && this.#next === undefined)
-      throw new WorkflowMistake('deadlock: tasks of begin wait for each other or for themselves')
   }
 
   /** A cancelled workflow does not continue as new. */

@@ -8,6 +8,7 @@ import { normalize } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { A_DURATION, type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
+import type { GeneratorWatcher } from './own-generators.js'
 import type { Recorder } from './recorder.js'
 import type { JoinOptions, Step, StepRequest } from './types.js'
 
@@ -116,7 +117,8 @@ class UntakenSteps {
   }
 }
 
-export class StepMaker {
+export class StepMaker implements GeneratorWatcher {
+  stepsBegun = 0
   readonly #untaken = new UntakenSteps()
   protected readonly recorder: Recorder
 
@@ -142,9 +144,15 @@ export class StepMaker {
     if (mistake !== undefined) throw mistake
     if (made !== undefined || isPlain || !types.isGeneratorObject(step)) return
     // The steps that were made here mark themselves.
-    if (Object.getPrototypeOf(step) === requesting.prototype) return
-    Reflect.set(step, STARTED, { what: OWN, step, maker: this } satisfies Made)
-    Reflect.set(step, Symbol.iterator, iteratorOfStep)
+    if (Object.getPrototypeOf(step) !== requesting.prototype) this.markOwn(step)
+  }
+
+  /** Marks the call of a generator function of the workflow's own as started. */
+  markOwn(generator: Generator): void {
+    const step = generator as Marked
+    if (step[STARTED] !== undefined || !Object.isExtensible(step)) return
+    step[STARTED] = { what: OWN, step, maker: this }
+    step[Symbol.iterator] = iteratorOfStep
   }
 
   /** The mistake of starting a step again. */
@@ -248,6 +256,7 @@ function* requesting(request: Request, made: Made, untaken: UntakenSteps): Gener
   const step: Marked = made.step!
   untaken.delete(step)
   step[STARTED] = made
+  made.maker.stepsBegun++
   return (yield request) as never
 }
 

@@ -6,7 +6,7 @@ import { deadLetters, engineFixture, entriesAt } from '../../support/engine-fixt
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 const charge = activity(
-  async () => {
+  async (): Promise<string> => {
     throw new Error('declined')
   },
   { retry: { attempts: 1 } },
@@ -68,6 +68,74 @@ test('the call of a generator function that has been a branch cannot be used aga
     })
     assert.throws(() => new SteppedWorkflow(own).send('BID'), AGAIN)
   }
+})
+
+function retryingOwn(pay: (steps: Steps) => Step<unknown>) {
+  return defined(function* (steps) {
+    const payment = pay(steps)
+    for (;;)
+      try {
+        yield* payment
+        return 'paid'
+      } catch {
+        yield* steps.receive('BID')
+      }
+  })
+}
+
+function* payOrThrow({ charge }: Steps): Step<void> {
+  if ((yield* charge()) !== 'accepted') throw new Error('declined')
+}
+
+test('a declined payment in a generator function does not succeed when a retry loop yields its call again', () => {
+  const nested = retryingOwn(function* (steps) {
+    yield* payOrThrow(steps)
+  })
+  for (const definition of [retryingOwn(payOrThrow), nested])
+    for (const outcome of [
+      { type: 'error', id: 'charge', error: { name: 'Error', message: 'declined' } },
+      { type: 'done', id: 'charge', output: 'declined' },
+    ] as const) {
+      const run = new SteppedWorkflow(definition)
+      run.step(outcome)
+      assert.throws(() => run.send('BID'), /the call of a generator function was yielded a second time/)
+    }
+})
+
+test('a run of format 5 that has repeated the call of a generator function still replays', () => {
+  const polling = defined(function* (steps) {
+    const once = payOrThrow(steps)
+    for (let round = 0; round < 3; round++) {
+      yield* once
+      yield* steps.receive('BID')
+    }
+    return 'over'
+  })
+  const run = new SteppedWorkflow(polling, 5)
+  run.finish('charge', 'accepted')
+  run.send('BID')
+  run.format = 6
+  assert.match(run.send('BID').logs![0]!.message, AGAIN)
+  run.send('BID')
+  assert.equal(run.snapshot.output, 'over')
+})
+
+test('a generator of data may be iterated again, also around steps and by yield*', () => {
+  function* restOf<Item>(items: Iterable<Item>): Generator<Item> {
+    yield* items
+  }
+  const reading = defined(function* ({ receive }) {
+    const numbers = restOf([1, 2])
+    const seen: number[] = []
+    for (const number of numbers) {
+      yield* receive('BID')
+      seen.push(number)
+    }
+    return [seen, [...numbers], [...restOf(numbers)]]
+  })
+  const run = new SteppedWorkflow(reading)
+  for (const _ of [1, 2]) run.send('BID')
+  assert.deepEqual(run.snapshot.output, [[1, 2], [], []])
 })
 
 test('a step that its all has never begun may still be yielded', () => {
