@@ -78,10 +78,10 @@ export class Branch {
   }
 }
 
-interface Turn {
+export interface Turn {
   readonly branch: Branch
   readonly how: Resumption
-  /** A turn is skipped if its branch was stopped after it was scheduled. */
+  /** Whether the branch was running when the turn was scheduled. */
   readonly wasRunning: boolean
   next: Turn | undefined
 }

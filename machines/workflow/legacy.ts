@@ -12,7 +12,7 @@ import type { ActorEvent } from '../../actors/model/command.js'
 import { FIRST_FORMAT, FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type { StepContext } from '../../actors/model/logic.js'
 import { Body, type BodyDefinition, type BodyStart } from './body.js'
-import { type Branch, RUNNING, type Wait, type WaitTimer } from './branch.js'
+import { ABANDONED, type Branch, RUNNING, type Turn, type Wait, type WaitTimer } from './branch.js'
 import { inputHash } from './input-hash.js'
 import type { Claim } from './mailbox.js'
 import { RecordedInputs } from './recorded-inputs.js'
@@ -40,7 +40,7 @@ export function canRunBy(body: Body, rules: Rules): boolean {
 }
 
 const isRules1 = ({ rules }: Recorder): boolean => rules === FIRST_FORMAT
-const hasHashes = ({ rules }: Recorder): boolean => rules >= FORMAT_OF.inputHashes
+const isFromRules6 = ({ rules }: Recorder): boolean => rules >= FORMAT_OF.inputHashes
 
 class LegacyBody extends Body {
   declare readonly waits: LegacyWaits
@@ -117,17 +117,17 @@ class LegacyWaits extends Waits {
 
   /** A replay compares all the same: changed code may yield a call in an earlier entry than the one that has its hash. */
   protected override noteInput(name: string, use: number, input: unknown): void {
-    if (hasHashes(this.recorder) || this.recorder.isReplay) super.noteInput(name, use, input)
+    if (isFromRules6(this.recorder) || this.recorder.isReplay) super.noteInput(name, use, input)
   }
 
   protected override compareEvent(id: string, types: readonly string[], event: ActorEvent): void {
-    if (hasHashes(this.recorder) || this.recorder.recordedInputs instanceof InferredInputs)
+    if (isFromRules6(this.recorder) || this.recorder.recordedInputs instanceof InferredInputs)
       super.compareEvent(id, types, event)
   }
 
   /** Without a copy, what the code changes in the error's `details` is recorded. */
   protected override failureOf(error: ErrorValue): Settled {
-    return hasHashes(this.recorder) ? super.failureOf(error) : { ok: false, error: errorOf(error) }
+    return isFromRules6(this.recorder) ? super.failureOf(error) : { ok: false, error: errorOf(error) }
   }
 }
 
@@ -152,6 +152,13 @@ class LegacyScheduler extends Scheduler {
   /** Under the rules 1, a cancelled workflow may continue as new. */
   override cancel(): void {
     if (!isRules1(this.recorder) || this.next === undefined) super.cancel()
+  }
+
+  /** Before the rules 6, a branch that `continueAsNew` has stopped twice ends twice, and its second result replaces the first. */
+  protected override isDue(turn: Turn): boolean {
+    const { branch, wasRunning } = turn
+    if (!isFromRules6(this.recorder) && !wasRunning && branch.state.is === 'ended') branch.state = ABANDONED
+    return super.isDue(turn)
   }
 
   protected override stop(branch: Branch): void {
@@ -230,7 +237,7 @@ class LegacyStepMaker extends StepMaker {
    * code could not replay them.
    */
   override repeated(made: Made): WorkflowMistake | undefined {
-    if (!hasHashes(this.recorder)) {
+    if (!isFromRules6(this.recorder)) {
       this.#repeatable.add(made)
       return undefined
     }

@@ -15,6 +15,7 @@ import {
   NO_CLAIMS,
   RUNNING,
   STOPPING,
+  type Turn,
   Turns,
   Wait,
 } from './branch.js'
@@ -103,8 +104,7 @@ export class Scheduler {
         throw new WorkflowMistake(
           `the workflow took more than ${TURNS_MAX} steps without waiting for an activity, a timer or an event: check it for an endless loop`,
         )
-      const { branch, how, wasRunning } = turn
-      if (!wasRunning || branch.state === RUNNING) this.#takeTurn(branch, how)
+      if (this.isDue(turn)) this.#takeTurn(turn.branch, turn.how)
       // Only now, since a task may stop itself.
       if (this.#tasksToStop.length > 0 && this.#next === undefined)
         for (const task of this.#tasksToStop.splice(0)) this.stop(task.branch)
@@ -117,6 +117,11 @@ export class Scheduler {
     this.#isCancelled = true
     if (this.#next === undefined) this.stop(this.#main)
     else this.#result = ENDED
+  }
+
+  /** A stop replaces the turn that a running branch had. The caller of `continueAsNew` may be stopped twice, and ends at the first. */
+  protected isDue({ branch: { state }, wasRunning }: Turn): boolean {
+    return wasRunning ? state === RUNNING : state.is !== 'ended'
   }
 
   #takeTurn(branch: Branch, how: Resumption): void {
@@ -134,7 +139,7 @@ export class Scheduler {
   #resume(branch: Branch, how: Resumption): Progress {
     const { state, steps, isPlain } = branch
     if (how !== 'stop' && !how.ok) branch.cleanUpFailure = undefined
-    const mayRun = state.is !== 'abandoned' && state.is !== 'ended'
+    const mayRun = state !== ABANDONED
     if (mayRun && !isPlain) {
       this.#waits.consume(branch.claims)
       branch.claims = NO_CLAIMS
