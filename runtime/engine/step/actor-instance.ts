@@ -129,7 +129,7 @@ export function patchedBytesOf(record: ActorRecord): number {
   return (state instanceof SplitBytes ? state.head.length : 0) + itemCount(record) * ITEM_BYTES
 }
 
-/** What a step adds to the memory and the commit of a batch that holds `before` already. */
+/** What a step adds to the memory and the size of an open commit that has `before` already. */
 export function addedBytes(before: ActorInstance, after: ActorInstance, entry: JournalEntry): number {
   const { state, invocations, children } = after.record
   if (!(state instanceof SplitBytes || invocations instanceof SharedList || children instanceof SharedList))

@@ -28,13 +28,7 @@ import { isReservedType, runDeterministically } from '../../../machines/index.js
 import { type ActorInstance, copiedSnapshot, DELAYED } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, startLogic, stepLogic } from './apply-effects.js'
-import {
-  duringQuarantine,
-  isExternalCancel,
-  operationSubject,
-  type Revise,
-  rulesOf,
-} from './apply-operation.js'
+import { duringQuarantine, isExternalCancel, operationSubject, rulesOf } from './apply-operation.js'
 import { applyResult, awaits } from './apply-result.js'
 import { mayReopen, NotStarted, startSubject } from './create-actor.js'
 import { Draft, seedOf, sendResult } from './draft.js'
@@ -53,10 +47,7 @@ const DROPPED: Application = { kind: 'dropped' }
 export function applyCommand(before: ActorInstance | undefined, sent: Command, deps: StepDeps): Application {
   const repeated = before && repetition(before, sent, deps.olderId)
   if (repeated !== undefined) return repeated
-  if (sent.kind === 'operator') {
-    const { revise } = rulesOf(sent.order)
-    if (revise !== undefined) return applyRevision(before, sent, deps, revise)
-  }
+  if (sent.kind === 'operator' && rulesOf(sent.order).revise) return applyRevision(before, sent, deps)
   if (before?.record.child !== undefined && deps.format >= FORMAT_OF.successors)
     if (isForSuccessor(before.record, sent)) return hold(before, sent, deps)
   const actor = subject(before, sent, deps)
@@ -345,23 +336,21 @@ function endingError(draft: Draft, command: Command): TracedErrorValue {
   return { ...error, stack: (isPassedOn ? failure.stack : undefined) ?? stackOf(draft.thrown ?? error) }
 }
 
-/** An operation that replaces the actor's state is refused if it fails, and leaves no entry. */
 function applyRevision(
   before: ActorInstance | undefined,
   command: OperatorCommand,
   deps: StepDeps,
-  revise: Revise,
 ): Application {
   try {
-    const revised = revise(before, command, deps, perform)
+    const revised = rulesOf(command.order).revise?.({ before, command, deps, perform })
     if (revised === undefined) return { kind: 'existing' }
     complete(before, revised.draft)
     return applied(before, revised.draft, revised.recorded, true)
   } catch (cause) {
     if (cause instanceof PerdureError) return { kind: 'refused', error: cause }
-    const { target: actorId, order } = command
+    const { target: actorId, order: operation } = command
     const reason = toErrorValue(cause).message
-    const what = order.type === 'upgrade' ? `upgrade to version ${order.version}` : order.type
+    const what = operation.type === 'upgrade' ? `upgrade to version ${operation.version}` : operation.type
     const message = `${actorId}: the ${what} failed and changed nothing: ${reason}`
     return {
       kind: 'refused',

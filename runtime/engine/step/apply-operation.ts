@@ -17,28 +17,23 @@ import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
 import { applyStep, reportTerminated, startLogic, stepLogic, stopAll } from './apply-effects.js'
-import { type Perform, prepareResume, resume, resumeRoot } from './apply-resume.js'
-import { revise } from './apply-revision.js'
+import { prepareResume, resume } from './apply-resume.js'
+import { fork, reset, upgrade } from './apply-revision.js'
 import * as attempts from './attempt-operations.js'
 import { NotStarted, newChild } from './create-actor.js'
 import { type Draft, sendOperation } from './draft.js'
-import type { Revised } from './restored-work.js'
-
-/** Undefined if there is nothing to change. @throws the error that refuses the operation */
-export type Revise<Of = Operation> = (
-  before: ActorInstance | undefined,
-  command: OperatorCommand & { readonly order: Of },
-  deps: StepDeps,
-  perform: Perform,
-) => Revised | undefined
+import type { Revised, Revision } from './restored-work.js'
 
 interface Rules<Of = Operation> {
   /** Whether it would change an active actor. If not, or if the actor has ended, it is dropped and leaves no entry. Default: it would. */
   readonly affects?: (record: ActorRecord, operation: Of) => boolean
   /** Its step. If it throws, the step fails and the command becomes a dead letter. */
   readonly apply?: (draft: Draft, operation: Of) => void
-  /** In place of both, for an operation that replaces the state. It gets any actor or none, and is refused if it throws. */
-  readonly revise?: Revise<Of>
+  /**
+   * In place of both, for an operation that replaces the state. It gets any actor or none, and returns undefined if there is nothing
+   * to change. If it throws, the operation is refused and leaves no entry.
+   */
+  readonly revise?: (revision: Revision<Of>) => Revised | undefined
   /** `dropped` is for one that is issued again after the release. Default: it is refused, or held if nobody waits for it. */
   readonly inQuarantine?: 'applied' | 'dropped'
   /** Clients request it: the actor remembers its id, and it is refused if there is no actor. */
@@ -75,15 +70,9 @@ const RULES: { readonly [Type in Operation['type']]: Rules<OperationOf<Type>> } 
   },
   retry: { isExternal: true, affects: isRetrying, apply: attempts.beginWaiting },
 
-  reset: {
-    ...BY_OPERATOR,
-    revise: (before, command, deps, perform) =>
-      command.order.end === undefined
-        ? revise(before, command, deps)
-        : resumeRoot(before, command, deps, perform),
-  },
-  fork: { ...BY_OPERATOR, revise },
-  upgrade: { ...BY_OPERATOR, revise },
+  reset: { ...BY_OPERATOR, revise: reset },
+  fork: { ...BY_OPERATOR, revise: fork },
+  upgrade: { ...BY_OPERATOR, revise: upgrade },
   prepareResume: { isBookkeeping: true, revise: prepareResume },
   resume: { needsNoLetter: true, revise: resume },
 
@@ -141,14 +130,14 @@ export function isExternalCancel(operation: Operation): boolean {
 /** The actor that an operation applies to. If there is none, what becomes of the operation. */
 export function operationSubject(
   before: ActorInstance | undefined,
-  { target, order }: OperatorCommand,
+  { target, order: operation }: OperatorCommand,
   deps: StepDeps,
 ): ActorInstance | Application {
-  if (order.type === 'spawn') return newChild(before, target, order, deps)
+  if (operation.type === 'spawn') return newChild(before, target, operation, deps)
   if (before?.record.status === 'active')
-    return rulesOf(order).affects?.(before.record, order) === false ? { kind: 'dropped' } : before
-  if (order.type === 'watch') return { kind: 'refused', error: new NotStartedError(target), isKept: true }
-  return before === undefined && isExternalOperation(order) ? new NotStarted(target) : { kind: 'dropped' }
+    return rulesOf(operation).affects?.(before.record, operation) === false ? { kind: 'dropped' } : before
+  if (operation.type === 'watch') return { kind: 'refused', error: new NotStartedError(target), isKept: true }
+  return before === undefined && isExternalOperation(operation) ? new NotStarted(target) : { kind: 'dropped' }
 }
 
 /** The actor, if it takes the command although it is quarantined. Otherwise what becomes of the command. */

@@ -7,64 +7,46 @@
 
 import { decode } from '../../../actors/codec/codec.js'
 import { NotStartedError, PerdureError } from '../../../actors/errors/errors.js'
-import type { Command, Operation, OperationOf, OperatorCommand } from '../../../actors/model/command.js'
+import type { OperationOf } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { type ActorRecord, endOf, type PlainInvocation, type Task } from '../../../actors/model/record.js'
 import type { ResumePoint } from '../../../actors/model/revision.js'
 import { type ActorInstance, revive } from './actor-instance.js'
-import type { StepDeps } from './application.js'
 import { applyEffects, applyStep, resumeChild, startLogic } from './apply-effects.js'
 import { Draft } from './draft.js'
-import { beginAgain, type Revised, recordAt, restoredTimer } from './restored-work.js'
+import { beginAgain, type Revised, type Revision, recordAt, restoredTimer } from './restored-work.js'
 
-/** Applies a command within the step. */
-export type Perform = (draft: Draft, command: Command) => void
-
-type Resuming<Type extends Operation['type']> = OperatorCommand & { readonly order: OperationOf<Type> }
-
-export function prepareResume(
-  before: ActorInstance | undefined,
-  command: Resuming<'prepareResume'>,
-  deps: StepDeps,
-): Revised {
-  const draft = new Draft(withSameEnd(before, command, deps), command, deps)
+export function prepareResume(revision: Revision<OperationOf<'prepareResume'>>): Revised {
+  const { command, deps } = revision
+  const draft = new Draft(withSameEnd(revision), command, deps)
   draft.mayUse(FORMAT_OF.resume)
   draft.record.resumePoint = command.order.point
   return { draft, recorded: command }
 }
 
-export function resumeRoot(
-  before: ActorInstance | undefined,
-  command: Resuming<'reset'>,
-  deps: StepDeps,
-  perform: Perform,
-): Revised {
-  return resumeAt(command.order.point, withSameEnd(before, command, deps).record, command, deps, perform)
+export function resumeRoot(revision: Revision<OperationOf<'reset'>>): Revised {
+  return resumeAt(revision.command.order.point, withSameEnd(revision).record, revision)
 }
 
 /** Resumes a child or a started actor from its stored point. It will report its end under the operation's token. */
-export function resume(
-  before: ActorInstance | undefined,
-  command: Resuming<'resume'>,
-  deps: StepDeps,
-  perform: Perform,
-): Revised {
+export function resume(revision: Revision<OperationOf<'resume'>>): Revised {
+  const { before, command } = revision
   if (before === undefined) throw new NotStartedError(command.target)
   const { record } = before
   const { child, link, resumePoint } = record
   const { token } = command.order
   if (resumePoint === undefined || (child?.token ?? link)?.actor !== token.actor) throw hasChanged(record)
   const ended = { ...record, ...(child ? { child: { ...child, token } } : { link: token }) }
-  return resumeAt(resumePoint, ended, command, deps, perform)
+  return resumeAt(resumePoint, ended, revision)
 }
 
-function withSameEnd(
-  before: ActorInstance | undefined,
-  { target, order }: Resuming<'prepareResume' | 'reset'>,
-  { isReplay }: StepDeps,
-): ActorInstance {
-  if (before === undefined) throw new NotStartedError(target)
-  if (!isReplay && endOf(before.record) !== order.end) throw hasChanged(before.record)
+function withSameEnd({
+  before,
+  command,
+  deps,
+}: Revision<OperationOf<'prepareResume' | 'reset'>>): ActorInstance {
+  if (before === undefined) throw new NotStartedError(command.target)
+  if (!deps.isReplay && endOf(before.record) !== command.order.end) throw hasChanged(before.record)
   return before
 }
 
@@ -73,13 +55,7 @@ function hasChanged({ address: actorId }: ActorRecord): PerdureError {
   return new PerdureError('NotHandled', message, { actorId })
 }
 
-function resumeAt(
-  encoded: Uint8Array,
-  ended: ActorRecord,
-  command: OperatorCommand,
-  deps: StepDeps,
-  perform: Perform,
-): Revised {
+function resumeAt(encoded: Uint8Array, ended: ActorRecord, { command, deps, perform }: Revision): Revised {
   const point = decode(encoded) as ResumePoint
   const freed = new Set(point.freedIds)
   // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
@@ -95,7 +71,7 @@ function resumeAt(
   return { draft, recorded: command }
 }
 
-function continueWork(draft: Draft, point: ResumePoint, perform: Perform): void {
+function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perform']): void {
   const { record } = draft
   const hasResult = new Set(point.commands.map(one => (one.kind === 'result' ? one.token.epoch : undefined)))
   record.timers = point.timers.map(timer => restoredTimer(draft, timer))

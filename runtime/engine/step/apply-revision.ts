@@ -10,6 +10,7 @@ import {
   UnavailableError,
 } from '../../../actors/errors/errors.js'
 import { typeOf } from '../../../actors/model/address.js'
+import type { OperationOf, RevisionOperation, UpgradeOperation } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import {
   type ActorRecord,
@@ -17,69 +18,70 @@ import {
   type PlainInvocation,
   type Task,
 } from '../../../actors/model/record.js'
-import {
-  type RestorePoint,
-  type RevisionCommand,
-  WorkInProgressError,
-} from '../../../actors/model/revision.js'
+import { type RestorePoint, WorkInProgressError } from '../../../actors/model/revision.js'
 import { required } from '../../../actors/util/invariant.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { type Relocated, readerOf, relocateMachine } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
-import type { StepDeps } from './application.js'
 import { applyEffects, stop } from './apply-effects.js'
-import { upgrade } from './apply-upgrade.js'
+import { resumeRoot } from './apply-resume.js'
+import { upgraded } from './apply-upgrade.js'
 import { firstRecord } from './create-actor.js'
 import { Draft } from './draft.js'
-import { beginAgain, type Revised, recordAt, restoredTimer } from './restored-work.js'
+import { beginAgain, type Revised, type Revision, recordAt, restoredTimer } from './restored-work.js'
 
-/** Undefined for the upgrade of an actor that has that version already. @throws the error that refuses the operation */
-export function revise(
-  before: ActorInstance | undefined,
-  command: RevisionCommand,
-  deps: StepDeps,
-): Revised | undefined {
-  const { order, target } = command
+export function fork(revision: Revision<OperationOf<'fork'>>): Revised {
+  const { before, command, deps } = revision
+  const binding = bindingFor(revision)
+  if (before !== undefined) throw new AlreadyStartedError(command.target, before.record.status)
+  const point = decode(command.order.point) as RestorePoint
+  // The id of what is spawned without one contains the number of its entry, so those numbers must not be used again.
+  const hasNumberedIds = [...point.children, ...point.invocations].some(({ id }) => id.startsWith('x:'))
+  const last = { seq: hasNumberedIds ? point.seq : 0, at: point.at }
+  return restore(firstRecord(command.target, point.version, last, deps), point, binding, revision)
+}
+
+export function reset(revision: Revision<OperationOf<'reset'>>): Revised {
+  const { target, order: operation } = revision.command
+  if (operation.end !== undefined) return resumeRoot(revision)
+  const binding = bindingFor(revision)
+  const before = existing(revision)
+  if (operation.incarnation !== before.record.incarnation)
+    throw new UnavailableError('it was restarted while its history was being read: try again', target)
+  const revised = restore(before.record, decode(operation.point) as RestorePoint, binding, revision)
+  // The owner has looked for a cancellation in the history, but one may have been applied since.
+  if (!revision.deps.isReplay && isCleaningUp(before) && !binding.logic.isCancelled?.(revised.draft.state))
+    throw cancellationInProgress(before.record, operation.toSeq)
+  return revised
+}
+
+/** Undefined if the actor has that version already. */
+export function upgrade(revision: Revision<UpgradeOperation>): Revised | undefined {
+  const binding = bindingFor(revision)
+  const before = existing(revision)
+  return before.record.version === revision.command.order.version
+    ? undefined
+    : upgraded(before, binding, revision)
+}
+
+/** The code that the actor runs after the operation. */
+function bindingFor({ command, deps }: Revision<RevisionOperation>): Binding {
+  const { target } = command
+  const { type, version } = command.order
   if (deps.format < FORMAT_OF.revisions)
     throw new UnavailableError(
-      `'${order.type}' needs a newer Perdure on every member of the cluster`,
+      `'${type}' needs a newer Perdure on every member of the cluster`,
       target,
       false,
     )
-  const binding = deps.bindings.find(typeOf(target), order.version, [], target)
-  if (order.type === 'fork') {
-    if (before !== undefined) throw new AlreadyStartedError(target, before.record.status)
-    const point = decode(order.point) as RestorePoint
-    // The id of what is spawned without one contains the number of its entry, so those numbers must not be used again.
-    const hasNumberedIds = [...point.children, ...point.invocations].some(({ id }) => id.startsWith('x:'))
-    const empty = firstRecord(
-      target,
-      point.version,
-      { seq: hasNumberedIds ? point.seq : 0, at: point.at },
-      deps,
-    )
-    return restore(empty, { ...order, point }, binding, command, deps)
-  }
+  return deps.bindings.find(typeOf(target), version, [], target)
+}
+
+function existing({ before, command: { target } }: Revision): ActorInstance {
   if (before === undefined) throw new NotStartedError(target)
-  const { record } = before
-  if (record.quarantine !== undefined) throw new QuarantinedError(target, record.quarantine.reason)
-  if (order.type === 'upgrade')
-    return record.version === order.version
-      ? undefined
-      : upgrade(before, { ...command, order }, binding, deps)
-  if (order.incarnation !== record.incarnation)
-    throw new UnavailableError('it was restarted while its history was being read: try again', target)
-  const reset = restore(
-    record,
-    { ...order, point: decode(order.point) as RestorePoint },
-    binding,
-    command,
-    deps,
-  )
-  // The owner has looked for a cancellation in the history, but one may have been applied since.
-  if (!deps.isReplay && isCleaningUp(before) && !binding.logic.isCancelled?.(reset.draft.state))
-    throw cancellationInProgress(record, order.toSeq)
-  return reset
+  const { quarantine } = before.record
+  if (quarantine !== undefined) throw new QuarantinedError(target, quarantine.reason)
+  return before
 }
 
 function isCleaningUp({ record, binding, state }: ActorInstance): boolean {
@@ -99,11 +101,6 @@ export function cancellationInProgress({ address: actorId, link }: ActorRecord, 
   )
 }
 
-interface Restoring {
-  readonly point: RestorePoint
-  readonly rerun: boolean
-}
-
 /**
  * Gives an actor the state of a restore point, for `reset` and `fork`.
  *
@@ -114,18 +111,16 @@ interface Restoring {
  */
 function restore(
   now: ActorRecord,
-  order: Restoring,
+  point: RestorePoint,
   binding: Binding,
-  command: RevisionCommand,
-  deps: StepDeps,
+  { command, deps }: Revision<OperationOf<'reset' | 'fork'>>,
 ): Revised {
-  const { point } = order
   const isSameActor = point.address === now.address && point.incarnation === now.incarnation
   const present = [...now.invocations, ...now.children]
   const running = isSameActor ? continuing(now, point.state) : new Set<number>()
   const then = new Map([...point.invocations, ...point.children].map(one => [one.epoch, one]))
   const again = [...then.values()].filter(({ epoch }) => !running.has(epoch))
-  assertMayRerun(order, again)
+  assertMayRerun(point, command.order.rerun, again)
   const epochOf = (index: number): number => now.epoch + 1 + index
   const instances = new Map(
     again.map(({ id }, index) => [id, childInstance(now.incarnation, epochOf(index))]),
@@ -150,16 +145,12 @@ function restore(
   record.epoch += again.length
   const spawns = again.flatMap((one, index) => {
     const epoch = epochOf(index)
-    if (!('tasks' in one))
-      return {
-        type: 'spawn' as const,
-        id: one.id,
-        src: one.src,
-        epoch,
-        ...relocate(required(one.start, 'a child that runs again has its input')),
-      }
-    beginAgain(draft, { ...relocate(one), epoch, tasks: relocate(one.tasks).map(asNewCall) })
-    return []
+    if ('tasks' in one) {
+      beginAgain(draft, { ...relocate(one), epoch, tasks: relocate(one.tasks).map(asNewCall) })
+      return []
+    }
+    const start = relocate(required(one.start, 'a child that runs again has its input'))
+    return { type: 'spawn' as const, id: one.id, src: one.src, epoch, ...start }
   })
   draft.addSize([record.timers, record.invocations])
   applyEffects(draft, spawns)
@@ -187,7 +178,8 @@ function endingOf(state: Uint8Array): readonly string[] {
 }
 
 function assertMayRerun(
-  { point, rerun }: Restoring,
+  point: RestorePoint,
+  rerun: boolean,
   again: readonly (PlainInvocation | RestorePoint['children'][number])[],
 ): void {
   const refuse = (work: typeof again, why: string): void => {

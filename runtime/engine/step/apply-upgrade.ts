@@ -9,32 +9,28 @@ import type { UpgradeOperation } from '../../../actors/model/command.js'
 import { type OldActor, upgradesByReplay } from '../../../actors/model/definition.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { plainRecord } from '../../../actors/model/record.js'
-import type { RevisionCommand } from '../../../actors/model/revision.js'
 import { defined } from '../../../actors/util/defined.js'
 import { required } from '../../../actors/util/invariant.js'
 import { runDeterministically } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
-import type { StepDeps } from './application.js'
 import { applyEffects, stepLogic } from './apply-effects.js'
 import { Draft, timeOf } from './draft.js'
 import { convertDelayed, type Reparser, recordedReparser, SchemaReparser } from './reparse.js'
-import type { Revised } from './restored-work.js'
+import type { Revised, Revision } from './restored-work.js'
 
-interface Upgrading {
+interface Upgrading extends Revision<UpgradeOperation> {
   readonly old: OldActor
   readonly binding: Binding
   readonly reparser: Reparser
-  readonly command: RevisionCommand
-  readonly deps: StepDeps
 }
 
-export function upgrade(
+export function upgraded(
   before: ActorInstance,
-  command: RevisionCommand & { readonly order: UpgradeOperation },
   binding: Binding,
-  deps: StepDeps,
+  revision: Revision<UpgradeOperation>,
 ): Revised {
-  const { order, target: address } = command
+  const { command, deps } = revision
+  const { order: operation, target: address } = command
   const { attributes: _, ...record } = plainRecord(before.record)
   const { status } = record
   if (status !== 'active')
@@ -43,17 +39,13 @@ export function upgrade(
       details: { status },
     })
   const [from, to] = [before.binding.behavior, binding.behavior]
+  const moment = { address, position: deps.position, at: timeOf(record, command, deps) }
   const reparser = deps.isReplay
-    ? recordedReparser(order.reparsed)
-    : new SchemaReparser(
-        from,
-        to,
-        { address, position: deps.position, at: timeOf(record, command, deps) },
-        deps.limits,
-      )
-  const upgrading = { old: { behavior: from, record }, binding, reparser, command, deps }
-  const isReplayed = deps.isReplay ? order.isReplayed === true : upgradesByReplay(from, to)
-  const { draft, ...how } = isReplayed ? byReplay(upgrading) : byMigrate(before, order, upgrading)
+    ? recordedReparser(operation.reparsed)
+    : new SchemaReparser(from, to, moment, deps.limits)
+  const upgrading = { ...revision, old: { behavior: from, record }, binding, reparser }
+  const isReplayed = deps.isReplay ? operation.isReplayed === true : upgradesByReplay(from, to)
+  const { draft, ...how } = isReplayed ? byReplay(upgrading) : byMigrate(before, upgrading)
   const reparsed = reparser.changed
   draft.mayUse(FORMAT_OF.revisions)
   if ((isReplayed || reparsed !== undefined) && !draft.mayUse(FORMAT_OF.workflowUpgrades))
@@ -87,14 +79,14 @@ function byReplay({ old, binding, reparser, command, deps }: Upgrading): { draft
 
 function byMigrate(
   before: ActorInstance,
-  order: UpgradeOperation,
   { old, binding, reparser, command, deps }: Upgrading,
 ): { draft: Draft; migrated: unknown } {
+  const { order: operation } = command
   const { migration, version } = binding.behavior
   const draft = new Draft({ ...before, binding, record: { ...old.record, version } }, command, deps)
   const { context } = draft
-  const run = (): unknown => normalize(migration.run(old, copyKnown(order.start)))
-  const migrated = 'migrated' in order ? order.migrated : runDeterministically(context, run)
+  const run = (): unknown => normalize(migration.run(old, copyKnown(operation.start)))
+  const migrated = 'migrated' in operation ? operation.migrated : runDeterministically(context, run)
   const record = {
     ...old.record,
     state: migration.workflow?.convert(old, reparser, false) ?? old.record.state,

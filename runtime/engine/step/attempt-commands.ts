@@ -1,12 +1,13 @@
 /**
  * Makes the commands by which attempts report to their actors: results, heartbeats, hand-offs and losses.
  */
+
 import type { Address } from '../../../actors/model/address.js'
 import { numbersOfKey } from '../../../actors/model/attempt-token.js'
 import type {
   InvocationToken,
   MemberSession,
-  Operation,
+  OperationOf,
   OperatorCommand,
   Outcome,
   ResultCommand,
@@ -14,6 +15,7 @@ import type {
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import { type ActorRecord, type Invocation, type Task, taskAt } from '../../../actors/model/record.js'
 import { carried } from '../../../actors/model/trace-context.js'
+import { required } from '../../../actors/util/invariant.js'
 import { keyNumberOf } from './key-hashes.js'
 
 export interface Suspect {
@@ -35,7 +37,7 @@ export interface AttemptRequest {
 }
 
 /** The attempt begins, has a heartbeat, is handed off to an external worker, or leaves or rejoins its queue. */
-export type AttemptReport = Extract<Operation, { type: 'attempt' | 'beat' | 'handOff' | 'claim' | 'unclaim' }>
+export type AttemptReport = OperationOf<'attempt' | 'beat' | 'handOff' | 'claim' | 'unclaim'>
 
 export const TOO_LATE: Outcome = {
   status: 'error',
@@ -59,8 +61,8 @@ export function nameOf({ actor, incarnation, epoch, task, attempt }: InvocationT
   return `${actor}:${incarnation}.${epoch}.${task}.${attempt}`
 }
 
-export function reportCommand(order: AttemptReport, trace: string | undefined): OperatorCommand {
-  const { type, token } = order
+export function reportCommand(operation: AttemptReport, trace: string | undefined): OperatorCommand {
+  const { type, token } = operation
   const what = type === 'attempt' ? 'begin' : type
   return {
     kind: 'operator',
@@ -68,7 +70,7 @@ export function reportCommand(order: AttemptReport, trace: string | undefined): 
     sender: token.actor,
     target: token.actor,
     ...carried(trace),
-    order,
+    order: operation,
   }
 }
 
@@ -81,8 +83,8 @@ export function resultOf(token: InvocationToken, outcome: Outcome, trace: string
 
 /** Begins a suspect in a group with that many others; without the number, clears it of suspicion. */
 export function trialCommand({ token, trace }: Suspect, begunWith?: number): OperatorCommand {
-  const order = { type: 'attempt', token, ...(begunWith !== undefined && { begunWith }) } as const
-  return reportCommand(order, trace)
+  const operation = { type: 'attempt', token, ...(begunWith !== undefined && { begunWith }) } as const
+  return reportCommand(operation, trace)
 }
 
 /** Records that these attempts of an actor continue on that member, and that its other attempts do not. */
@@ -101,8 +103,8 @@ export function detachCommand(
  */
 export function memberGoneCommand(target: Address, at: MemberSession, isInOrder = false): OperatorCommand {
   const commandId = `${target}.gone.${at.member}.${at.life}`
-  const order = { type: 'gone', at, ...(isInOrder && { isInOrder }) } as const
-  return { kind: 'operator', commandId, sender: target, target, order }
+  const operation = { type: 'gone', at, ...(isInOrder && { isInOrder }) } as const
+  return { kind: 'operator', commandId, sender: target, target, order: operation }
 }
 
 /** The same for all attempts of an invocation's task, and unique among the tasks of one store. The ids of its commands begin with it. */
@@ -116,7 +118,7 @@ export function idempotencyKeyOf(
   invocation: Invocation,
   index: number,
 ): string {
-  const { key } = taskAt(invocation, index)!
+  const { key } = required(taskAt(invocation, index), 'an idempotency key is that of a task')
   return key ?? `${address}:${incarnation}.${invocation.epoch}.${keyNumberOf(invocation, index)}`
 }
 

@@ -23,7 +23,7 @@ export interface VersionState {
 }
 
 /** What decides which code an actor runs. */
-interface Pinned
+interface ActorVersion
   extends Pick<ActorRecord, 'address' | 'version'>,
     Partial<Pick<ActorRecord, 'state' | 'invocations' | 'children'>> {
   readonly generation?: string | undefined
@@ -165,7 +165,7 @@ export class Bindings {
   }
 
   /** Whether its version is registered, with the structure that it ran. */
-  hasCode(actor: Pinned): boolean {
+  hasCode(actor: ActorVersion): boolean {
     const { address, version, generation } = actor
     const type = typeOf(address)
     const state = this.stateOf(type, version)
@@ -177,12 +177,12 @@ export class Bindings {
   }
 
   /** @throws UnavailableError unless `hasCode` */
-  assertCode(actor: Pinned): void {
+  assertCode(actor: ActorVersion): void {
     this.of(actor)
   }
 
   /** The code that a stored actor runs. @throws UnavailableError when it is not registered. */
-  of(actor: Pinned & Pick<ActorRecord, 'child'>): Binding {
+  of(actor: ActorVersion & Pick<ActorRecord, 'child'>): Binding {
     const { address, version, generation, child } = actor
     const { type } = idOf(address)
     const root = this.find(type, version, [], address)
@@ -241,7 +241,7 @@ export class Bindings {
 
 /** The first of these names that the actor has called or is calling. */
 export function calledOf(
-  { state, invocations = [], children = [] }: Pinned,
+  { state, invocations = [], children = [] }: ActorVersion,
   names: ReadonlySet<string> | undefined,
 ): string | undefined {
   if (names === undefined || state === undefined) return undefined

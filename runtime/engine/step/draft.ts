@@ -289,9 +289,9 @@ export function send(draft: Draft, command: Command): void {
   draft.sends = appended(draft.sends, trace === undefined ? command : { ...command, trace })
 }
 
-export function sendOperation(draft: Draft, target: Address, order: Operation): void {
+export function sendOperation(draft: Draft, target: Address, operation: Operation): void {
   const { address: sender, at } = draft.record
-  send(draft, { kind: 'operator', commandId: nextCommandId(draft), sender, target, at, order })
+  send(draft, { kind: 'operator', commandId: nextCommandId(draft), sender, target, at, order: operation })
 }
 
 /** @param at time of the outcome; absent for the reply to an ask, since the asking actor has a time of its own */

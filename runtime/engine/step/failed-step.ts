@@ -66,6 +66,7 @@ function failedStart(
   if (token !== undefined)
     sends.push({
       kind: 'result',
+      // Stored and sent, so its last word stays.
       commandId: `${address}.${position}.stillborn`,
       sender: address,
       target: token.actor,

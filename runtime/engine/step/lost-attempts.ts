@@ -31,7 +31,7 @@ export const OUTCOME_UNKNOWN: ErrorValue = {
 export const SUSPECT_CRASHES = 3
 
 /**
- * Whether the attempt is started by an operation of its own, so that the record tells whether it was running when a process
+ * Whether the attempt is started by an operation of its own, so that the record shows whether it was running when a process
  * ended.
  */
 export function isSuspect({ deaths = 0 }: Task): boolean {

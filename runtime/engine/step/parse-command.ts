@@ -39,8 +39,8 @@ export function parseCommand(
   if (command.kind === 'start')
     return { ...command, input: parsed('the input', () => parser.input(command.input)) }
   if (command.kind === 'operator' && command.order.type === 'spawn') {
-    const { order } = command
-    return { ...command, order: { ...order, input: parsed('the input', () => parser.input(order.input)) } }
+    const spawn = command.order
+    return { ...command, order: { ...spawn, input: parsed('the input', () => parser.input(spawn.input)) } }
   }
   if (command.kind !== 'message') return command
   // What a machine sends to `self` has the machine's own types, like what it raises.

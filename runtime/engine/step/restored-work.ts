@@ -1,14 +1,25 @@
 /** Gives an actor an earlier state, and sets its timers and begins its invocations again, for a reset, a fork or a retry. */
 
 import { Reference } from '../../../actors/model/address.js'
-import type { OperatorCommand } from '../../../actors/model/command.js'
+import type { Command, Operation, OperatorCommand } from '../../../actors/model/command.js'
 import type { ActorRecord, Invocation, PlainInvocation, Task, Timer } from '../../../actors/model/record.js'
 import type { RestorePoint, ResumePoint } from '../../../actors/model/revision.js'
 import { required } from '../../../actors/util/invariant.js'
 import type { Relocated } from '../../../machines/index.js'
+import type { ActorInstance } from './actor-instance.js'
+import type { StepDeps } from './application.js'
 import { addInvocation, applyEffects, beginTask, startState } from './apply-effects.js'
 import type { Draft } from './draft.js'
 import { taskSource } from './policies.js'
+
+/** What an operation gets that replaces the state of an actor. */
+export interface Revision<Of = Operation> {
+  readonly before: ActorInstance | undefined
+  readonly command: OperatorCommand & { readonly order: Of }
+  readonly deps: StepDeps
+  /** Applies a further command within the step. */
+  readonly perform: (draft: Draft, command: Command) => void
+}
 
 /** The step of an operation that has replaced the state. */
 export interface Revised {

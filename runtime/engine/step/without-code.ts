@@ -40,7 +40,7 @@ export function withoutCode(record: ActorRecord, journal: Journal, bindings?: Bi
   return revive(record, { behavior, logic, generation, hasNoCode: true })
 }
 
-/** What the journal's index says about one actor: value and tags, which otherwise only the definition can tell. */
+/** What the journal's index says about one actor: value and tags, which otherwise only the definition can compute. */
 export function listedActor(journal: Journal, address: Address): ListedActor | undefined {
   const [found] = journal.list({ after: justBefore(address), limit: 1 })
   return found?.address === address ? found : undefined

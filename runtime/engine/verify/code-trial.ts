@@ -1,7 +1,7 @@
 /**
  * Tries this process's code on a sample of the waiting runs: it replays their recorded steps, which runs no activity, effect or log line.
  *
- * Nothing tells whether code is unchanged: a list or flag that `run` reads may change while the text of every function stays. So a
+ * Nothing shows whether code is unchanged: a list or flag that `run` reads may change while the text of every function stays. So a
  * takeover and a joining member, which can still be refused, always try (`assertRunsReplay`). Any other start tries the versions
  * whose text differs from that of the start before, and only logs (`logBrokenRuns`).
  */
@@ -17,11 +17,12 @@ import type { Journal } from '../../../actors/ports/journal.js'
 import { within } from '../../../actors/ports/timers.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { Bindings } from '../step/bindings.js'
+import { type EarlierOwner, isBrokenAtEarlierRelease, readOfEarlierRelease } from './legacy.js'
 import { type RunLister, type SampledRun, sampleOf } from './run-sample.js'
-import { isBrokenAt, logicAt, mayReplay, type RunReader, readRun, replayProblemOf } from './waiting-run.js'
+import { logicAt, mayReplay, replayProblemOf } from './waiting-run.js'
 
 /** A runtime, or the owner of one shard. */
-export type RunOwner = RunLister & RunReader & Pick<Api, 'stats'>
+export type RunOwner = RunLister & EarlierOwner & Pick<Api, 'stats' | 'waitingRun'>
 
 interface TrialDeps {
   readonly bindings: Bindings
@@ -172,7 +173,7 @@ async function* tryFamily(
   for (const address of family) {
     // An owner in this process responds at once, and must be able to serve others too.
     await new Promise<void>(resolve => clock.soon(resolve))
-    const run = await readRun(owner, address)
+    const run = await owner.waitingRun({ address }).catch(() => readOfEarlierRelease(owner, address))
     const logic = run && logicAt(bindings, address, run)
     if (run === undefined || logic === undefined || !mayReplay(logic)) continue
     if (run.state !== undefined) yield { address, problem: replayProblemOf(logic, address, run.state) }
@@ -216,7 +217,7 @@ async function newlyBroken(tried: readonly TriedRun[], deps: TrialDeps): Promise
   await inPhase(deps, async phase => {
     for (const run of [...broken, ...fitting]) {
       if (phase.isOver) return
-      await isBrokenAt(run.owner, run.address).then(isSo => isSo && brokenBefore.add(run), phase.failed)
+      await isBrokenAtOwner(run).then(isSo => isSo && brokenBefore.add(run), phase.failed)
     }
   })
   const newly = broken.filter(run => !brokenBefore.has(run))
@@ -224,6 +225,14 @@ async function newlyBroken(tried: readonly TriedRun[], deps: TrialDeps): Promise
   const weightOf = (runs: readonly TriedRun[], version: string) =>
     runs.reduce((sum, run) => (run.version === version ? sum + run.weight : sum), 0)
   return newly.filter(({ version }) => weightOf(newly, version) > weightOf(repaired, version))
+}
+
+/** Whether the run does not replay with the code of its owner either. */
+function isBrokenAtOwner({ owner, address }: TriedRun): Promise<boolean> {
+  return owner.waitingRun({ address, withReplay: true }).then(
+    run => run?.isBroken === true,
+    () => isBrokenAtEarlierRelease(owner, address),
+  )
 }
 
 function named(runs: readonly TriedRun[]): { readonly actor: Address; readonly what: string }[] {

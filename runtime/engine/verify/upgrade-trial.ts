@@ -3,18 +3,17 @@
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { joined } from '../../../actors/codec/split-bytes.js'
 import type { UpgradePreview } from '../../../actors/contract/upgrade.js'
-import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import { type Behavior, type RepeatedSteps, upgradesByReplay } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import { type ActorRecord, plainRecord } from '../../../actors/model/record.js'
 import { isWorkInProgress } from '../../../actors/model/revision.js'
-import type { Journal } from '../../../actors/ports/journal.js'
+import { required } from '../../../actors/util/invariant.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
-import type { Bindings } from '../step/bindings.js'
 import { startOf } from '../step/history.js'
 import { awaitReparsing } from '../step/reparse.js'
+import { listAll, type VerifyDeps } from './verify.js'
 
 export interface UpgradeTrial {
   readonly type: string
@@ -39,10 +38,7 @@ interface RepeatedActivity {
   readonly actor: Address
 }
 
-interface TrialDeps {
-  readonly journal: Journal
-  readonly bindings: Bindings
-  readonly limits: Limits
+interface TrialDeps extends VerifyDeps {
   readonly now: number
 }
 
@@ -63,9 +59,7 @@ export async function tryUpgrades(by: UpgradePreview['by'], deps: TrialDeps): Pr
     if (newest.version === from || !isPossible) continue
     const trial: UpgradeTrial = { type, from, to: newest.version, ready: 0, busy: 0, failed: 0, failures: [] }
     const query = { type, version: from, status, roots: true, limit: deps.limits.pageRowsMax }
-    let page = journal.list(query)
-    for (; page.length > 0; page = journal.list({ ...query, after: page.at(-1)!.address }))
-      for (const { address } of page) await count(trial, address, deps)
+    for (const { address } of listAll(journal, query)) await count(trial, address, deps)
     trials.push(trial)
   }
   return trials
@@ -132,10 +126,10 @@ function upgraded(before: ActorInstance, { journal, bindings, limits, now }: Tri
   const { address: target } = before.record
   const { version } = bindings.current(typeOf(target))
   const start = startOf(before.record, journal)
-  const order = { type: 'upgrade', version, ...(start && { start }) } as const
+  const operation = { type: 'upgrade', version, ...(start && { start }) } as const
   const application = applyCommand(
     { ...before, record: { ...before.record, recent: [] } },
-    { kind: 'operator', commandId: 'trial', target, order },
+    { kind: 'operator', commandId: 'trial', target, order: operation },
     {
       position: journal.position + 1,
       now,
@@ -152,7 +146,7 @@ function upgraded(before: ActorInstance, { journal, bindings, limits, now }: Tri
 
 function repeatsAfter(before: ActorInstance, { record, state, binding }: ActorInstance): RepeatedSteps {
   const { behavior } = before.binding
-  const workflow = binding.behavior.migration.workflow!
+  const workflow = required(binding.behavior.migration.workflow, 'only a workflow repeats steps')
   const context = {
     self: record.address,
     parent: undefined,

@@ -9,7 +9,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { plainRecord } from '../../../actors/model/record.js'
-import type { Journal } from '../../../actors/ports/journal.js'
+import type { Journal, ListedActor } from '../../../actors/ports/journal.js'
 import { inputHash } from '../../../machines/index.js'
 import type { Difference } from '../ports/observer.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
@@ -35,40 +35,55 @@ export interface VerifyReport {
   readonly incomplete?: { readonly actors: number; readonly historyFrom: number }
 }
 
+export interface VerifyDeps {
+  readonly journal: Journal
+  readonly bindings: Bindings
+  readonly limits: Limits
+}
+
 /** Replays every actor of a journal. */
 export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limits): VerifyReport {
+  const deps = { journal, bindings, limits }
   let [actors, entries, digests, withoutCode, incomplete] = [0, 0, 0, 0, 0]
   const effects = { entries: 0, compared: 0 }
   const differences: Difference[] = []
-  let after: Address | undefined
-  for (;;) {
-    const page = journal.list({ limit: limits.pageRowsMax, after })
-    for (const { address, status } of page) {
-      if (isIncomplete(address, journal)) incomplete++
-      // With a type missing altogether, the definitions are more likely the wrong ones.
-      if (status !== 'active' && bindings.has(typeOf(address)) && isRetired(address, journal, bindings)) {
-        withoutCode++
-        continue
-      }
-      const verified = verifyActor(address, journal, bindings, limits)
-      actors++
-      entries += verified.entries
-      digests += verified.digests
-      effects.entries += verified.effects
-      effects.compared += verified.effectsCompared
-      if (verified.difference !== undefined) differences.push(verified.difference)
+  for (const { address, status } of listAll(journal, { limit: limits.pageRowsMax })) {
+    if (isIncomplete(address, journal)) incomplete++
+    // With a type missing altogether, the definitions are more likely the wrong ones.
+    if (status !== 'active' && bindings.has(typeOf(address)) && isRetired(address, deps)) {
+      withoutCode++
+      continue
     }
-    if (page.length < limits.pageRowsMax)
-      return {
-        actors,
-        entries,
-        digests,
-        effects,
-        differences,
-        ...(withoutCode > 0 && { withoutCode }),
-        ...(incomplete > 0 && { incomplete: { actors: incomplete, historyFrom: journal.historyFrom } }),
-      }
-    after = page.at(-1)!.address
+    const verified = new VerifyingReplay(address, undefined, deps)
+    const difference = verified.takeAll()
+    actors++
+    entries += verified.entries
+    digests += verified.digests
+    effects.entries += verified.effects
+    effects.compared += verified.effectsCompared
+    if (difference !== undefined) differences.push(difference)
+  }
+  return {
+    actors,
+    entries,
+    digests,
+    effects,
+    differences,
+    ...(withoutCode > 0 && { withoutCode }),
+    ...(incomplete > 0 && { incomplete: { actors: incomplete, historyFrom: journal.historyFrom } }),
+  }
+}
+
+/** The actors of a query, read in pages of its `limit`. */
+export function* listAll(
+  journal: Journal,
+  query: Parameters<Journal['list']>[0] & { readonly limit: number },
+): Generator<ListedActor> {
+  for (let page = journal.list(query); ; ) {
+    yield* page
+    const last = page[query.limit - 1]
+    if (last === undefined) return
+    page = journal.list({ ...query, after: last.address })
   }
 }
 
@@ -81,7 +96,7 @@ function isIncomplete(address: Address, journal: Journal): boolean {
   }
 }
 
-function isRetired(address: Address, journal: Journal, bindings: Bindings): boolean {
+function isRetired(address: Address, { journal, bindings }: VerifyDeps): boolean {
   try {
     const stored = journal.read(address)
     return stored !== undefined && stored.stale === undefined && !bindings.hasCode(stored.record)
@@ -89,23 +104,6 @@ function isRetired(address: Address, journal: Journal, bindings: Bindings): bool
     // The replay reports the damage.
     return false
   }
-}
-
-type Verified = Pick<VerifyingReplay, 'entries' | 'digests' | 'effects' | 'effectsCompared'> & {
-  readonly difference: Difference | undefined
-}
-
-function verifyActor(address: Address, journal: Journal, bindings: Bindings, limits: Limits): Verified {
-  const verifier = new VerifyingReplay(address, undefined, { journal, bindings, limits })
-  const verified = (difference: Difference | undefined): Verified => {
-    const { entries, digests, effects, effectsCompared } = verifier
-    return { entries, digests, effects, effectsCompared, difference }
-  }
-  for (const entry of entriesOf(journal, address, 0, limits)) {
-    const difference = verifier.take(entry)
-    if (difference !== undefined) return verified(difference)
-  }
-  return verified(verifier.end())
 }
 
 /** Replays one actor and compares the result of each entry. */
@@ -116,18 +114,14 @@ export class VerifyingReplay {
   effects = 0
   effectsCompared = 0
   readonly #address: Address
-  readonly #deps: { readonly journal: Journal; readonly bindings: Bindings; readonly limits: Limits }
+  readonly #deps: VerifyDeps
   #instance: ActorInstance | undefined
   #agreedUntil = 0
   /** The last entry taken, while entries of a retired version are skipped. */
   #skippedTo: number | undefined
 
   /** @param base the instance to start from; undefined to start at the first retained entry. */
-  constructor(
-    address: Address,
-    base: ActorInstance | undefined,
-    deps: { readonly journal: Journal; readonly bindings: Bindings; readonly limits: Limits },
-  ) {
+  constructor(address: Address, base: ActorInstance | undefined, deps: VerifyDeps) {
     this.#address = address
     this.#deps = deps
     this.#instance = base
@@ -141,6 +135,15 @@ export class VerifyingReplay {
 
   get record(): ActorInstance['record'] | undefined {
     return this.#instance?.record
+  }
+
+  /** Replays all retained entries, up to the first difference. */
+  takeAll(): Difference | undefined {
+    for (const entry of entriesOf(this.#deps.journal, this.#address, this.seq, this.#deps.limits)) {
+      const difference = this.take(entry)
+      if (difference !== undefined) return difference
+    }
+    return this.end()
   }
 
   /** Replays the next entry. Must not be called again after a difference. */

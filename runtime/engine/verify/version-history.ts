@@ -18,9 +18,11 @@ import type { Policies } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
+import { required } from '../../../actors/util/invariant.js'
 import { outlineChanges } from '../../../machines/index.js'
 import { calledOf, type VersionState } from '../step/bindings.js'
 import { policiesOf } from '../step/policies.js'
+import { listAll } from './verify.js'
 
 /** A definition as it was run. Earlier releases stored only its fingerprint. */
 export interface StoredOutline {
@@ -98,6 +100,10 @@ export function withDefinition(history: VersionHistory, one: Behavior): VersionH
   return [...earlier, fits ? stored : { ...stored, outline: digest(stored.outline) }]
 }
 
+function newestOf(history: VersionHistory): StoredOutline {
+  return required(history.at(-1), 'a history ends with the definition that runs')
+}
+
 function lastOf(history: VersionHistory, generation: string | undefined): StoredOutline | undefined {
   return history.findLast(stored => stored.generation === generation)
 }
@@ -114,7 +120,7 @@ function breakingChanges(
 
 /** @param history ends with the definition that runs */
 export function versionStateOf(history: VersionHistory): VersionState {
-  const { generation, fingerprint } = history.at(-1)!
+  const { generation, fingerprint } = newestOf(history)
   const own = history.filter(stored => stored.generation === generation)
   return {
     generation,
@@ -138,7 +144,7 @@ export function assertSameGeneration(history: VersionHistory, one: Behavior, jou
   const { type, version } = one
   const [first] = activeRecords(one, journal, 1)
   if (first === undefined) return
-  if (first.generation !== history.at(-1)!.generation) {
+  if (first.generation !== newestOf(history).generation) {
     const count = journal.count({ type, version, status: 'active', roots: true })
     const affected =
       count > 1 ? `${count} active actors, such as ${first.address},` : `the active actor ${first.address}`
@@ -163,7 +169,7 @@ function assertNoneRemoved(history: VersionHistory, one: Behavior, journal: Jour
 
 /** The names that other outlines of the definition's generation have under a workflow's `actors`, and it lacks. */
 export function removedActors(history: VersionHistory, one: Behavior): ReadonlySet<string> {
-  const { generation } = history.at(-1)!
+  const { generation } = newestOf(history)
   return new Set(
     history.flatMap(stored =>
       stored.generation === generation &&
@@ -176,19 +182,9 @@ export function removedActors(history: VersionHistory, one: Behavior): ReadonlyS
 }
 
 function* activeRecords({ type, version }: Version, journal: Journal, limit: number): Generator<ActorRecord> {
-  for (let after: Address | undefined = ''; after !== undefined; ) {
-    const page: readonly { address: Address }[] = journal.list({
-      type,
-      version,
-      status: 'active',
-      after,
-      limit,
-    })
-    for (const { address } of page) {
-      const record = readableRecord(journal, address)
-      if (record !== undefined) yield record
-    }
-    after = page[limit - 1]?.address
+  for (const { address } of listAll(journal, { type, version, status: 'active', after: '', limit })) {
+    const record = readableRecord(journal, address)
+    if (record !== undefined) yield record
   }
 }
 

@@ -3,9 +3,9 @@
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import { isEdited } from '../../../machines/index.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { Bindings } from '../step/bindings.js'
-import { wasEdited } from './edited-functions.js'
 import {
   assertActorsContinue,
   assertSameGeneration,
@@ -63,6 +63,20 @@ export function checkDefinitions(
     writeHistory(journal, one, history)
     return wasEdited(one, history, journal) ? [one] : []
   })
+}
+
+/**
+ * Whether the functions of a version were edited since it first ran; another build is no edit. Stores their hash and profile if the
+ * journal lacks them. Earlier releases stored only the hash, which cannot distinguish the two.
+ */
+function wasEdited(one: Behavior, history: VersionHistory, journal: Journal): boolean {
+  const { type, version, fingerprint, sources, sourceProfile } = one
+  const suffix = fingerprint === history[0]?.fingerprint ? '' : ` ${fingerprint}`
+  const isSameText = journal.fingerprint(type, `${version} sources${suffix}`, sources) === sources
+  if (sourceProfile === undefined) return false
+  const key = `${version} profile${suffix}`
+  const first = journal.findFingerprint(type, key) ?? journal.fingerprint(type, key, sourceProfile())
+  return !isSameText && isEdited(first, sourceProfile())
 }
 
 /** Prepares `bindings` to replay the journal's entries. Returns the history of each definition, ending with it. */

@@ -1,20 +1,18 @@
 /**
- * What the trial of changed code (code-trial.ts) needs of one active actor, and how it gets that from the actor's owner. The verb
- * `waitingRun` serves it. For owners of earlier releases it is put together from the verbs that they have.
+ * What the trial of changed code (code-trial.ts) needs of one active actor. The verb
+ * `waitingRun` serves it.
  */
 
 import { joined } from '../../../actors/codec/split-bytes.js'
-import type { Api, Input } from '../../../actors/contract/contract.js'
-import { hasFailedTimer, type WaitingRun } from '../../../actors/contract/views.js'
-import { type Address, childAddress, parentOf, typeOf } from '../../../actors/model/address.js'
+import type { Input } from '../../../actors/contract/contract.js'
+import type { WaitingRun } from '../../../actors/contract/views.js'
+import { type Address, childAddress, typeOf } from '../../../actors/model/address.js'
 import type { ActorLogic, ReplayProblem } from '../../../actors/model/logic.js'
 import type { Child } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
 import type { Bindings } from '../step/bindings.js'
-
-export type RunReader = Pick<Api, 'waitingRun' | 'get' | 'restorePoint' | 'history' | 'timeline'>
 
 /** Of the children that one actor has started under one name. */
 const CHILDREN_MAX = 8
@@ -72,7 +70,7 @@ export function waitingRunOf(
 }
 
 /** The state, if it has recorded steps. */
-function replayable(state: Uint8Array | undefined): Uint8Array | undefined {
+export function replayable(state: Uint8Array | undefined): Uint8Array | undefined {
   return state !== undefined && readerOf(state)?.isReplayable(state) ? state : undefined
 }
 
@@ -83,48 +81,8 @@ function someChildren(parent: Address, children: readonly Child[]): Address[] {
 }
 
 /** Includes the first and the last. */
-function evenlySpaced<Item>(items: readonly Item[]): readonly Item[] {
+export function evenlySpaced<Item>(items: readonly Item[]): readonly Item[] {
   if (items.length <= CHILDREN_MAX) return items
   const step = (items.length - 1) / (CHILDREN_MAX - 1)
   return Array.from({ length: CHILDREN_MAX }, (_, index) => items[Math.round(index * step)]!)
-}
-
-/** Undefined if the actor is not active. */
-export function readRun(owner: RunReader, address: Address): Promise<WaitingRun | undefined> {
-  return owner.waitingRun({ address }).catch(() => readOfEarlierRelease(owner, address))
-}
-
-/** `get` leaves out long recorded steps, and `restorePoint` serves only roots. So a child with a long history has no state here. */
-async function readOfEarlierRelease(owner: RunReader, address: Address): Promise<WaitingRun | undefined> {
-  const view = await owner.get({ address })
-  if (view?.status !== 'active' || view.state === undefined) return undefined
-  const isRoot = parentOf(address) === undefined
-  const { state } = isRoot && !replayable(view.state) ? await owner.restorePoint({ address }) : view
-  const srcs = isRoot ? [] : await namesOfChild(owner, address)
-  if (srcs === undefined) return undefined
-  const children = evenlySpaced(view.children ?? [])
-  return { version: view.version, srcs, state: replayable(state), children }
-}
-
-async function namesOfChild(owner: RunReader, address: Address): Promise<readonly string[] | undefined> {
-  const command = (await owner.history({ address, limit: 1 }))[0]?.command
-  return command?.kind === 'operator' && command.order.type === 'spawn' ? command.order.srcs : undefined
-}
-
-/** Whether the run does not replay with the code of its owner either. */
-export function isBrokenAt(owner: RunReader, address: Address): Promise<boolean> {
-  return owner.waitingRun({ address, withReplay: true }).then(
-    run => run?.isBroken === true,
-    () => isBrokenAtEarlierRelease(owner, address),
-  )
-}
-
-/** Either a step has failed already, or the owner's code does not reproduce the history, from which it builds a timeline. */
-async function isBrokenAtEarlierRelease(owner: RunReader, address: Address): Promise<boolean> {
-  const view = await owner.get({ address })
-  if (view === undefined) return false
-  if (hasFailedTimer(view) || view.pending?.some(({ state }) => state === 'parked')) return true
-  // Releases before format 5 have no timeline.
-  const timeline = await owner.timeline({ address, limit: 1 }).catch(() => undefined)
-  return timeline?.incomplete?.includes('has another result with the present code') === true
 }
