@@ -71,13 +71,7 @@ export function demoJson(result: DemoResult): DemoJson {
 export function demoTable(result: DemoResult, inColour: boolean): string {
   const { orders, commands, unhandled, kills, journal, ledger, money } = result
   const json = demoJson(result)
-  const table = new Table({
-    head: ['orders', count(orders)],
-    colAligns: ['left', 'right'],
-    style: { compact: true, ...(inColour ? { head: ['bold'], border: ['grey'] } : { head: [], border: [] }) },
-  })
   const rows: [string, string][] = [
-    ...Object.entries(json.byState).map(([state, many]): [string, string] => [`  ${state}`, count(many)]),
     ['commands', count(commands)],
     ['  without a transition', count(unhandled)],
     ['durable steps, of all actors', count(journal.steps)],
@@ -100,8 +94,24 @@ export function demoTable(result: DemoResult, inColour: boolean): string {
     ...agreement(result),
     ['digest of the outcome', journal.digest.slice(0, 16)],
   ]
-  table.push(...rows)
-  return [table.toString(), ...(result.agreement?.differing ?? []).map(plain)].join('\n')
+  const table = ordersTable(orders, journal.states, rows, inColour)
+  return [table, ...(result.agreement?.differing ?? []).map(plain)].join('\n')
+}
+
+/** The orders by their final state, followed by other rows. */
+export function ordersTable(
+  orders: number,
+  states: ReadonlyMap<string, string>,
+  rows: readonly [string, string][],
+  inColour: boolean,
+): string {
+  const table = new Table({
+    head: ['orders', count(orders)],
+    colAligns: ['left', 'right'],
+    style: { compact: true, ...(inColour ? { head: ['bold'], border: ['grey'] } : { head: [], border: [] }) },
+  })
+  table.push(...Object.entries(byState(states)).map(([state, many]) => [`  ${state}`, count(many)]), ...rows)
+  return table.toString()
 }
 
 /** Rows for the speed. After a run with kills, the speed without kills comes first. */
@@ -132,7 +142,7 @@ function verdicts({ verdictTime }: DemoResult): [string, string][] {
     ['purchase → verdict, p50 / p99', milliseconds(verdictTime)],
     [`  purchases a second${reduced}`, count(perSecond)],
     ['  mean: waiting for earlier work', `${mean.waiting} ms`],
-    ['  mean: steps of the batch', `${mean.steps} ms`],
+    ['  mean: steps before the commit', `${mean.steps} ms`],
     ['  mean: commit, synced to disk', `${mean.commit} ms`],
   ]
 }
@@ -163,7 +173,7 @@ function perSecond(many: number, seconds: number): number {
   return seconds === 0 ? 0 : Math.round(many / seconds)
 }
 
-function count(many: number): string {
+export function count(many: number): string {
   return many.toLocaleString('en')
 }
 

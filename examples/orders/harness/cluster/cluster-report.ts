@@ -1,8 +1,4 @@
-/**
- * Formats the result of a demo on a cluster as a table for people and as a JSON object for programs.
- */
-import Table from 'cli-table3'
-import { byState } from '../report.js'
+import { byState, count, ordersTable } from '../report.js'
 import { type ClusterDemoResult, isClusterFaultless } from './cluster-demo.js'
 
 /** The object that `--json` prints. */
@@ -30,16 +26,7 @@ export function clusterDemoJson(result: ClusterDemoResult) {
 /** @param inColour true only for a terminal. */
 export function clusterDemoTable(result: ClusterDemoResult, inColour: boolean): string {
   const { members, orders, commands, kills, seconds, longestPauseMs, lost, surplus, ledger, money } = result
-  const table = new Table({
-    head: ['orders', count(orders)],
-    colAligns: ['left', 'right'],
-    style: { compact: true, ...(inColour ? { head: ['bold'], border: ['grey'] } : { head: [], border: [] }) },
-  })
   const rows: [string, string][] = [
-    ...Object.entries(byState(result.states)).map(([state, many]): [string, string] => [
-      `  ${state}`,
-      count(many),
-    ]),
     ['commands', count(commands)],
     ['time', `${seconds.toFixed(1)} s`],
     ['members', count(members)],
@@ -52,10 +39,5 @@ export function clusterDemoTable(result: ClusterDemoResult, inColour: boolean): 
     ['  given back', count(ledger.refunds)],
     ['payments not where the state says', count(money.misplaced)],
   ]
-  table.push(...rows)
-  return table.toString()
-}
-
-function count(many: number): string {
-  return many.toLocaleString('en')
+  return ordersTable(orders, result.states, rows, inColour)
 }

@@ -11,16 +11,14 @@ import { Text } from './text.js'
 
 const TOAST_MS = 6_000
 
-/** A modal dialog, open while it is rendered. */
-export function Dialog({
-  title,
-  onClose,
-  children,
-}: {
-  title: string
+interface DialogProps {
+  readonly title: string
   onClose(): void
-  children: ComponentChildren
-}) {
+  readonly children: ComponentChildren
+}
+
+/** A modal dialog, open while it is rendered. */
+export function Dialog({ title, onClose, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null)
   const id = useId()
   useLayoutEffect(() => {
@@ -43,6 +41,57 @@ export function Dialog({
         {children}
       </div>
     </dialog>
+  )
+}
+
+interface ActionFormProps extends Omit<DialogProps, 'title'> {
+  /** The text of the button. */
+  readonly action: string
+  readonly isDangerous?: boolean | undefined
+  /** If it fails, the form shows the error. */
+  run(): Promise<unknown>
+  onDone?(): void
+}
+
+/** The fields of a dialog, with a button that runs its action and one that goes back. */
+export function ActionForm({ action, isDangerous, run, onDone, onClose, children }: ActionFormProps) {
+  const running = useAction(run)
+  const submit = async (event: Event) => {
+    event.preventDefault()
+    if (!running.isPending && (await running.run())) onDone?.()
+  }
+  return (
+    <form class="stack" onSubmit={submit}>
+      {children}
+      <ActionError error={running.error} />
+      <div class="dialog-actions">
+        <Button onClick={onClose}>Back</Button>
+        <Button type="submit" variant={isDangerous ? 'danger' : 'primary'} isPending={running.isPending}>
+          {action}
+        </Button>
+      </div>
+    </form>
+  )
+}
+
+interface TextFieldProps {
+  readonly label: string
+  readonly isRequired: boolean
+  readonly value: string
+  onInput(value: string): void
+}
+
+export function TextField({ label, isRequired, value, onInput }: TextFieldProps) {
+  return (
+    <label class="field">
+      {isRequired ? label : `${label} (optional)`}
+      <input
+        required={isRequired}
+        pattern=".*\S.*"
+        value={value}
+        onInput={event => onInput(event.currentTarget.value)}
+      />
+    </label>
   )
 }
 
@@ -75,39 +124,21 @@ export function confirm(confirmation: Confirmation): void {
 function Confirm({ confirmation }: { confirmation: Confirmation }) {
   const { title, body, action, isDangerous, reason, run, done } = confirmation
   const [text, setText] = useState('')
-  const running = useAction(run)
   const close = () => {
     if (asked.value === confirmation) asked.value = undefined
   }
-  const submit = async (event: Event) => {
-    event.preventDefault()
-    if (running.isPending || !(await running.run(text.trim()))) return
+  const onDone = () => {
     close()
     if (done !== undefined) toast(done)
   }
   return (
     <Dialog title={title} onClose={close}>
-      <form class="stack" onSubmit={submit}>
+      <ActionForm {...{ action, isDangerous, onDone }} run={() => run(text.trim())} onClose={close}>
         <div class="stack">{body}</div>
         {reason && (
-          <label class="field">
-            {reason === 'required' ? 'Reason' : 'Reason (optional)'}
-            <input
-              required={reason === 'required'}
-              pattern=".*\S.*"
-              value={text}
-              onInput={event => setText(event.currentTarget.value)}
-            />
-          </label>
+          <TextField label="Reason" isRequired={reason === 'required'} value={text} onInput={setText} />
         )}
-        <ActionError error={running.error} />
-        <div class="dialog-actions">
-          <Button onClick={close}>Back</Button>
-          <Button type="submit" variant={isDangerous ? 'danger' : 'primary'} isPending={running.isPending}>
-            {action}
-          </Button>
-        </div>
-      </form>
+      </ActionForm>
     </Dialog>
   )
 }

@@ -4,11 +4,8 @@ import { useState } from 'preact/hooks'
 import type { ActorView } from '../../../../../actors/contract/views.js'
 import { childIdOf } from '../../../../../actors/model/address.js'
 import { ApiError, call, newId } from '../../api/client.js'
-import { useAction } from '../../api/queries.js'
 import { href, navigate } from '../../links.js'
-import { Button } from '../../ui/controls.js'
-import { Dialog, toast } from '../../ui/dialog.js'
-import { ActionError } from '../../ui/states.js'
+import { ActionForm, Dialog, TextField, toast } from '../../ui/dialog.js'
 import { addressText, formatCount, plural, stateText, Text } from '../../ui/text.js'
 
 interface RevisionProps {
@@ -29,7 +26,7 @@ export function RevisionDialog({ kind, actor, then, onClose }: RevisionProps) {
   const [id] = useState(newId)
   const [refused, setRefused] = useState<Needed>({})
   const again = refused.rerun ?? workToRepeat(then, isReset ? actor : undefined)
-  const action = useAction(async () => {
+  const run = async () => {
     const rerun = again.length > 0
     const newKeys = refused.newKeys !== undefined
     try {
@@ -44,25 +41,18 @@ export function RevisionDialog({ kind, actor, then, onClose }: RevisionProps) {
       if (needed === undefined || Object.keys(needed).some(name => name in refused)) throw error
       setRefused({ ...refused, ...needed })
     }
-  })
-  const submit = (event: Event) => {
-    event.preventDefault()
-    if (!action.isPending) void action.run()
   }
   const title = `${isReset ? 'Reset' : 'Fork'} ${addressText(address)} ${isReset ? 'to' : 'from'} entry ${formatCount(then.seq)}?`
   return (
     <Dialog title={title} onClose={onClose}>
-      <form class="stack" onSubmit={submit}>
+      <ActionForm action={isReset ? 'Reset' : 'Fork'} run={run} onClose={onClose}>
         <Consequences kind={kind} actor={actor} then={then} />
-        <label class="field">
-          {isReset ? 'Reason' : 'Key of the new actor'}
-          <input
-            required
-            pattern=".*\S.*"
-            value={text}
-            onInput={event => setText(event.currentTarget.value)}
-          />
-        </label>
+        <TextField
+          label={isReset ? 'Reason' : 'Key of the new actor'}
+          isRequired
+          value={text}
+          onInput={setText}
+        />
         {again.length > 0 && (
           <Consent label={`Run ${namesOf(again)} again`}>
             This was in progress at that entry. It starts over with a new idempotency key, so what it does
@@ -75,14 +65,7 @@ export function RevisionDialog({ kind, actor, then, onClose }: RevisionProps) {
             stay, and starting one of their keys again fails.
           </Consent>
         )}
-        <ActionError error={action.error} />
-        <div class="dialog-actions">
-          <Button onClick={onClose}>Back</Button>
-          <Button type="submit" variant="primary" isPending={action.isPending}>
-            {isReset ? 'Reset' : 'Fork'}
-          </Button>
-        </div>
-      </form>
+      </ActionForm>
     </Dialog>
   )
 }

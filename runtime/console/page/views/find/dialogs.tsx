@@ -4,14 +4,14 @@ import { useState } from 'preact/hooks'
 import { addressOf } from '../../../../../actors/model/address.js'
 import type { BatchOperation } from '../../../../../actors/model/command.js'
 import { call } from '../../api/client.js'
-import { useAction, useQuery } from '../../api/queries.js'
+import { useQuery } from '../../api/queries.js'
 import { batchStarter } from '../../batches/batches.js'
 import { SchemaForm } from '../../form/schema-form.js'
 import { href, navigate } from '../../links.js'
 import { Button } from '../../ui/controls.js'
-import { Dialog } from '../../ui/dialog.js'
+import { ActionForm, Dialog, TextField } from '../../ui/dialog.js'
 import { Select, useTypeNames } from '../../ui/select.js'
-import { ActionError, Loaded, Notice } from '../../ui/states.js'
+import { Loaded, Notice } from '../../ui/states.js'
 import { formatCount, plural } from '../../ui/text.js'
 import { UpgradeOfBatch } from '../upgrade-preview.js'
 import type { Filter } from './search.js'
@@ -181,30 +181,15 @@ function ReasonForm({
     retry: { retry: true },
     upgrade: { upgrade: true },
   } as const
-  const action = useAction(() => run(operations[operation], reason.trim()))
-  const submit = (event: Event) => {
-    event.preventDefault()
-    if (!action.isPending) void action.run()
-  }
   return (
-    <form class="stack" onSubmit={submit}>
-      <label class="field">
-        {isFinal ? 'Reason' : 'Reason (optional)'}
-        <input
-          required={isFinal}
-          pattern=".*\S.*"
-          value={reason}
-          onInput={event => setReason(event.currentTarget.value)}
-        />
-      </label>
-      <ActionError error={action.error} />
-      <div class="dialog-actions">
-        <Button onClick={onClose}>Back</Button>
-        <Button type="submit" variant={isFinal ? 'danger' : 'primary'} isPending={action.isPending}>
-          {OPERATIONS[operation].label} {formatCount(count)}
-        </Button>
-      </div>
-    </form>
+    <ActionForm
+      action={`${OPERATIONS[operation].label} ${formatCount(count)}`}
+      isDangerous={isFinal}
+      run={() => run(operations[operation], reason.trim())}
+      onClose={onClose}
+    >
+      <TextField label="Reason" isRequired={isFinal} value={reason} onInput={setReason} />
+    </ActionForm>
   )
 }
 
