@@ -161,6 +161,10 @@ export class ShardHost implements Host {
     return this.#loop.isOver
   }
 
+  get storeId(): string | undefined {
+    return this.#options.storeId
+  }
+
   get format(): number {
     return this.#loop.format
   }

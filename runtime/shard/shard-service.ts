@@ -382,6 +382,7 @@ export class ShardService implements ActorService {
       journal: this.journal,
       bindings,
       limits,
+      storeId: this.#open().host.storeId,
       instance: address => this.#open().host.cache.get(address, clock.now()),
       instanceAt: (address, seq) => this.#instanceAt(address, seq),
       entries: (address, after, limit) => this.entries(address, after, limit),

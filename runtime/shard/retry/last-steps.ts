@@ -16,6 +16,7 @@ export interface History {
   readonly journal: Journal
   readonly bindings: Bindings
   readonly limits: Limits
+  readonly storeId: string | undefined
   /** As last committed. */
   instance(address: Address): ActorInstance | undefined
   instanceAt(address: Address, seq: number): Promise<ActorInstance | undefined>

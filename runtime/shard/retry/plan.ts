@@ -16,6 +16,7 @@ import { readerOf } from '../../../machines/index.js'
 import { type ActorInstance, DELAYED } from '../../engine/step/actor-instance.js'
 import { applyCommand } from '../../engine/step/apply-command.js'
 import { holdsTermination } from '../../engine/step/held-commands.js'
+import { keyHashesOf } from '../../engine/step/key-hashes.js'
 import { failedItemsOf, failingStep, invocationOf, isUndoneStop, resultIn, whyNotUndone } from './failure.js'
 import {
   entriesBackward,
@@ -58,14 +59,9 @@ export async function planOf(
     return { point: pointOf(record), children: [], started: [], published: [] }
   }
   const index = Math.min(...indexes)
-  const changed = steps.slice(0, index).find(step => step.differs)
-  if (changed !== undefined) throw leave(`its code does not do what entry ${changed.entry.seq} has recorded`)
   const undone = steps.slice(index)
-  const { before } = undone[0]!
-  const call = before?.binding.logic.calls?.changed(before.state, state, 'all')
-  if (call !== undefined)
-    throw leave(`its code now gives the step '${call}' another input than its history has`)
   const why =
+    changedCode(steps.slice(0, index), undone[0]!.before, ended, history) ??
     whyNoPoint(undone[0]!, waiter) ??
     whyNotUndone(undone, record) ??
     missedEvent(record, undone, waiter, history)
@@ -79,6 +75,30 @@ export async function planOf(
   )
   const point = withoutUnreceivedCalls(plan.point, undone)
   return { ...plan, point, published: undone.flatMap(step => step.published) }
+}
+
+/** What today's code does differently on the way to the failure, if that matters. @param before its state at the end of that way */
+function changedCode(
+  steps: readonly ReplayedStep[],
+  before: ActorInstance | undefined,
+  ended: ActorInstance,
+  { storeId }: History,
+): string | undefined {
+  const changed = steps.find(step => step.differs)
+  if (changed !== undefined) return `its code does not do what entry ${changed.entry.seq} has recorded`
+  if (before === undefined) return undefined
+  const call = before.binding.logic.calls?.changed(before.state, ended.state, 'all')
+  if (call !== undefined) return `its code now gives the step '${call}' another input than its history has`
+  if (storeId === undefined) return undefined
+  // A replay gives the recorded idempotency keys to whatever calls the code makes now.
+  const running = new Set(itemsOf(before.record.invocations).map(({ epoch }) => epoch))
+  for (const step of steps.filter(({ hasOtherEffects }) => hasOtherEffects))
+    for (const one of itemsOf(step.after?.record.invocations ?? [])) {
+      const isBegun = one.epoch > (step.before?.record.epoch ?? 0) && running.has(one.epoch)
+      if (isBegun && one.keyHashes !== undefined && one.keyHashes !== keyHashesOf(storeId, one))
+        return `its code now makes the call '${one.id}' in entry ${step.entry.seq}, where its history has another call or input`
+    }
+  return undefined
 }
 
 function isCall(command: Command): boolean {

@@ -644,3 +644,41 @@ test('a date and a delayed event keep their time in a retry, and a delay gets wh
   await runtime.advance('30d')
   assert.deepEqual(await handle.output(), [10, 10, 19])
 })
+
+for (const [change, expected] of [
+  ['input', /now makes the call 'act' in entry 1, where its history has another call or input/],
+  ['activity', /now makes the call 'act' in entry 1/],
+  ['delay', /^$/],
+] as const)
+  test(`after a change of the ${change} of a failed call, no other call gets its key`, async t => {
+    const outside = new Outside()
+    let changed: string | undefined
+    const by = <Src>(src: Src) => ({
+      invoke: { id: 'act', src, input: () => (changed === 'input' ? 'bob' : 'ann'), onDone: 'over' },
+      after: { limit: 'over' },
+    })
+    const machine = setup({
+      actors: { pay: outside.activity(), audit: outside.activity() },
+      delays: { limit: () => (changed === 'delay' ? 90_000 : 60_000) },
+    }).createMachine({
+      id: 'order',
+      initial: 'choosing',
+      states: {
+        choosing: { always: [{ guard: () => changed === 'activity', target: 'auditing' }, 'paying'] },
+        paying: by('pay' as const),
+        auditing: by('audit' as const),
+        over: { type: 'final' },
+      },
+    })
+    const order = defineActor({ machine, version: '1' })
+    const runtime = runtimeFor(t, [order])
+    outside.down.add('ann')
+    await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+    changed = change
+    await runtime.crash()
+    outside.repair()
+    assert.match((await retryAll(runtime, order)).reason ?? '', expected)
+    await runtime.advance(0)
+    assert.deepEqual(outside.done, change === 'delay' ? ['ann'] : [])
+    changed = undefined
+  })
