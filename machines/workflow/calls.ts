@@ -73,7 +73,11 @@ export class Calls {
     for (const id of this.#finished.splice(0, this.#finished.length - FINISHED_MAX)) this.list.delete(id)
     let total = 0
     for (let index = this.#finished.length - 1; index >= 0; index--) {
-      const { id, hash, bytes = 0 } = this.list.get(this.#finished[index]!)!
+      const {
+        id,
+        hash,
+        bytes = 0,
+      } = required(this.list.get(this.#finished[index]!), 'a finished call is kept')
       if (total + bytes > REPLY_BYTES_MAX) this.list.set(id, { id, hash, status: 'expired' })
       else total += bytes
     }

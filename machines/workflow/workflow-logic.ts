@@ -139,7 +139,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const { event } = stimulus
     const known = knownCall(data, stimulus)
     if (known !== undefined)
-      return known.hash === stimulus.call!.hash ? undefined : new IdConflictError(context.self, known.id)
+      return known.hash === stimulus.call?.hash ? undefined : new IdConflictError(context.self, known.id)
     const { accepts = {} } = this.definition
     const accept = Object.hasOwn(accepts, event.type) ? accepts[event.type] : undefined
     if (accept === undefined || data.status !== 'active') return undefined
