@@ -177,7 +177,7 @@ export interface CallState {
 export interface RecordedCalls<State> {
   /** Whether the present state still has the recorded steps with which the other one begins. */
   isSameRun(rebuilt: State, present: State): boolean
-  /** The id of the first call that has another input in the rebuilt state. */
+  /** The id of the first call in the rebuilt state that was made with another input, or not at all. */
   changed(rebuilt: State, present: State, which: 'finished' | 'all'): string | undefined
 }
 

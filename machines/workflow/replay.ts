@@ -114,15 +114,23 @@ export const recordedCalls: RecordedCalls<WorkflowState> = {
 
   changed(rebuilt, present, which) {
     const rows = rebuilt.recorded.read()
-    const shared = present.recorded.read().filter((row, index) => isSameEntry(row, rows[index]))
-    const recorded = new RecordedInputs(shared.flatMap(({ inputs = [] }) => inputs))
+    const presentRows = present.recorded.read()
+    const isShared = (index: number) => isSameEntry(presentRows[index], rows[index])
+    const recorded = new RecordedInputs(
+      presentRows.flatMap((row, index) => (isShared(index) && row.inputs) || []),
+    )
     const finished = new Set(rows.flatMap(({ outcomes }) => outcomes.map(({ id }) => id)))
-    for (const [name, firstUse, ...hashes] of rows.flatMap(({ inputs = [] }) => inputs))
-      for (const [index, hash] of hashes.entries()) {
-        const id = stepId(name, firstUse + index)
-        const differs = (recorded.hashOf(name, firstUse + index) ?? hash) !== hash
-        if (differs && (which === 'all' || finished.has(id))) return id
-      }
+    for (const [rowIndex, { inputs = [] }] of rows.entries()) {
+      // Such a row has a hash for every call, so one without a hash was not made.
+      const hasHashes = isShared(rowIndex) && presentRows[rowIndex]?.rules === RULES
+      for (const [name, firstUse, ...hashes] of inputs)
+        for (const [index, hash] of hashes.entries()) {
+          const id = stepId(name, firstUse + index)
+          const was = recorded.hashOf(name, firstUse + index)
+          const differs = was === undefined ? hasHashes : was !== hash
+          if (differs && (which === 'all' || finished.has(id))) return id
+        }
+    }
     return undefined
   },
 }

@@ -24,7 +24,7 @@ export async function assertSameCalls(
   throw new PerdureError(
     'NotHandled',
     `${actorId}: its state after entry ${seq} cannot be rebuilt, since its code now gives the finished step '${changed}' ` +
-      "another input than its history has. Guard the change with patched('…'), or choose an earlier entry",
+      "another input than its history has, or that step is new. Guard the change with patched('…'), or choose an earlier entry",
     { actorId },
   )
 }

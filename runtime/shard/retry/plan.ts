@@ -88,7 +88,10 @@ function changedCode(
   if (changed !== undefined) return `its code does not do what entry ${changed.entry.seq} has recorded`
   if (before === undefined) return undefined
   const call = before.binding.logic.calls?.changed(before.state, ended.state, 'all')
-  if (call !== undefined) return `its code now gives the step '${call}' another input than its history has`
+  if (call !== undefined)
+    return `its code now gives the step '${call}' another input than its history has, or that step is new`
+  const misdirected = misdirectedResult(steps)
+  if (misdirected !== undefined) return `its code now gives the result of '${misdirected}' to another call`
   if (storeId === undefined) return undefined
   // A replay gives the recorded idempotency keys to whatever calls the code makes now.
   const running = new Set(itemsOf(before.record.invocations).map(({ epoch }) => epoch))
@@ -98,6 +101,16 @@ function changedCode(
       if (isBegun && one.keyHashes !== undefined && one.keyHashes !== keyHashesOf(storeId, one))
         return `its code now makes the call '${one.id}' in entry ${step.entry.seq}, where its history has another call or input`
     }
+  return undefined
+}
+
+/** A result finds its call by position. An upgrade may have renamed the calls that began before these steps. */
+function misdirectedResult(steps: readonly ReplayedStep[]): string | undefined {
+  const epoch = steps[0]?.before?.record.epoch ?? 0
+  for (const step of steps) {
+    const [token, invocation] = [resultIn(step)?.token, invocationOf(step)]
+    if (token && invocation && token.epoch > epoch && token.id !== invocation.id) return token.id
+  }
   return undefined
 }
 

@@ -49,6 +49,36 @@ test('a retry does not give the key of a call to another, but a reset may run a 
   assert.deepEqual(outside.done, ['Cy', 'bob'])
 })
 
+for (const changedInput of ['stop', 'warn'] as const)
+  test(`a step that was inserted does not get the result of a later one, with changedInput '${changedInput}'`, async t => {
+    const outside = new Outside()
+    let isAudited = false
+    const payout = workflow({
+      type: 'payout',
+      version: '1',
+      changedInput,
+      actors: { pay: outside.activity(), audit: outside.activity() },
+      *run({ pay, audit }) {
+        if (isAudited) yield* audit('audit')
+        for (const partner of ['bob', 'cy']) yield* pay(partner)
+      },
+    })
+    const runtime = runtimeFor(t, [payout], { isCodeChanged: true })
+    const handle = runtime.actor(payout, 'may')
+    outside.down.add('cy')
+    await handle.start(undefined, { until: 'done' })
+    outside.repair()
+    isAudited = true
+    await runtime.crash()
+    assert.match(
+      (await retryAll(runtime, payout)).reason!,
+      /that step is new|result of 'pay' to another call/,
+    )
+    if (changedInput === 'stop')
+      await assert.rejects(handle.reset({ toSeq: 2, reason: 'a test', rerun: true }), /that step is new/)
+    assert.deepEqual(outside.done, ['bob'])
+  })
+
 test('a change that leaves the inputs of steps alone does not prevent a retry', async t => {
   const { handle, outside, retry } = await payoutWithList(t, ['bob', 'cy', 'dan'])
   assert.equal((await retry()).applied, 1)
