@@ -69,7 +69,7 @@ export interface CommandOptions {
   /** A state's path, `#tag` or `done`: the owner may wait for that state before it answers. */
   readonly until?: string
   /** Whether the reply may hold only value, tags and status of the state, besides its encoded form. */
-  readonly isBare?: boolean
+  readonly isCompact?: boolean
   /** Whether the reply that the command is held for its actor's code is thrown. Otherwise the wait goes on until it is applied. */
   readonly acceptsHold?: boolean
   /** Whether an actor that has failed keeps the event. */
@@ -194,14 +194,14 @@ export class ClusterClient {
 
   #encoded(
     command: Command,
-    { until, isBare, holdIfFailed }: CommandOptions,
+    { until, isCompact, holdIfFailed }: CommandOptions,
     pending: CommandReply,
   ): EncodedCommand {
     return encodeCommand(command, {
       replyTo: pending.subject(),
       repeat: ++this.#sent,
       until,
-      isBare,
+      isCompact,
       holdIfFailed,
     })
   }

@@ -246,7 +246,7 @@ export class StreamInbox implements Inbox {
   }
 
   #receiveCommand(message: StoredMessage, position: InboxPosition): void {
-    const { command, refusal, replyTo, until, isBare, holdIfFailed } = readCommand(message, this.#readDeps)
+    const { command, refusal, replyTo, until, isCompact, holdIfFailed } = readCommand(message, this.#readDeps)
     const delivery: Delivery = {
       command,
       bytes: message.body.length + message.subject.length,
@@ -255,7 +255,7 @@ export class StreamInbox implements Inbox {
       holdIfFailed,
       until,
       settle: outcome => {
-        if (replyTo !== undefined) this.#deps.reply(replyTo, encodeReply(outcome, isBare))
+        if (replyTo !== undefined) this.#deps.reply(replyTo, encodeReply(outcome, isCompact))
       },
     }
     this.#arrivals.push(delivery, refusal ?? this.#verdict(command, until))

@@ -39,7 +39,7 @@ export interface Sending {
   /** The state that the reply may wait for. */
   readonly until?: string | undefined
   /** Whether the reply may hold only value, tags and status of the state. */
-  readonly isBare?: boolean | undefined
+  readonly isCompact?: boolean | undefined
   readonly holdIfFailed?: boolean | undefined
 }
 
@@ -49,7 +49,7 @@ export interface Sending {
  */
 export function encodeCommand(
   command: Command,
-  { replyTo, repeat = 0, until, isBare, holdIfFailed }: Sending = {},
+  { replyTo, repeat = 0, until, isCompact, holdIfFailed }: Sending = {},
 ): EncodedCommand {
   const { commandId, target, trace } = command
   if (!commandId.isWellFormed())
@@ -61,7 +61,7 @@ export function encodeCommand(
   if (until !== undefined) headers.push([HEADER.until, headerText(until)])
   if (command.callerVersion !== undefined) headers.push([HEADER.version, headerText(command.callerVersion)])
   if (command.caller !== undefined) headers.push([HEADER.caller, callerHeader(command.caller)])
-  if (isBare === true) headers.push([HEADER.bare, '1'])
+  if (isCompact === true) headers.push([HEADER.bare, '1'])
   if (holdIfFailed === true && command.kind === 'message') headers.push([HEADER.hold, '1'])
   if (command.kind === 'message' && command.delayMs !== undefined)
     headers.push([HEADER.delay, command.delayMs.toString()])

@@ -55,7 +55,7 @@ export interface ReadCommand {
   /** The state that the reply may wait for. */
   readonly until?: string
   /** Whether the reply may hold only value, tags and status of the state. */
-  readonly isBare?: boolean
+  readonly isCompact?: boolean
   readonly holdIfFailed?: boolean
 }
 
@@ -219,7 +219,7 @@ function replyOptionsOf(
   return {
     replyTo,
     ...(isRefusal(until) || until === undefined ? NO_REPLY : { until }),
-    ...(bare === undefined ? NO_REPLY : { isBare: true }),
+    ...(bare === undefined ? NO_REPLY : { isCompact: true }),
     ...(hold === undefined ? NO_REPLY : { holdIfFailed: true }),
   }
 }

@@ -22,12 +22,14 @@ type SnapshotFields = Partial<Pick<ActorSnapshot, 'value' | 'context' | 'output'
 
 /**
  * Never throws: if the reply cannot be encoded, the result is an error that says so.
- * @param isBare whether only value, tags and status of the state are included besides its encoded form.
+ * @param isCompact whether only value, tags and status of the state are included besides its encoded form.
  */
-export function encodeReply(outcome: CommandOutcome, isBare = false): Uint8Array {
+export function encodeReply(outcome: CommandOutcome, isCompact = false): Uint8Array {
   try {
     if (!outcome.ok) return packFrame([ERROR, wireErrorOf(outcome.error)])
-    return 'letter' in outcome ? packFrame([LETTER, outcome.letter]) : appliedBytes(outcome.applied, isBare)
+    return 'letter' in outcome
+      ? packFrame([LETTER, outcome.letter])
+      : appliedBytes(outcome.applied, isCompact)
   } catch (error) {
     const { message } = toErrorValue(error)
     const internalError = new UnavailableError(`the reply cannot be encoded: ${message}`, undefined, false)
@@ -59,13 +61,13 @@ export function readReply(bytes: Uint8Array): CommandOutcome {
 }
 
 /** Copies single fields, since an XState snapshot has more than its data. */
-function appliedBytes(applied: AppliedCommand, isBare: boolean): Uint8Array {
+function appliedBytes(applied: AppliedCommand, isCompact: boolean): Uint8Array {
   const { commandId, position, seq, version, at, state, durability, duplicate, handled, created } = applied
   const { value, context, status, output, error, tags } = applied.snapshot
   const flags = (duplicate ? DUPLICATE : 0) + (handled ? HANDLED : 0) + (created ? CREATED : 0)
   const data: Record<string, unknown> = {}
   if (value !== undefined) data.value = value
-  if (!isBare) {
+  if (!isCompact) {
     if (context !== undefined) data.context = context
     if (output !== undefined) data.output = output
     if (error !== undefined) data.error = error

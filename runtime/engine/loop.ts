@@ -17,7 +17,6 @@ import { CURRENT_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { Wakeup } from '../../actors/util/listeners.js'
 import type { ActorCache } from './commit/actor-cache.js'
-import { CommitOverlap } from './commit/commit-overlap.js'
 import type { CommitScheduler, CommitSlot } from './commit/commit-scheduler.js'
 import type { Extension } from './commit/extension.js'
 import {
@@ -29,11 +28,11 @@ import {
   replyJournalFull,
 } from './commit/lost-commits.js'
 import { type Base, durableState, OpenCommit } from './commit/open-commit.js'
+import { CommitOverlap, MaterializationPace } from './commit/pacing.js'
 import { Stepper } from './commit/stepper.js'
 import { outsideActions } from './dispatch/action-sends.js'
 import type { Dispatcher } from './dispatch/dispatcher.js'
 import type { CommandSources } from './inbox/command-sources.js'
-import { MaterializationPace } from './materialization-pace.js'
 import type { ShardOptions } from './ports/shard-options.js'
 import type { PoisonDetector } from './recovery/poison-detector.js'
 

@@ -126,7 +126,7 @@ function commandsThrough(
     submit: (command, until) =>
       send(command, {
         timeoutMs: limits.askTimeoutMs,
-        isBare: true,
+        isCompact: true,
         ...(typeof until === 'string'
           ? { until }
           : { acceptsHold: until !== undefined, holdIfFailed: until !== undefined }),

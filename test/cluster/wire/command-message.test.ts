@@ -88,9 +88,9 @@ suite('a command on the wire', () => {
     assert.deepStrictEqual(readCommand(stored(message), deps), { command, replyTo: 'perdure.r.client.1' })
   })
 
-  test('carries the awaited state, also in non-ASCII text, and the isBare flag', () => {
+  test('carries the awaited state, also in non-ASCII text, and the isCompact flag', () => {
     const command: Command = { kind: 'start', commandId: 's', target: 'order/o-1', input: 1 }
-    const wish = { replyTo: 'perdure.r.client.1', until: '#prêt à 100%', isBare: true }
+    const wish = { replyTo: 'perdure.r.client.1', until: '#prêt à 100%', isCompact: true }
     assert.deepStrictEqual(readCommand(stored(commandMessage(command, names, wish)), deps), {
       command,
       ...wish,
