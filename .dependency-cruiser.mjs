@@ -39,9 +39,9 @@ const LAYERS = {
     // A shard, and the features built on it
     'client/handle', 'api/common', 'shard/retry', 'shard', 'features/queues', 'features/schedules', 'features/batches',
     'features/consumer-groups', 'features', 'system',
-    // Clients, and the servers they talk to
-    'api/http', 'console', 'client', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',
-    'api', 'inspector',
+    // The verbs, their transports, and the clients that programs get
+    'api', 'api/http', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',
+    'console', 'inspector', 'client',
     // The two kinds of runtime, and the entry point `perdure`
     'embedded', 'member/shards', 'member/repair', 'member/api', 'member/history', 'member/doctor', 'member', 'backup', '.',
     // The console's page: its folders are one layer

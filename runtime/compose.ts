@@ -16,7 +16,7 @@ import { type ControlOptions, type ControlSocket, openControlSocket } from './ap
 import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
 import { httpHandler } from './api/http/handler.js'
 import type { About } from './api/live-api.js'
-import { CONNECTION_NAMES } from './client/connection-options.js'
+import { CONNECTION_NAMES } from './client/cluster/connection-options.js'
 import type { LocalClient } from './client/local-client.js'
 import type { EventTimeRuntime, Runtime } from './client/types.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runtime.js'
@@ -239,7 +239,7 @@ async function createSharedRuntime(given: RuntimeOptions, ifHeld: 'take' | 'shar
     },
     ...(cluster && {
       connectToCluster: async () =>
-        (await import('./client/cluster/connect-cluster.js')).clusterService({ ...deps, cluster }),
+        (await import('./client/cluster/connect-cluster.js')).clusterTransport({ ...deps, cluster }),
     }),
   })
   if (cluster !== undefined) runtime.backupCluster = clusterBackup(cluster, deps)
@@ -262,15 +262,19 @@ function assertAcceptedAt(path: string, bindings: Bindings): void {
 /** Without `ownThread` the runtime starts much faster, but disk writes block the calling thread. */
 export async function createEmbeddedRuntime(
   options: RuntimeOptions,
-  disk: { readonly ownThread: boolean },
+  { ownThread }: { readonly ownThread: boolean },
   onHandover?: ControlOptions['onHandover'],
   isTried = false,
 ): Promise<Owner> {
-  const { inspect } = options
-  const embedded = await embeddedOptions(options, disk)
+  const { path = DEFAULT_PATH, inspect, acceptLoss, onFailed } = options
+  const engine = await engineOptions(options)
+  const { clock, limits, logger } = engine
+  const openJournal = () =>
+    openDataDirectory({ path, clock, limits, logger, holder: thisProcess(), ownThread, acceptLoss })
+  const embedded: EmbeddedOptions = { ...engine, mintId: mintLocalCommandId, openJournal, onFailed }
   const runtime = options.time === 'event' ? new EventTimeEmbedded(embedded) : new EmbeddedRuntime(embedded)
-  await continueRestore(options.path ?? DEFAULT_PATH, runtime)
-  storeRedactedFields(options.path ?? DEFAULT_PATH, embedded.about?.redact)
+  await continueRestore(path, runtime)
+  storeRedactedFields(path, embedded.about?.redact)
   if (inspect !== undefined) {
     const source = shardSource(() => runtime.shard)
     const inspecting = await beginInspection(inspect, runtime, source, embedded)
@@ -278,7 +282,7 @@ export async function createEmbeddedRuntime(
   }
   if (options.control !== false)
     runtime.addEndpoint(await openControl(runtime, embedded, options, onHandover))
-  if (onHandover !== undefined) runtime.addEndpoint(trackDefinitions(options.path!, options.actors))
+  if (onHandover !== undefined) runtime.addEndpoint(trackDefinitions(path, options.actors))
   const deps = { ...embedded, bindings: runtime.bindings }
   await logBrokenRuns(runtime.api, () => runtime.service.journal, { ...deps, isTried })
   return runtime
@@ -302,39 +306,24 @@ async function createMemberRuntime(
   onHandover?: ControlOptions['onHandover'],
   isTried = false,
 ): Promise<Owner> {
-  const { actors, path = DEFAULT_PATH, inspect } = options
+  const { path = DEFAULT_PATH, inspect, acceptBrokenRuns } = options
   const { createMember } = await import('./member/compose-cluster.js')
-  const clock = new SystemClock()
-  const logger = options.logger ?? quietLogger()
-  const limits = limitsWith(options.limits, logger)
-  const about = aboutOf(options)
+  const engine = await engineOptions(options)
   const member = await createMember({
-    actors,
+    ...engine,
     path,
     cluster,
-    clock,
-    limits,
-    logger,
-    about,
     holder: thisProcess(),
     isTried,
-    acceptBrokenRuns: options.acceptBrokenRuns,
-    queues: options.queues,
-    hooks: hooksOf(options),
-    versionsRequired: process.env.NODE_ENV === 'production',
-    isFrozen: process.env.NODE_ENV === 'development',
-    ...verifyOf(options),
+    acceptBrokenRuns,
     mintId: mintCommandId,
-    ...(await metricsFor(options)),
-    ...(await tracingFor(options, logger)),
   })
-  member.backupCluster = clusterBackup(cluster, { clock, limits })
+  member.backupCluster = clusterBackup(cluster, engine)
   if (inspect !== undefined) {
-    const inspecting = await beginInspection(inspect, member, member.actors, { clock, limits, logger, about })
+    const inspecting = await beginInspection(inspect, member, member.actors, engine)
     member.addEndpoint({ retire: () => {}, close: async () => inspecting.close() })
   }
-  if (options.control !== false)
-    member.addEndpoint(await openControl(member, { clock, limits, logger }, options, onHandover))
+  if (options.control !== false) member.addEndpoint(await openControl(member, engine, options, onHandover))
   return member
 }
 
@@ -380,45 +369,24 @@ async function beginInspection(
   }
 }
 
-async function embeddedOptions(
-  options: RuntimeOptions,
-  { ownThread }: { readonly ownThread: boolean },
-): Promise<EmbeddedOptions> {
-  const { path = DEFAULT_PATH, acceptLoss, onFailed } = options
-  const clock = new SystemClock()
+/** What an embedded runtime and a member have in common. */
+async function engineOptions(options: RuntimeOptions) {
+  const { actors, queues, verify = true } = options
   const logger = options.logger ?? quietLogger()
-  const limits = limitsWith(options.limits, logger)
   return {
-    actors: options.actors,
-    queues: options.queues,
+    actors,
+    queues,
     hooks: hooksOf(options),
-    clock,
-    limits,
+    clock: new SystemClock(),
+    limits: limitsWith(options.limits, logger),
     logger,
-    mintId: mintLocalCommandId,
     about: aboutOf(options),
     versionsRequired: process.env.NODE_ENV === 'production',
     isFrozen: process.env.NODE_ENV === 'development',
-    ...verifyOf(options),
-    openJournal: () =>
-      openDataDirectory({
-        path,
-        clock,
-        limits,
-        logger,
-        holder: thisProcess(),
-        ownThread,
-        acceptLoss,
-      }),
-    onFailed,
+    ...(verify !== false && { verify: verify === true ? {} : verify }),
     ...(await metricsFor(options)),
     ...(await tracingFor(options, logger)),
   }
-}
-
-function verifyOf({ verify = true }: RuntimeOptions): { verify?: VerifyOptions } {
-  if (verify === false) return {}
-  return { verify: verify === true ? {} : verify }
 }
 
 /** Imported lazily, to keep startup fast without metrics. */

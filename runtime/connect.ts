@@ -6,7 +6,7 @@ import { OptionNames } from '../actors/options/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
 import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
-import { CONNECTION_NAMES } from './client/connection-options.js'
+import { CONNECTION_NAMES } from './client/cluster/connection-options.js'
 import type { Client } from './client/types.js'
 import { clusterBackup } from './compose.js'
 import { Bindings } from './engine/step/bindings.js'
@@ -65,27 +65,16 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   const limits = limitsWith(options.limits, logger)
   const { activeTrace } = await import('./observe/tracing.js')
   const deps = { bindings, clock, limits, logger, mintId: mintCommandId, activeTrace }
-  if (options.servers !== undefined) {
-    // Imported lazily, so that embedded programs do not load NATS.
-    const { connectToCluster } = await import('./client/cluster/connect-cluster.js')
-    const client = await connectToCluster({ ...deps, cluster: options })
-    client.backupCluster = clusterBackup(options, deps)
-    return Object.assign(client, { access })
+  // Imported lazily: embedded programs do not load NATS, and most never connect.
+  const { RemoteClient } = await import('./client/remote-client.js')
+  if (options.servers === undefined) {
+    const { controlApi } = await import('./api/control/control-api.js')
+    const transport = controlApi({ path: resolve(options.path), clock, limits })
+    return Object.assign(await RemoteClient.open(transport, transport.describe(), deps), { access })
   }
-  // Imported lazily too, for programs that never connect.
-  const [{ controlApi }, { assertCompatibleDefinitions, RemoteClient }, { RemoteService }] =
-    await Promise.all([
-      import('./api/control/control-api.js'),
-      import('./client/remote/remote-client.js'),
-      import('./client/remote/remote-service.js'),
-    ])
-  const api = controlApi({ path: resolve(options.path), clock, limits })
-  try {
-    assertCompatibleDefinitions(bindings, await api.describe())
-  } catch (error) {
-    api.close()
-    throw error
-  }
-  const service = new RemoteService({ ...deps, transport: api })
-  return Object.assign(new RemoteClient(service, () => api.close()), { access })
+  const { clusterTransport, describeCluster } = await import('./client/cluster/connect-cluster.js')
+  const cluster = { ...deps, cluster: options }
+  const transport = await clusterTransport(cluster)
+  const client = await RemoteClient.open(transport, describeCluster(transport, cluster), deps)
+  return Object.assign(client, { access, backupCluster: clusterBackup(options, deps) })
 }

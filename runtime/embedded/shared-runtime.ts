@@ -12,9 +12,9 @@ import { callByName, forwardingApi } from '../api/common/forwarding-api.js'
 import { type ControlApi, controlApi } from '../api/control/control-api.js'
 import type { HandlerDeps, Health } from '../api/http/handler.js'
 import type { LocalClient } from '../client/local-client.js'
-import { assertCompatibleDefinitions, RemoteClient } from '../client/remote/remote-client.js'
 import { type RemoteDeps, RemoteService } from '../client/remote/remote-service.js'
 import { type Transport, throughVerbs } from '../client/remote/transport.js'
+import { assertCompatibleDefinitions, RemoteClient } from '../client/remote-client.js'
 import type { Runtime } from '../client/types.js'
 import { graceMsOf, type StopOptions } from '../engine/dispatch/grace.js'
 import { EmbeddedRuntime } from './embedded-runtime.js'
@@ -23,16 +23,12 @@ import { Ownership, type OwnershipDeps } from './ownership.js'
 /** An embedded runtime, or a member of a cluster. */
 export type Owner = Runtime & Pick<LocalClient, 'api' | 'handlerDeps'>
 
-/** A service for handles, and what closes its connection. */
-interface Connection {
-  readonly service: RemoteService
-  close(): void | Promise<void>
-}
+type OwnTransport = Transport & { close?(): Promise<void> }
 
 export interface SharedDeps extends Omit<RemoteDeps, 'transport'>, Omit<OwnershipDeps<Owner>, 'control'> {
   readonly ifHeld: 'take' | 'share'
   /** For a member: handles reach its cluster directly, whoever owns the directory. */
-  connectToCluster?(): Promise<Connection>
+  connectToCluster?(): Promise<OwnTransport>
 }
 
 /** @throws SetupError as `createRuntime` does */
@@ -41,12 +37,10 @@ export async function startSharedRuntime(deps: SharedDeps): Promise<Runtime & Lo
   const ownership = new Ownership({ ...deps, control })
   try {
     await ownership[deps.ifHeld]()
-    const connection = (await deps.connectToCluster?.()) ?? {
-      service: new RemoteService({ ...deps, transport: ownerTransport(ownership, control, deps.limits) }),
-      close: () => {},
-    }
+    const transport: OwnTransport =
+      (await deps.connectToCluster?.()) ?? ownerTransport(ownership, control, deps.limits)
     if (ownership.owner === undefined) await warnOfDifferences(control, deps)
-    return new SharedRuntime(connection, ownership, control)
+    return new SharedRuntime(new RemoteService({ ...deps, transport }), transport, ownership, control)
   } catch (error) {
     await ownership.stop()
     await ownership.owner?.stop()
@@ -113,7 +107,12 @@ class SharedRuntime extends RemoteClient implements Runtime {
   readonly #control: ControlApi
   #stopped: Promise<void> | undefined
 
-  constructor({ service, close }: Connection, ownership: Ownership<Owner>, control: ControlApi) {
+  constructor(
+    service: RemoteService,
+    { close }: OwnTransport,
+    ownership: Ownership<Owner>,
+    control: ControlApi,
+  ) {
     super(service, close)
     this.#service = service
     this.#ownership = ownership

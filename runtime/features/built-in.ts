@@ -3,7 +3,7 @@
  * the HTTP handler.
  */
 
-import { newerFilterIn } from '../../actors/contract/contract.js'
+import { newerFilterIn } from '../../actors/contract/legacy.js'
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
 import { lazyBehavior, noRuntime } from '../client/handle/lazy-behavior.js'
 import type { ActorService } from '../client/handle/service.js'

@@ -19,8 +19,8 @@ import type {
 } from '../../cluster/index.js'
 import { type HandlerDeps, metricsOff } from '../api/http/handler.js'
 import { queueNetwork } from '../client/cluster/cluster-queues.js'
-import { RemoteClient } from '../client/remote/remote-client.js'
 import type { RemoteService } from '../client/remote/remote-service.js'
+import { RemoteClient } from '../client/remote-client.js'
 import type { Runtime } from '../client/types.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
 import { CommitScheduler } from '../engine/commit/commit-scheduler.js'
@@ -113,7 +113,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   #stopped: Promise<void> | undefined
 
   constructor(deps: ClusterMemberDeps) {
-    super(deps.service, () => {})
+    super(deps.service)
     this.#deps = deps
     this.#shardEndpoints = new ShardEndpoints(deps)
     this.actors = this.#shardEndpoints.actors

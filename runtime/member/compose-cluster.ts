@@ -40,8 +40,9 @@ import {
 } from '../../cluster/index.js'
 import { CheckpointFiles, commitForm, type Holder, JournalThread, lockJournals } from '../../journal/index.js'
 import type { About } from '../api/live-api.js'
-import { clientOf } from '../client/cluster/cluster-api.js'
+import { clusterApi } from '../client/cluster/cluster-api.js'
 import { waitForServers } from '../client/cluster/connect-cluster.js'
+import { RemoteService } from '../client/remote/remote-service.js'
 import type { Hooks } from '../engine/ports/hooks.js'
 import type { Deploy, VerifyOptions } from '../engine/ports/shard-options.js'
 import { Bindings } from '../engine/step/bindings.js'
@@ -193,7 +194,8 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const client = clientFor(id, parts, storage)
   const { histories, deploy } = await versioningOf(parts, client, membership)
   const checkCluster = () => clusterFindings({ ...parts, client }, parts)
-  const { api, service } = clientOf(client, { ...parts, deploy, checkCluster })
+  const api = clusterApi(client, { ...parts, deploy, checkCluster })
+  const service = new RemoteService({ ...parts, transport: api })
   parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
   const deps = { connection, layout, clock, limits, storage }

@@ -8,15 +8,14 @@
 import { StringDecoder } from 'node:string_decoder'
 import { createParser } from 'eventsource-parser'
 import { decode, encode } from '../../../actors/codec/codec.js'
-import { newerFilterIn, type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Verb } from '../../../actors/contract/schema.js'
-import { PerdureError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
+import { PerdureError, TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { type Transport, throughVerbs } from '../../client/remote/transport.js'
-import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'
 import { forwardingApi } from '../common/forwarding-api.js'
 import {
   BLOB_PATH,
@@ -29,6 +28,7 @@ import {
 import { writeRequest } from '../http/write-request.js'
 import { overChannel } from './channel-client.js'
 import { ControlConnection, mayHaveArrived, type WireStream } from './connection.js'
+import { refusingIgnoredFilters } from './legacy.js'
 import { CommandOrder } from './request-order.js'
 import { decodeReply, errorIn } from './wire-reply.js'
 
@@ -65,28 +65,11 @@ export function controlApi({ path, clock, limits, isWorker }: ControlApiOptions)
       ? requestVerb(connectionFor(name, input), limits, name, input)
       : stream(connection, limits, name, input)
   const api = forwardingApi(forward)
-  /** A runtime of an earlier release would ignore the filter. It has no verb `suggest` either. */
-  const assertFiltersKnown = async (request: unknown): Promise<void> => {
-    const newer = newerFilterIn(request)
-    if (newer === undefined) return
-    await api.suggest({ type: BATCH_TYPE, limit: 1 }).catch((error: PerdureError) => {
-      if (error.code !== 'NotFound') throw error
-      const why = `the runtime on ${path} is an earlier version of Perdure, without '${newer}': upgrade it`
-      throw new UnavailableError(why, undefined, false)
-    })
-  }
   return {
     ...api,
     ...throughVerbs(api, limits),
     ...(isWorker && overChannel(connection, api, { path, clock, limits })),
-    list: async request => {
-      await assertFiltersKnown(request)
-      return api.list(request ?? {})
-    },
-    count: async request => {
-      await assertFiltersKnown(request)
-      return api.count(request ?? {})
-    },
+    ...refusingIgnoredFilters(api, path),
     blobs: blobsOver(connection, limits),
     close: () => connection.close(),
     mayHaveArrived,

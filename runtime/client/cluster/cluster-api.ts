@@ -18,19 +18,13 @@ import type {
   ListedView,
   Stats,
 } from '../../../actors/contract/views.js'
-import {
-  InvalidEventError,
-  PerdureError,
-  TooLargeError,
-  UnavailableError,
-} from '../../../actors/errors/errors.js'
+import { InvalidEventError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { addressOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import { orderOf } from '../../../actors/model/list.js'
 import type { ClusterClient, CommandOptions } from '../../../cluster/index.js'
 import { forwardingApi } from '../../api/common/forwarding-api.js'
-import { historyPage } from '../../api/common/history-window.js'
 import { actorView } from '../../api/common/views.js'
 import type { Deploy } from '../../engine/ports/shard-options.js'
 import type { Bindings } from '../../engine/step/bindings.js'
@@ -38,13 +32,13 @@ import { callerVersionFor } from '../../engine/step/create-actor.js'
 import type { Tracing } from '../../observe/tracing.js'
 import { EventQueue, resumedEvents } from '../handle/events.js'
 import { Reconnecting } from '../remote/reconnecting.js'
-import { type RemoteDeps, RemoteService } from '../remote/remote-service.js'
 import type { Transport } from '../remote/transport.js'
 import { waitingVerbs } from '../remote/waiting-verbs.js'
 import { workerVerbs } from './cluster-queues.js'
 import { type CheckCluster, statusVerbs } from './cluster-status.js'
 import { letterId, summariesOfAllShards } from './cluster-summaries.js'
 import { changesFromFeeds, openFeed } from './feeds.js'
+import { forkFailure, historyByPages, noAuditRecords } from './legacy.js'
 import { ShardRequests } from './shard-requests.js'
 
 export interface ClusterApi extends Transport {
@@ -78,13 +72,7 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
       const shard = client.shardOf(addressOf(typeOf(request.address), request.key))
       return forkAt(requests, shard, request, await ofOwner.restorePoint(request))
     },
-    // An owner of an earlier release would ignore `before` and `last`.
-    history: request =>
-      historyPage(request, {
-        limits,
-        lastSeq: async () => (await ofOwner.get({ address: request.address }))?.seq ?? 0,
-        page: (after, limit) => ofOwner.history({ address: request.address, after, limit }),
-      }),
+    history: historyByPages(ofOwner, limits),
     audit: (request = {}) => auditOfAll(request, requests, client.shards, limits),
     changes: request => changesFromFeeds(request, watch),
     events: request => events(client, limits, request, ofOwner.published),
@@ -150,10 +138,9 @@ async function forkAt(
     return await requests.of(shard, 'fork', { ...request, point })
   } catch (tooLarge) {
     if (!(tooLarge instanceof TooLargeError)) throw tooLarge
-    return requests.of<Awaited<ReturnType<Api['fork']>>>(shard, 'fork', request).catch(error => {
-      // An owner of an earlier release looks for the actor in its own shard.
-      throw error instanceof PerdureError && error.code === 'NotFound' ? tooLarge : error
-    })
+    return requests
+      .of<AskReply>(shard, 'fork', request)
+      .catch(error => Promise.reject(forkFailure(error, tooLarge)))
   }
 }
 
@@ -248,11 +235,7 @@ async function auditOfAll(
   const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
   const pages = await Promise.all(
     Array.from({ length: shards }, (_, shard) =>
-      requests.of<readonly AuditView[]>(shard, 'audit', { ...request, limit }).catch(error => {
-        // Nothing is recorded while a member of an earlier release runs.
-        if (/^(no|unknown) verb /.test(error.message)) return []
-        throw error
-      }),
+      requests.of<readonly AuditView[]>(shard, 'audit', { ...request, limit }).catch(noAuditRecords),
     ),
   )
   return pages
@@ -307,13 +290,4 @@ function parseLetterId(letter: string): { readonly shard: number; readonly id: s
 
 function sum(numbers: readonly number[]): number {
   return numbers.reduce((all, one) => all + one, 0)
-}
-
-/** The transport, and the service for handles over it. */
-export function clientOf(
-  client: ClusterClient,
-  deps: ClusterApiDeps & Omit<RemoteDeps, 'transport'>,
-): { readonly api: ClusterApi; readonly service: RemoteService } {
-  const api = clusterApi(client, deps)
-  return { api, service: new RemoteService({ ...deps, transport: api }) }
 }

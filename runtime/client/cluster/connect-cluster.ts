@@ -21,42 +21,33 @@ import {
   startWithPermissions,
 } from '../../../cluster/index.js'
 import { Reconnecting } from '../remote/reconnecting.js'
-import { assertCompatibleDefinitions, RemoteClient } from '../remote/remote-client.js'
 import type { RemoteDeps } from '../remote/remote-service.js'
-import { clientOf } from './cluster-api.js'
+import { type ClusterApi, clusterApi } from './cluster-api.js'
 
-export type ConnectClusterParts = Omit<RemoteDeps, 'transport'> & { readonly cluster: ClusterOptions }
+type ConnectDeps = Omit<RemoteDeps, 'transport'> & { readonly cluster: ClusterOptions }
 
-/**
- * @throws what `openCluster` throws; UnavailableError when no member responds within `remoteAwayMsMax`, or client and cluster have no
- * version of a type in common; UnknownTypeError; SetupError for a definition whose structure differs there.
- */
-export async function connectToCluster(parts: ConnectClusterParts): Promise<RemoteClient> {
-  const { clock, limits, bindings } = parts
-  const { api, service, close } = await clusterService(parts)
-  try {
-    // Waits for members that are starting, and for shards that are moving.
-    const reconnecting = new Reconnecting(clock, limits)
-    const first = await reconnecting.retry(() => api.describe())
-    const hasAllTypes = ({ types }: Description) =>
-      bindings.types.every(type => types.some(one => one.type === type))
-    // During a deploy it is enough that some member has a new type.
-    const others = hasAllTypes(first) ? [] : await reconnecting.retry(() => api.describeShards())
-    assertCompatibleDefinitions(bindings, others.find(hasAllTypes) ?? first)
-    return new RemoteClient(service, close)
-  } catch (error) {
-    await close()
-    throw error
-  }
+/** A transport on a connection of its own. @throws what `openCluster` throws */
+export async function clusterTransport(
+  deps: ConnectDeps,
+): Promise<ClusterApi & Pick<ClusterAccess, 'close'>> {
+  const { client, connection, close } = await openCluster(deps)
+  logDenials(connection, deps)
+  return { ...clusterApi(client, deps), close }
 }
 
-/** The API and the service for handles, on a connection of their own. @throws what `openCluster` throws */
-export async function clusterService(
-  parts: ConnectClusterParts,
-): Promise<ReturnType<typeof clientOf> & Pick<ClusterAccess, 'close'>> {
-  const { client, connection, close } = await openCluster(parts)
-  logDenials(connection, parts)
-  return { ...clientOf(client, parts), close }
+/** What the cluster runs of the client's types. @throws UnavailableError when no member responds within `remoteAwayMsMax` */
+export async function describeCluster(
+  api: ClusterApi,
+  { clock, limits, bindings }: ConnectDeps,
+): Promise<Description> {
+  // Waits for members that are starting, and for shards that are moving.
+  const reconnecting = new Reconnecting(clock, limits)
+  const first = await reconnecting.retry(() => api.describe())
+  const hasAllTypes = ({ types }: Description) =>
+    bindings.types.every(type => types.some(one => one.type === type))
+  // During a deploy it is enough that some member has a new type.
+  const others = hasAllTypes(first) ? [] : await reconnecting.retry(() => api.describeShards())
+  return others.find(hasAllTypes) ?? first
 }
 
 export interface OpenClusterOptions {

@@ -1,14 +1,14 @@
 /** Sends verbs of the contract to the owners of shards. */
 
 import { decode, encode } from '../../../actors/codec/codec.js'
-import { newerFilterIn, type VerbName, verbOf } from '../../../actors/contract/contract.js'
-import { OlderOwnerError } from '../../../actors/errors/errors.js'
+import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { encodeToken } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { ClusterClient } from '../../../cluster/index.js'
 import { errorIn } from '../../api/control/wire-reply.js'
+import { assertKnowsFilters, assertKnowsVerb } from './legacy.js'
 
 /** The one type of actors that a request reads or changes, as a token of an address. Undefined if it may concern others too. */
 export function subjectTypeOf(verb: string, input: unknown): string | undefined {
@@ -24,7 +24,7 @@ export function subjectTypeOf(verb: string, input: unknown): string | undefined 
 
 const FEED_VERB = 'follow'
 
-/** The response to such a verb names the owner's format, since an earlier release ignores the filters that it does not know. */
+/** Whether the verb takes filters. Its response names the owner's format (legacy.ts). */
 export function isFiltered(verb: string): boolean {
   return verb === 'list' || verb === 'count'
 }
@@ -61,10 +61,10 @@ export class ShardRequests {
     const { ok, result, format } = response as { ok: boolean; result: Result; format?: number }
     if (!ok) {
       const error = errorIn(response)
-      throw /^(no|unknown) verb '/.test(error.message) ? new OlderOwnerError(shard, `'${verb}'`) : error
+      assertKnowsVerb(shard, verb, error)
+      throw error
     }
-    const ignored = isFiltered(verb) && format === undefined ? newerFilterIn(input) : undefined
-    if (ignored !== undefined) throw new OlderOwnerError(shard, `'${ignored}' in '${verb}'`)
+    if (isFiltered(verb) && format === undefined) assertKnowsFilters(shard, verb, input)
     return result
   }
 

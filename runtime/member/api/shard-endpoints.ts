@@ -11,7 +11,6 @@ import {
   internalError,
   type PublicError,
 } from '../../../actors/errors/wire-error.js'
-import type { Limits } from '../../../actors/limits/limits.js'
 import { idOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
@@ -23,15 +22,14 @@ import { QUEUE_VERB } from '../../client/cluster/cluster-queues.js'
 import { END_MESSAGE, errorMessage } from '../../client/cluster/feeds.js'
 import { isFiltered, subjectTypeOf } from '../../client/cluster/shard-requests.js'
 import type { FeedRequest } from '../../client/remote/transport.js'
-import type { HeldForCode } from '../../engine/commit/held-for-code.js'
 import type { QueueMessage } from '../../engine/ports/queues.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { logBrokenRuns } from '../../engine/verify/code-trial.js'
-import type { ShardQueues } from '../../features/queues/shard-queues.js'
+import type { ShardService } from '../../shard/shard-service.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import type { BlobRequest, ShardBlobs } from '../shards/cluster-blobs.js'
+import type { BlobRequest } from '../shards/cluster-blobs.js'
 import type { MemberShard } from '../shards/member-shard.js'
-import { Feed, type FeedDeps } from './feed.js'
+import { Feed } from './feed.js'
 import { MemberActors } from './member-actors.js'
 
 export interface ShardEndpointsDeps {
@@ -41,7 +39,6 @@ export interface ShardEndpointsDeps {
   readonly bindings: Bindings
   readonly about: About
   readonly clock: Clock
-  readonly limits: Limits
   readonly logger: HostLogger
   readonly eraseCopies: LiveDeps['eraseCopies']
   /** Subject of requests to the owner of a shard. */
@@ -63,35 +60,21 @@ export class ShardEndpoints {
 
   /** Also announces the new owner to clients, with the position from which it answers commands, and tries changed code. */
   open(number: number, { service, shard }: MemberShard): void {
-    const { client, verbsOf, bindings, about, clock, limits, logger } = this.#deps
+    const { client, api: cluster, verbsOf, bindings, about, clock, logger, eraseCopies } = this.#deps
     if (service === undefined || shard === undefined) return
     this.actors.add(number, shard)
-    const startedAt = this.#startedAt
-    const durability = 'replicated'
     const api = liveApi({
       service,
       about,
-      startedAt,
-      durability,
-      eraseCopies: this.#deps.eraseCopies,
-      owners: this.#deps.api,
-      checkCluster: () => this.#deps.api.doctor(),
+      startedAt: this.#startedAt,
+      durability: 'replicated',
+      eraseCopies,
+      owners: cluster,
+      checkCluster: () => cluster.doctor(),
       shard: () => shard,
     })
-    const { host } = shard
-    const isStillOwned = () => host.isStillOwned
-    const verbs = new ShardVerbs(api, {
-      service,
-      cluster: this.#deps.api,
-      isStillOwned,
-      queues: host.queues,
-      heldForCode: host.heldForCode,
-      blobs: shard.blobs,
-      bindings,
-      clock,
-      limits,
-      logger,
-    })
+    const isStillOwned = () => shard.host.isStillOwned
+    const verbs = new ShardVerbs({ api, service, shard, cluster, logger })
     const stop = client.requests.serve(
       verbsOf(number),
       (verb, body, requester) => verbs.handle(verb, body, requester),
@@ -135,16 +118,11 @@ interface Requester {
   reply(body: Uint8Array): void
 }
 
-export interface ShardVerbsDeps {
-  readonly service: FeedDeps['service']
+interface ShardVerbsDeps {
+  readonly api: Api
+  readonly service: ShardService
+  readonly shard: NonNullable<MemberShard['shard']>
   readonly cluster: Pick<Api, 'restorePoint'>
-  readonly isStillOwned: FeedDeps['isStillOwned']
-  readonly blobs: Pick<ShardBlobs, 'handle'>
-  readonly queues: Pick<ShardQueues, 'receive'>
-  readonly heldForCode: Pick<HeldForCode, 'isActive' | 'waitError'>
-  readonly bindings: Bindings
-  readonly clock: Clock
-  readonly limits: Limits
   readonly logger: HostLogger
 }
 
@@ -153,13 +131,11 @@ export interface ShardVerbsDeps {
  * able to run. Commands go through the inbox instead. `follow` subscribes to an actor's states for a limited time (feed.ts).
  */
 class ShardVerbs {
-  readonly #api: Api
   readonly #deps: ShardVerbsDeps
   /** By the subject to which each feed is sent. */
   readonly #feeds = new Map<string, Feed>()
 
-  constructor(api: Api, deps: ShardVerbsDeps) {
-    this.#api = api
+  constructor(deps: ShardVerbsDeps) {
     this.#deps = deps
   }
 
@@ -188,7 +164,7 @@ class ShardVerbs {
 
   /** A retryable error, if the request is about an actor that waits for a member with its code. */
   #waitError(body: Uint8Array): PerdureError | undefined {
-    const { heldForCode } = this.#deps
+    const { heldForCode } = this.#deps.shard.host
     if (!heldForCode.isActive) return undefined
     try {
       const { address, token } = decode(body) as { readonly address?: string; readonly token?: string }
@@ -200,7 +176,7 @@ class ShardVerbs {
   }
 
   #result(verb: string, request: unknown): Promise<unknown> {
-    if (verb === QUEUE_VERB) return this.#deps.queues.receive(request as QueueMessage)
+    if (verb === QUEUE_VERB) return this.#deps.shard.host.queues.receive(request as QueueMessage)
     if (verb === BLOBS_VERB) return this.#aboutBlobs(request as BlobRequest)
     if (verb === 'fork') return this.#fork(request as ForkRequest)
     if (!isShardVerb(verb))
@@ -208,25 +184,27 @@ class ShardVerbs {
         'InvalidEvent',
         `unknown verb '${verb}': expected one of ${SHARD_VERBS.join(', ')}, follow`,
       )
-    return callByName(this.#api, verb, request) as Promise<unknown>
+    return callByName(this.#deps.api, verb, request) as Promise<unknown>
   }
 
   /** The request lacks a restore point that is larger than a message. */
   async #fork(request: ForkRequest): Promise<unknown> {
     const point = request.point ?? (await this.#deps.cluster.restorePoint(request))
-    return this.#api.fork({ ...request, point } as ForkRequest)
+    return this.#deps.api.fork({ ...request, point } as ForkRequest)
   }
 
-  /** A former owner does not know what its successor holds. */
+  /** A former owner does not know which blobs its successor references. */
   async #aboutBlobs(request: BlobRequest): Promise<unknown> {
-    const result = await this.#deps.blobs.handle(request)
-    if (this.#deps.isStillOwned?.() === false)
+    const result = await this.#deps.shard.blobs.handle(request)
+    if (!this.#deps.shard.host.isStillOwned)
       throw new UnavailableError('another member may own the shard now')
     return result
   }
 
   async #follow(request: FeedRequest, { subject, reply }: Requester): Promise<Uint8Array> {
-    const { service, bindings, clock, limits, isStillOwned } = this.#deps
+    const { service, shard } = this.#deps
+    const { bindings, clock, limits } = service
+    const isStillOwned = () => shard.host.isStillOwned
     bindings.current(idOf(request.address).type)
     const feed = new Feed(request, { service, clock, limits, isStillOwned, send: reply })
     this.#feeds.set(subject, feed)

@@ -1,33 +1,43 @@
 /** A client of a runtime in another process, and the check that both have the same definitions. */
 
-import type { Api } from '../../../actors/contract/contract.js'
-import type { Description, TypeView } from '../../../actors/contract/views.js'
-import {
-  type PerdureError,
-  SetupError,
-  UnavailableError,
-  UnknownTypeError,
-} from '../../../actors/errors/errors.js'
-import { stateHashOf } from '../../../machines/index.js'
-import type { HandlerDeps } from '../../api/http/handler.js'
-import type { Bindings } from '../../engine/step/bindings.js'
-import { admitBuiltIn } from '../../features/built-in.js'
-import { LocalClient } from '../local-client.js'
-import type { Client } from '../types.js'
-import type { RemoteService } from './remote-service.js'
+import type { Api } from '../../actors/contract/contract.js'
+import type { Description, TypeView } from '../../actors/contract/views.js'
+import { SetupError, UnavailableError, UnknownTypeError } from '../../actors/errors/errors.js'
+import { stateHashOf } from '../../machines/index.js'
+import type { HandlerDeps } from '../api/http/handler.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { admitBuiltIn } from '../features/built-in.js'
+import { LocalClient } from './local-client.js'
+import { type RemoteDeps, RemoteService } from './remote/remote-service.js'
+import type { Transport } from './remote/transport.js'
+import type { Client } from './types.js'
+
+/** Closes the connection that a service uses. */
+type Disconnect = () => void | Promise<void>
 
 export class RemoteClient extends LocalClient implements Client {
   readonly #service: RemoteService
-  readonly #close: (error: PerdureError) => void | Promise<void>
+  readonly #disconnect: Disconnect | undefined
 
-  /** @param close closes the connection that the service uses. */
-  constructor(service: RemoteService, close: () => void | Promise<void>) {
+  /** Closes the transport if the runtime does not respond, or has other definitions. @throws as `assertCompatibleDefinitions` */
+  static async open(
+    transport: Transport & { readonly close: Disconnect },
+    description: Promise<Description>,
+    deps: Omit<RemoteDeps, 'transport'>,
+  ): Promise<RemoteClient> {
+    try {
+      assertCompatibleDefinitions(deps.bindings, await description)
+    } catch (error) {
+      await transport.close()
+      throw error
+    }
+    return new RemoteClient(new RemoteService({ ...deps, transport }), transport.close)
+  }
+
+  constructor(service: RemoteService, disconnect?: Disconnect) {
     super(service, service.logger)
     this.#service = service
-    this.#close = error => {
-      this.#service.end(error)
-      return close()
-    }
+    this.#disconnect = disconnect
   }
 
   override get api(): Api {
@@ -46,7 +56,8 @@ export class RemoteClient extends LocalClient implements Client {
   async close(): Promise<void> {
     const consumers = this.groups.stop()
     if (consumers !== undefined) await consumers
-    await this.#close(new UnavailableError('this client was closed', undefined, false))
+    this.#service.end(new UnavailableError('this client was closed', undefined, false))
+    await this.#disconnect?.()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
