@@ -1,8 +1,10 @@
-/** Environments for the client contracts: a runtime in this process, and a runtime behind its control socket. */
+/** Environments for the client contracts: a runtime in this process, one behind its control socket, and one on a shared directory. */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Limits } from '../../actors/limits/limits.js'
+import * as compose from '../../runtime/compose.js'
 import { connect } from '../../runtime/connect.js'
 import type { AnyDefinition, Client, Runtime } from '../../runtime/index.js'
 import { createRuntime } from '../support/runtime-here.js'
@@ -61,6 +63,26 @@ export const remoteFixture: FixtureMaker = async (actors, given = {}, isLeaving 
     async [Symbol.asyncDispose]() {
       await client[Symbol.asyncDispose]()
       await runtime.stop()
+      rmSync(path, { recursive: true, force: true })
+    },
+  }
+}
+
+/** Its transport makes direct calls at first. `crash` lets another runtime take the directory, which it reaches through the control socket. */
+export const sharedFixture: FixtureMaker = async (actors, given = {}) => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-client-'))
+  const limits = { controlCloseMsMax: 50, ...testLimits, ...given }
+  const take = () => compose.createRuntime({ actors, path, limits, ifHeld: 'take' })
+  const runtimes = [await take()]
+  const stop = async () => {
+    for (const runtime of runtimes) await runtime.stop()
+  }
+  return {
+    client: runtimes[0]!,
+    crash: async () => void runtimes.push(await take()),
+    stop,
+    async [Symbol.asyncDispose]() {
+      await stop()
       rmSync(path, { recursive: true, force: true })
     },
   }

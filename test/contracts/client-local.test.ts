@@ -1,10 +1,4 @@
-import { clientContract } from './client.contract.js'
+import { clientContracts } from './client-contracts.js'
 import { localFixture } from './client-fixtures.js'
-import { clientFollowingContract } from './client-following.contract.js'
-import { clientListingContract } from './client-listing.contract.js'
-import { clientOperationsContract } from './client-operations.contract.js'
 
-clientContract('in this process', localFixture)
-clientFollowingContract('in this process', localFixture)
-clientListingContract('in this process', localFixture)
-clientOperationsContract('in this process', localFixture)
+clientContracts('in this process', localFixture)
