@@ -232,6 +232,8 @@ export class Loop {
     sources.committed(commit, hasAllDue)
     for (const instance of open.instances.values()) cache.committed(instance, now)
     for (const extension of extensions) extension.committed?.(commit, open)
+    if (commit.deadLetters.length + commit.settledLetters.length > 0)
+      for (const extension of extensions) extension.lettersChanged?.(commit)
     cache.sweep(now)
   }
 

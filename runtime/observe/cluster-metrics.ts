@@ -81,7 +81,7 @@ function appendsIn(registry: Registry) {
   return {
     outcomes: new Counter({
       name: 'perdure_cluster_flights_total',
-      help: 'Appends (atomic batches) to the log, by outcome; a refused append writes nothing',
+      help: 'Appends (atomic publishes) to the log, by outcome; a refused append writes nothing',
       labelNames: ['outcome'],
       registers: [registry],
     }),

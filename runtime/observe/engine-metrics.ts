@@ -10,16 +10,16 @@
 
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
 import { COMPUTED_QUEUE } from '../../actors/contract/queues.js'
-import type { Address } from '../../actors/model/address.js'
+import { type Address, typeOf } from '../../actors/model/address.js'
 import type { Outcome } from '../../actors/model/command.js'
 import type { Commit } from '../../actors/model/commit.js'
 import type { Backlog, QueuedActivity } from '../engine/ports/queues.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { type StorageHealth, storageLocations } from '../util/storage-health.js'
 import type { Load } from './load.js'
-import { type StepCounts, typeOf } from './step-counts.js'
+import type { StepCounts } from './step-counts.js'
 
-export interface CommittedBatch {
+export interface CommitReport {
   /** Undefined when there was nothing to commit. */
   readonly commit: Commit | undefined
   readonly counts: StepCounts
@@ -55,7 +55,7 @@ export class EngineMetrics {
     this.#types = new Set(types)
   }
 
-  committed({ commit, counts, bytes, stepMs, commitMs }: CommittedBatch): void {
+  committed({ commit, counts, bytes, stepMs, commitMs }: CommitReport): void {
     const { commands, deadLetters, deadLetterCauses } = this.#counters
     for (const { type, kind, outcome, count } of counts.commands)
       commands.inc({ type: this.#label(type), kind, outcome }, count)
@@ -65,8 +65,8 @@ export class EngineMetrics {
     if (commit === undefined) return
     this.#histograms.step.observe(stepMs / 1000)
     this.#histograms.commit.observe(commitMs / 1000)
-    this.#histograms.batchCommands.observe(counts.total)
-    this.#histograms.batchBytes.observe(bytes)
+    this.#histograms.commitCommands.observe(counts.total)
+    this.#histograms.commitBytes.observe(bytes)
     for (const { command, error, heldFor } of commit.deadLetters) {
       if (heldFor !== undefined) continue
       deadLetters.inc({ type: this.#label(typeOf(command.target)) })
@@ -164,14 +164,14 @@ function histogramsIn(registry: Registry) {
     ...labelNames: Label[]
   ) => new Histogram({ name, help, buckets, labelNames, registers: [registry] })
   return {
-    step: histogram('perdure_step_seconds', 'Time to step the commands of one batch', SECONDS),
+    step: histogram('perdure_step_seconds', 'Time to step the commands of one commit', SECONDS),
     commit: histogram('perdure_commit_seconds', 'Time until a commit was durable', SECONDS),
-    batchCommands: histogram(
+    commitCommands: histogram(
       'perdure_batch_commands',
-      'Commands per batch',
+      'Commands per commit',
       [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000],
     ),
-    batchBytes: histogram('perdure_batch_bytes', 'Estimated bytes per batch', [1e3, 1e4, 1e5, 1e6, 1e7]),
+    commitBytes: histogram('perdure_batch_bytes', 'Estimated bytes per commit', [1e3, 1e4, 1e5, 1e6, 1e7]),
     timerLate: histogram(
       'perdure_timer_late_seconds',
       'Delay between the due time of a timer and its firing',

@@ -8,7 +8,7 @@ export interface Load {
   readonly inboxRefused: number
   /** Results, due timers and engine operations that are waiting. */
   readonly internalCommands: number
-  /** Commands that actors have sent and no batch has stepped yet. */
+  /** Commands that actors have sent and that are not stepped yet. */
   readonly pendingCommands: number
   /** Commands for actors whose version this runtime does not have. */
   readonly heldCommands: number

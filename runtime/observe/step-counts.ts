@@ -1,5 +1,5 @@
-/** Counts the outcomes of a batch's commands while it is stepped, and how late its timers were. */
-import { type Address, idOf } from '../../actors/model/address.js'
+/** Counts the outcomes of a commit's commands while they are stepped, and how late its timers were. */
+import { typeOf } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
@@ -57,9 +57,4 @@ export class StepCounts {
     if (known !== undefined) known.count++
     else this.#counts.set(key, { type: typeOf(target), kind, outcome, count: 1 })
   }
-}
-
-/** The type in an address; for a child, that of its root. */
-export function typeOf(address: Address): string {
-  return idOf(address).type
 }

@@ -36,13 +36,6 @@ export function isSameRetry(one: AuditRecord | undefined, next: AuditRecord): bo
   return isRetry && one.address === next.address && one.caller === next.caller && one.via === next.via
 }
 
-/** For members that do not know the field. */
-export function withoutCaller(command: Command): Command {
-  if (command.caller === undefined) return command
-  const { caller: _, ...rest } = command
-  return rest
-}
-
 function isIntervention(command: Command): boolean {
   if (command.kind !== 'operator' || command.sender !== undefined) return false
   const { order } = command

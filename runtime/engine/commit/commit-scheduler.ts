@@ -1,8 +1,8 @@
 /**
  * Group commit across the shards of a member. The cost of a commit hardly depends on its size, so busy shards wait for
- * each other. A group of commits is sent once the previous group has completed and the batches have nearly stopped
- * growing. The other shards follow in turn and keep filling their batches meanwhile. A shard whose last commit was very
- * small commits immediately, unless a group is forming or in flight.
+ * each other. A group of commits is sent once the previous group has completed and the open commits have nearly stopped
+ * growing. The other shards follow in turn and keep filling their commits meanwhile. A shard whose last commit was very
+ * small commits immediately, unless a group is forming or being written.
  *
  * This adapts to load: the busier the log and the process, the larger the commits. When both are idle, a group is sent
  * without delay.
@@ -20,7 +20,7 @@ const IMMEDIATE_COMMIT_COMMANDS_MAX = 1
 type SchedulerLimits = Pick<Limits, 'departTogetherMax' | 'departGatherMsMax' | 'departWaitMsMax'>
 
 /**
- * Waiting continues only while a turn grows the batches by more than one part in this many. Waiting for slower growth
+ * Waiting continues only while a turn grows the open commits by more than one part in this many. Waiting for slower growth
  * could leave the process idle.
  */
 const GROWTH_PARTS = 8
@@ -29,7 +29,7 @@ const GROWTH_PARTS = 8
 export interface WaitingCommit {
   /** Called on the shard's turn. If it sends a commit, it must call `sent` on its slot. */
   sendCommit(): void
-  /** Number of commands in the open batch. */
+  /** Number of commands in the open commit. */
   gathered(): number
 }
 
@@ -82,7 +82,7 @@ export class CommitScheduler {
     if (this.#waiting.length > 0) this.#prepare()
   }
 
-  /** Waits while the batches keep growing, so that commands caused by the previous group join this one. */
+  /** Waits while the open commits keep growing, so that commands caused by the previous group join this one. */
   #prepare(): void {
     if (this.#isDue || this.#group !== undefined) return
     this.#isDue = true

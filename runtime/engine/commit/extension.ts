@@ -36,6 +36,8 @@ export interface Extension {
   beforeCommit?(open: OpenCommit): void
   /** The commit is durable and the cache has its actors. It is dispatched next. */
   committed?(commit: Commit, open: OpenCommit): void
+  /** Called after `committed`, if the commit has added or removed dead letters. */
+  lettersChanged?(commit: Commit): void
   /** The disk is full, so everything after that position was discarded. The loop goes on later. */
   rolledBack?(position: number, error: Error): void
 

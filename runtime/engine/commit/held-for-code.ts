@@ -27,6 +27,7 @@ import type { ActorRecord } from '../../../actors/model/record.js'
 import type { CommandOutcome, Delivery, Inbox } from '../../../actors/ports/inbox.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
+import { required } from '../../../actors/util/invariant.js'
 import { Queue } from '../../util/queue.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { mayReopen } from '../step/create-actor.js'
@@ -59,6 +60,8 @@ export interface HeldSummary extends MissingCode {
   readonly until: number
 }
 
+type HeldLetter = StoredDeadLetter & { readonly heldFor: MissingCode }
+
 interface Target {
   readonly record: ActorRecord | undefined
   /** Whether it is known to have its code. */
@@ -73,9 +76,8 @@ export class HeldForCode implements Extension, Inbox {
   readonly #options: ShardOptions
   /** Those that every commit stores as pending, until a runtime with their version starts. */
   #inPending: readonly Command[] = []
-  /** By root, oldest first. */
-  readonly #queues = new Map<Address, Set<Held>>()
-  readonly #internalCounts = new Map<Address, number>()
+  /** By root: its commands, oldest first, and how many of them are internal. */
+  readonly #queues = new Map<Address, { readonly commands: Set<Held>; internal: number }>()
   readonly #byKey = new Map<string, Held>()
   /** The letters that the journal has, oldest first. */
   readonly #stored = new Map<string, Held>()
@@ -143,13 +145,13 @@ export class HeldForCode implements Extension, Inbox {
 
   /** Reads the index from the journal. */
   #load(): void {
-    for (const held of [...this.#queues.values()].flatMap(queue => [...queue])) this.#remove(held)
+    for (const { commands } of this.#queues.values()) for (const held of commands) this.#remove(held)
     this.#stored.clear()
     this.#uncommitted.replace([])
     this.#ready.replace([])
     this.#released = new Set()
     this.#lastRead = undefined
-    for (const letter of this.#newLetters()) this.#store(this.#add(letter), letter.id)
+    for (const letter of this.#newLetters()) this.#store(this.#add(letter, letter.heldFor), letter.id)
     this.#deliverNext()
   }
 
@@ -184,7 +186,7 @@ export class HeldForCode implements Extension, Inbox {
   /** The error for a request that cannot be served until the actor's code arrives. */
   waitError(address: Address): PerdureError | undefined {
     if (!this.isActive) return undefined
-    const [oldest] = this.#queues.get(rootOf(address)) ?? []
+    const oldest = this.#oldest(address)
     const code = oldest?.code ?? this.#missingCode({ target: address }, this.#targetOf(address))
     if (code === undefined || (oldest === undefined && !this.#isExpected(code))) return undefined
     // Without an `actorId`, clients repeat the request as for a shard that has no owner.
@@ -244,7 +246,7 @@ export class HeldForCode implements Extension, Inbox {
       !this.hasCommandsFor(rootOf(command.target)),
     )
     const letter = { position, at, command: original, error: toErrorValue(error), heldFor: code }
-    this.#uncommitted.push(this.#add(letter))
+    this.#uncommitted.push(this.#add(letter, code))
     open.deadLetters.push(letter)
     open.reply(delivery, { ok: false, error })
   }
@@ -271,17 +273,19 @@ export class HeldForCode implements Extension, Inbox {
     const added = deadLetters.filter(({ heldFor }) => heldFor !== undefined).length
     const letters = added === 0 ? [] : [...this.#newLetters()]
     for (let index = 0, next = 0; index < added; index++) {
-      const held = this.#uncommitted.shift()!
+      const held = required(this.#uncommitted.shift(), 'each held command of a commit is in the index')
       const letter = letters[next]
-      // The same commit may have erased its actor.
-      if (letter?.command.target !== held.target || letter.command.commandId !== held.commandId)
-        this.#remove(held)
-      else this.#store(held, letters[next++]!.id)
+      if (letter?.command.target === held.target && letter.command.commandId === held.commandId) {
+        this.#store(held, letter.id)
+        next++
+      }
+      // The same commit has erased its actor.
+      else this.#remove(held)
     }
-    const erased = removals?.isErasure
-      ? [...this.#stored.values()].filter(({ target }) => removals.roots.includes(rootOf(target)))
-      : []
-    for (const { id } of [...settledLetters, ...erased]) this.#forget(id!)
+    for (const { id } of settledLetters) this.#forget(id)
+    if (removals?.isErasure)
+      for (const [id, { target }] of this.#stored)
+        if (removals.roots.includes(rootOf(target))) this.#forget(id)
     this.#deliverNext()
   }
 
@@ -307,11 +311,14 @@ export class HeldForCode implements Extension, Inbox {
   #repeatedOutcome(key: string): CommandOutcome | undefined {
     const held = this.#byKey.get(key)
     if (held === undefined) return this.#outcomes?.get(key)
-    const [oldest] = this.#queues.get(rootOf(held.target))!
-    return {
-      ok: false,
-      error: new CommandHeldError(held.target, nameOf(held.code), held.position, held === oldest),
-    }
+    const isFirst = held === this.#oldest(held.target)
+    return { ok: false, error: new CommandHeldError(held.target, nameOf(held.code), held.position, isFirst) }
+  }
+
+  /** Of the commands for that actor's tree. */
+  #oldest(address: Address): Held | undefined {
+    const [oldest] = this.#queues.get(rootOf(address))?.commands ?? []
+    return oldest
   }
 
   /** The code that this host would need for the command, and lacks. */
@@ -361,29 +368,20 @@ export class HeldForCode implements Extension, Inbox {
 
   /** What the earlier commands wait for that this one must not overtake. Within a tree of actors, those from outside do not count. */
   #codeAhead(command: Command): MissingCode | undefined {
-    const root = rootOf(command.target)
-    if (isInternal(command) && !this.#internalCounts.has(root)) return undefined
-    const [oldest] = this.#queues.get(root) ?? []
-    return oldest?.code
+    if (isInternal(command) && !this.#queues.get(rootOf(command.target))?.internal) return undefined
+    return this.#oldest(command.target)?.code
   }
 
-  #add({ command, heldFor, at, position }: DeadLetter): Held {
+  #add({ command, at, position }: DeadLetter, code: MissingCode): Held {
     const { target, commandId } = command
-    const root = rootOf(target)
+    const key = keyOf(command)
     const bytes = encodedLength(command)
-    const held = {
-      target,
-      commandId,
-      key: keyOf(command),
-      isInternal: isInternal(command),
-      code: heldFor!,
-      at,
-      position,
-      bytes,
-    }
-    this.#queues.set(root, (this.#queues.get(root) ?? new Set<Held>()).add(held))
-    if (held.isInternal) this.#internalCounts.set(root, (this.#internalCounts.get(root) ?? 0) + 1)
-    if (held.key !== undefined) this.#byKey.set(held.key, held)
+    const held = { target, commandId, key, isInternal: isInternal(command), code, at, position, bytes }
+    const queue = this.#queues.get(rootOf(target)) ?? { commands: new Set(), internal: 0 }
+    this.#queues.set(rootOf(target), queue)
+    queue.commands.add(held)
+    if (held.isInternal) queue.internal++
+    if (key !== undefined) this.#byKey.set(key, held)
     this.#size++
     this.#bytes += bytes
     return held
@@ -393,11 +391,9 @@ export class HeldForCode implements Extension, Inbox {
   #remove(held: Held): boolean {
     const root = rootOf(held.target)
     const queue = this.#queues.get(root)
-    if (queue?.delete(held) !== true) return false
-    if (queue.size === 0) this.#queues.delete(root)
-    const internal = (this.#internalCounts.get(root) ?? 0) - (held.isInternal ? 1 : 0)
-    if (internal > 0) this.#internalCounts.set(root, internal)
-    else this.#internalCounts.delete(root)
+    if (queue?.commands.delete(held) !== true) return false
+    if (queue.commands.size === 0) this.#queues.delete(root)
+    if (held.isInternal) queue.internal--
     if (held.key !== undefined) this.#byKey.delete(held.key)
     this.#size--
     this.#bytes -= held.bytes
@@ -419,11 +415,11 @@ export class HeldForCode implements Extension, Inbox {
     this.#candidates.add(rootOf(held.target))
   }
 
-  *#newLetters(): Generator<StoredDeadLetter> {
+  *#newLetters(): Generator<HeldLetter> {
     for (;;) {
       const page = this.#options.journal.deadLetters(this.#lastRead, RELEASE_COMMANDS_MAX, 'rare')
       this.#lastRead = page.at(-1)?.id ?? this.#lastRead
-      yield* page.filter(({ heldFor }) => heldFor !== undefined)
+      yield* page.filter((letter): letter is HeldLetter => letter.heldFor !== undefined)
       if (page.length < RELEASE_COMMANDS_MAX) return
     }
   }
@@ -437,22 +433,21 @@ export class HeldForCode implements Extension, Inbox {
     const released = new Set(letters.map(({ id }) => id))
     this.#released = released
     this.#outcomes ??= new BoundedMap(OUTCOMES_MAX)
-    // The host that held them could not validate them.
-    const refusals = letters.map(async ({ command }) =>
-      command.sender === undefined ? this.#options.deploy?.validate(command) : undefined,
-    )
-    void Promise.allSettled(refusals).then(verdicts => {
+    void Promise.all(letters.map(({ command }) => this.#validate(command))).then(refusals => {
       if (this.#released !== released) return
-      for (const [index, letter] of letters.entries()) {
-        const verdict = verdicts[index]!
-        const refusal =
-          verdict.status === 'fulfilled'
-            ? verdict.value
-            : refusedBy(verdict.reason, letter.command.target).error
-        this.#ready.push(this.#deliveryOf(letter, refusal))
-      }
+      for (const [index, letter] of letters.entries())
+        this.#ready.push(this.#deliveryOf(letter, refusals[index]))
       this.#wake()
     })
+  }
+
+  /** The host that held the command could not validate it. */
+  async #validate(command: Command): Promise<PerdureError | undefined> {
+    try {
+      return command.sender === undefined ? await this.#options.deploy?.validate(command) : undefined
+    } catch (error) {
+      return refusedBy(error, command.target).error
+    }
   }
 
   #releasable(): StoredDeadLetter[] {
@@ -461,7 +456,7 @@ export class HeldForCode implements Extension, Inbox {
     const letters: StoredDeadLetter[] = []
     let bytes = 0
     for (const root of this.#candidates) {
-      for (const held of this.#queues.get(root) ?? []) {
+      for (const held of this.#queues.get(root)?.commands ?? []) {
         if (letters.length >= RELEASE_COMMANDS_MAX || bytes >= RELEASE_BYTES_MAX) return letters
         if (held.id === undefined) break
         const letter = journal.deadLetter(held.id)

@@ -23,6 +23,7 @@ import {
   type Task,
   taskAt,
 } from '../../../actors/model/record.js'
+import { required } from '../../../actors/util/invariant.js'
 import { itemIn } from '../../../actors/util/shared-list.js'
 import { ByTask } from '../../util/by-task.js'
 import type { Host } from '../commit/extension.js'
@@ -79,7 +80,7 @@ class Request implements AttemptRequest {
     { time }: ShardOptions,
   ) {
     this.token = token
-    this.task = taskAt(invocation, token.task)!
+    this.task = required(taskAt(invocation, token.task), 'an attempt has a task')
     const actor = { address: token.actor, incarnation: token.incarnation }
     this.idempotencyKey = idempotencyKeyOf(actor, invocation, token.task)
     this.source = source
@@ -100,6 +101,8 @@ export class ActivityRunner {
   /** Records with long lists of which every task was dispatched. */
   readonly #reconciled = new WeakSet<ActorRecord>()
   readonly #pools: SlotPools
+  /** Pools whose queue was too short for an attempt, which is now only in its actor's record. */
+  readonly #overflowed = new Set<SlotPool>()
   readonly #suspects: Suspects
   /** Ids of the operations already submitted for lost attempts; at most one for each attempt of another member. */
   readonly #lossOperations = new Set<string>()
@@ -167,14 +170,20 @@ export class ActivityRunner {
 
   /** Whether a queue overflowed and is empty again, so that the records must be scanned. */
   wantsMore(kind: PoolKind): boolean {
-    return !this.#stopping && this.#pools.wanting(kind) !== undefined
+    return this.#drained(kind) !== undefined
   }
 
   /** As `wantsMore`, but resets the overflow. */
   takeOverflow(kind: PoolKind): boolean {
-    const pool = this.#stopping ? undefined : this.#pools.wanting(kind)
-    if (pool !== undefined) pool.hasOverflowed = false
-    return pool !== undefined
+    const pool = this.#drained(kind)
+    return pool !== undefined && this.#overflowed.delete(pool)
+  }
+
+  #drained(kind: PoolKind): SlotPool | undefined {
+    if (this.#stopping || this.#overflowed.size === 0) return undefined
+    for (const pool of this.#overflowed)
+      if (pool.waiting === 0 && (pool === this.#pools.users) === (kind === 'users')) return pool
+    return undefined
   }
 
   /**
@@ -203,16 +212,9 @@ export class ActivityRunner {
     const { address, invocations, quarantine } = instance.record
     const attempts = this.#attempts.get(address)
     if (attempts === undefined && invocations.length === 0) return
-    if (attempts !== undefined) {
-      const all = attempts.all()
-      for (let at = all.length - 1; at >= 0; at--)
-        this.#cancelIfObsolete(
-          instance,
-          attempts,
-          all[at]!,
-          invocationIn(invocations, all[at]!.request.token),
-        )
-    }
+    if (attempts !== undefined)
+      for (const attempt of attempts.all().reverse())
+        this.#cancelIfObsolete(instance, attempts, attempt, invocationIn(invocations, attempt.request.token))
     // In quarantine, running attempts may end and their results are held, but none begins.
     if (quarantine === undefined)
       for (const invocation of invocations) this.#dispatch(instance, invocation, undefined, attempts, now)
@@ -252,12 +254,10 @@ export class ActivityRunner {
     invocation: Invocation | undefined,
   ): void {
     const { token } = attempt.request
-    const task =
-      invocation && instance.record.incarnation === token.incarnation
-        ? taskAt(invocation, token.task)
-        : undefined
-    if (task !== undefined && isDispatchable(task, token)) {
-      const source = this.#activityOf(instance, invocation!)
+    const current = instance.record.incarnation === token.incarnation ? invocation : undefined
+    const task = current && taskAt(current, token.task)
+    if (current !== undefined && task !== undefined && isDispatchable(task, token)) {
+      const source = this.#activityOf(instance, current)
       if (source !== undefined && !(task.state === 'ready' && source.policy.once)) return
     }
     attempts.delete(token)
@@ -299,7 +299,7 @@ export class ActivityRunner {
 
   /** A stopped invocation waits for the outcomes of its attempts, also of those that run nowhere. */
   #endUnbegun(token: InvocationToken, trace: string | undefined): void {
-    if (!this.#stopping && this.#mayBegin) this.#submit(token, STOPPED, trace)
+    if (!this.#stopping && this.#mayBegin) this.#host.submit(resultOf(token, STOPPED, trace))
   }
 
   #begin(
@@ -312,7 +312,7 @@ export class ActivityRunner {
     const { src, trace } = invocation
     const type = task.state === 'ready' ? this.#operationBefore(source, task) : undefined
     if (type !== undefined) this.#submitOperation({ type, token }, trace)
-    else if (!isSuspect(task) || !this.#suspects.holdsBack({ token, src, task, trace }))
+    else if (!isSuspect(task) || !this.#suspects.delays({ token, src, task, trace }))
       this.#enqueue(invocation, task, source, token, now)
   }
 
@@ -357,8 +357,9 @@ export class ActivityRunner {
     // After a stop, nothing begins.
     if (this.#stopping && (this.#isStopped || task.state !== 'started')) return
     const pool = this.#pools.of(token.actor)
-    if (pool.waiting > 0 || !pool.hasFreeSlot) pool.push(token)
-    else this.#startUnlessLate(new Request(invocation, token, source, this.#options), now)
+    if (pool.waiting === 0 && pool.hasFreeSlot)
+      this.#startUnlessLate(new Request(invocation, token, source, this.#options), now)
+    else if (!pool.push(token)) this.#overflowed.add(pool)
   }
 
   #fill(pool: SlotPool): void {
@@ -393,7 +394,7 @@ export class ActivityRunner {
     if (!this.#mayBegin) return
     if (now < request.deadlineAt) this.#start(request, now)
     else {
-      this.#submit(request.token, TOO_LATE, request.trace)
+      this.#host.submit(resultOf(request.token, TOO_LATE, request.trace))
       this.#suspects.ended(request.token)
     }
   }
@@ -413,7 +414,7 @@ export class ActivityRunner {
   #ended(attempt: Attempt, outcome: Outcome | undefined): void {
     const { token } = attempt.request
     if (outcome === undefined) this.#interrupted.add(token.actor)
-    else this.#submit(token, this.#withMember(outcome), attempt.observer?.trace)
+    else this.#host.submit(resultOf(token, this.#withMember(outcome), attempt.observer?.trace))
     this.#release(attempt)
     this.#fill(this.#pools.of(token.actor))
   }
@@ -425,10 +426,6 @@ export class ActivityRunner {
     return worker === undefined || (format?.() ?? 0) < FORMAT_OF.workerNames
       ? outcome
       : { ...outcome, worker }
-  }
-
-  #submit(token: InvocationToken, outcome: Outcome, trace: string | undefined): void {
-    this.#host.submit(resultOf(token, outcome, trace))
   }
 
   #release({ request }: Attempt): void {

@@ -12,7 +12,7 @@ import {
   toErrorValue,
 } from '../../../actors/codec/codec.js'
 import { stackOf } from '../../../actors/codec/error-value.js'
-import { type ErrorValue, PerdureError, ValueTooLargeError } from '../../../actors/errors/errors.js'
+import { PerdureError, ValueTooLargeError } from '../../../actors/errors/errors.js'
 import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, identityOf, isBuiltIn } from '../../../actors/model/address.js'
 import { attemptToken } from '../../../actors/model/attempt-token.js'
@@ -150,8 +150,7 @@ export class Attempt {
 
   /** Aborts the function's signal and ignores its result, since the actor no longer waits for it. */
   cancel(reason: string): void {
-    if (!this.#ended) this.observer?.ended('cancelled')
-    this.#finish()
+    this.leave()
     this.#abortSignal(new Error(reason))
   }
 
@@ -265,13 +264,10 @@ export class Attempt {
   }
 
   #expire(reason: string, retry: boolean): void {
-    this.#fail({ name: 'Timeout', message: `${this.request.src}: ${reason}`, code: 'Timeout' }, retry)
-    this.#abortSignal(new Error(reason))
-  }
-
-  #fail(error: ErrorValue, retry: boolean): void {
+    const error = { name: 'Timeout', message: `${this.request.src}: ${reason}`, code: 'Timeout' }
     const heartbeat = this.#heartbeat?.latest
     this.#end({ status: 'error', error, retry, ...(heartbeat === undefined ? {} : { heartbeat }) })
+    this.#abortSignal(new Error(reason))
   }
 
   /** Ends with the result, encoded and decoded, once its blobs are stored. */

@@ -11,8 +11,6 @@ import { nameOf, type PoolKind } from '../step/attempt-commands.js'
 
 export class SlotPool {
   running = 0
-  /** Whether an attempt did not fit into the queue, and is only in its actor's record. */
-  hasOverflowed = false
   readonly #slots: number
   readonly #queueMax: number
   readonly #queue = new Queue<InvocationToken>()
@@ -31,11 +29,6 @@ export class SlotPool {
     return this.#queue.size
   }
 
-  /** Whether the queue overflowed and is empty again, so that the records must be scanned. */
-  get wantsMore(): boolean {
-    return this.hasOverflowed && this.#queue.size === 0
-  }
-
   isQueued(token: InvocationToken): boolean {
     return this.#names.has(nameOf(token))
   }
@@ -44,15 +37,14 @@ export class SlotPool {
     return this.#queue.toArray()
   }
 
-  push(token: InvocationToken): void {
+  /** Returns false if the queue is full. */
+  push(token: InvocationToken): boolean {
     const name = nameOf(token)
-    if (this.#names.has(name)) return
-    if (this.#queue.size >= this.#queueMax) {
-      this.hasOverflowed = true
-      return
-    }
+    if (this.#names.has(name)) return true
+    if (this.#queue.size >= this.#queueMax) return false
     this.#names.add(name)
     this.#queue.push(token)
+    return true
   }
 
   shift(): InvocationToken | undefined {
@@ -93,12 +85,5 @@ export class SlotPools {
     if (kind === 'users') return this.users.waiting + suspects < max
     for (const pool of this.#builtIn.values()) if (pool.waiting >= max) return false
     return true
-  }
-
-  /** A pool whose attempts must be found again in the records. */
-  wanting(kind: PoolKind): SlotPool | undefined {
-    if (kind === 'users') return this.users.wantsMore ? this.users : undefined
-    for (const pool of this.#builtIn.values()) if (pool.wantsMore) return pool
-    return undefined
   }
 }

@@ -54,7 +54,7 @@ export class Suspects {
   }
 
   /** Whether the attempt has to wait for its group's turn. */
-  holdsBack(suspect: Suspect): boolean {
+  delays(suspect: Suspect): boolean {
     const name = nameOf(suspect.token)
     if (suspect.task.state === 'started') {
       // An earlier process began this attempt and did not end with it; it is cleared together with the group.

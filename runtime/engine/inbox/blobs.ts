@@ -25,6 +25,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
+import { required } from '../../../actors/util/invariant.js'
 
 const HASHED_AT_ONCE_BYTES = 1024 * 1024
 /** Bytes of blobs that are read for one attempt before it begins. Further blobs in its input are read on demand. */
@@ -93,7 +94,7 @@ export class BlobUpload {
     for (const blob of blobs) references.set(blob, await transfer(this.#storeOne(blob)))
     return withBlobs(
       () => copyKnown(value),
-      blob => references.get(blob)!,
+      blob => required(references.get(blob), 'every blob of a value was stored'),
     ).result
   }
 

@@ -1,10 +1,12 @@
 /**
- * Selects the commands of the next commit: first due timers and retries, then internal commands (results, started attempts),
+ * The queues in which commands wait, and the order in which they are taken: first due timers and retries, then internal commands (results, started attempts),
  * then the inbox. So a full inbox never delays internal commands. Commands of an inbox that delivers only once are taken
  * again from here if their commit fails.
  *
  * Invariant: due commands are requested again only after all earlier ones are committed.
  */
+import { OverloadedError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
@@ -125,19 +127,69 @@ export class CommandSources {
 
   /** @param hasAllDue whether all due commands are committed with it */
   committed({ records }: Commit, hasAllDue: boolean): void {
+    const timers = this.#timers
+    const retries = this.#retries
     for (const { index } of records) {
-      this.#timers.note(index.timerDueAt)
-      this.#retries.note(index.retryDueAt)
+      timers.nextAt = Math.min(timers.nextAt, index.timerDueAt ?? timers.nextAt)
+      retries.nextAt = Math.min(retries.nextAt, index.retryDueAt ?? retries.nextAt)
     }
     if (!hasAllDue) return
     this.#isDueFetched = false
-    this.#timers.refresh()
-    this.#retries.refresh()
+    timers.refresh()
+    retries.refresh()
   }
 
   /** Time when the next command is due; Infinity if there is none. */
   get nextAt(): number {
     if (this.#time === 'event') return Number.POSITIVE_INFINITY
     return Math.min(this.#timers.nextAt, this.#retries.nextAt)
+  }
+}
+
+/** The inbox for the commands of this process: a bounded queue. The sender gets its reply after the commit. */
+export class MemoryInbox implements Inbox {
+  readonly #queue = new Queue<Delivery>()
+  readonly #max: number
+  readonly #bytesMax: number
+  #bytes = 0
+  #refused = 0
+  #listener: () => void = () => {}
+
+  constructor(limits: Pick<Limits, 'inboxCommandsMax' | 'inboxBytesMax'>) {
+    this.#max = limits.inboxCommandsMax
+    this.#bytesMax = limits.inboxBytesMax
+  }
+
+  /** @throws OverloadedError when the queue is full by number or by bytes. */
+  offer(delivery: Delivery): void {
+    // A command is always accepted into an empty queue: its size is limited elsewhere.
+    const isFull =
+      this.#queue.size >= this.#max || (this.#queue.size > 0 && this.#bytes + delivery.bytes > this.#bytesMax)
+    if (isFull) {
+      this.#refused++
+      throw new OverloadedError('the inbox', this.#queue.size, delivery.command.target)
+    }
+    this.#queue.push(delivery)
+    this.#bytes += delivery.bytes
+    this.#listener()
+  }
+
+  shift(): Delivery | undefined {
+    const next = this.#queue.shift()
+    if (next !== undefined) this.#bytes -= next.bytes
+    return next
+  }
+
+  get size(): number {
+    return this.#queue.size
+  }
+
+  /** How many commands were refused because the queue was full. */
+  get refused(): number {
+    return this.#refused
+  }
+
+  onArrival(listener: () => void): void {
+    this.#listener = listener
   }
 }

@@ -11,6 +11,7 @@ import { dueAtOf, type Invocation, type Timer, taskAt } from '../../../actors/mo
 import { compareSortKeys, type TimerSortKey } from '../../../actors/model/sort-key.js'
 import { carried } from '../../../actors/model/trace-context.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import { required } from '../../../actors/util/invariant.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import { TOO_LATE, taskNameOf } from '../step/attempt-commands.js'
@@ -24,8 +25,8 @@ export class DueActors {
   readonly #kind: DueKind
   readonly #journal: Journal
   readonly #limits: Limits
-  /** No actor is due before this time; Infinity when none waits. */
-  #nextAt: number
+  /** No actor is due before this time; Infinity when none waits. It is lowered for each record that is committed. */
+  nextAt: number
   /** Due actors that cannot be loaded, as for lack of their code. They are left out until `#retryAt`, so that they delay no others. */
   readonly #unloadable = new Set<Address>()
   #retryAt = Number.POSITIVE_INFINITY
@@ -34,16 +35,7 @@ export class DueActors {
     this.#kind = kind
     this.#journal = journal
     this.#limits = limits
-    this.#nextAt = journal.nextDueAt(kind) ?? Number.POSITIVE_INFINITY
-  }
-
-  get nextAt(): number {
-    return this.#nextAt
-  }
-
-  /** Called with the due time of a record that was committed. */
-  note(dueAt: number | undefined): void {
-    if (dueAt !== undefined && dueAt < this.#nextAt) this.#nextAt = dueAt
+    this.nextAt = journal.nextDueAt(kind) ?? Number.POSITIVE_INFINITY
   }
 
   /**
@@ -51,7 +43,7 @@ export class DueActors {
    * same commands are returned again.
    */
   commands(now: number, read: (address: Address) => ActorInstance | undefined): readonly Command[] {
-    if (now < this.#nextAt) return []
+    if (now < this.nextAt) return []
     const instances: ActorInstance[] = []
     if (now >= this.#retryAt) {
       this.#unloadable.clear()
@@ -79,7 +71,7 @@ export class DueActors {
   /** The due actors have no commands now: checks again later instead of at once. */
   #checkLater(now: number): void {
     this.refresh()
-    if (this.#nextAt <= now) this.#nextAt = now + this.#limits.idleMsMax
+    if (this.nextAt <= now) this.nextAt = now + this.#limits.idleMsMax
   }
 
   /** Called after the due commands are committed. */
@@ -91,7 +83,7 @@ export class DueActors {
         : this.#journal
             .due(this.#kind, Number.MAX_SAFE_INTEGER, size + 1)
             .find(one => !this.#unloadable.has(one.address))?.dueAt
-    this.#nextAt = Math.min(nextAt ?? Number.POSITIVE_INFINITY, this.#retryAt)
+    this.nextAt = Math.min(nextAt ?? Number.POSITIVE_INFINITY, this.#retryAt)
   }
 }
 
@@ -150,7 +142,7 @@ function invocationDue(instance: ActorInstance, invocation: Invocation, until: n
 function dueCommand(instance: ActorInstance, invocation: Invocation, index: number): Command {
   const { address, incarnation } = instance.record
   const { id, epoch, trace, startedAt, deadlineAt } = invocation
-  const task = taskAt(invocation, index)!
+  const task = required(taskAt(invocation, index), 'a task that is due exists')
   const token = { actor: address, incarnation, id, epoch, task: index, attempt: task.attempt }
   const envelope = {
     commandId: `${taskNameOf(token)}.due.${task.attempt}`,

@@ -10,16 +10,14 @@ import type { Address } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
-import type { AttributeIndexProgress, ListedActor } from '../../../actors/ports/journal.js'
+import type { AttributeIndexProgress } from '../../../actors/ports/journal.js'
 import { runDeterministically } from '../../../machines/index.js'
 import type { Extension } from '../commit/extension.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { revive, snapshotOf } from '../step/actor-instance.js'
 
-type BackfillDeps = Pick<
-  ShardOptions,
-  'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'format' | 'time'
->
+type BackfillDeps = Pick<ShardOptions, 'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'format'>
+type Definition = NonNullable<Behavior['attributes']>
 
 /** Actors per page: 1–2 ms of work. */
 const ACTORS = 64
@@ -30,83 +28,72 @@ const WAIT_MS_MAX = 60_000
 
 export class AttributeBackfill implements Extension {
   readonly #deps: BackfillDeps
-  readonly #since: number
-  /** Definitions still to backfill. */
-  #remaining: readonly Behavior[]
-  #progress: AttributeIndexProgress | undefined
   #failed = 0
-  #waitMs = 0
   #cancel: (() => void) | undefined
 
   constructor(deps: BackfillDeps) {
     this.#deps = deps
-    this.#since = deps.clock.now()
-    this.#remaining = deps.bindings.all.filter(one => {
-      if (one.attributes === undefined) return false
-      const entered = deps.journal.attributeIndexProgress(one.type, one.version)
-      return entered?.by !== one.attributes.fingerprint || entered.to !== undefined
-    })
-    this.#next()
+    this.#continue(this.#work())
   }
 
   stop(): void {
-    this.#remaining = []
     this.#cancel?.()
   }
 
-  #next(): void {
-    const [behavior] = this.#remaining
-    if (behavior === undefined) return
-    this.#progress = this.#deps.journal.attributeIndexProgress(behavior.type, behavior.version)
-    this.#failed = 0
-    this.#waitMs = this.#deps.limits.settleAfterMs
-    this.#later(this.#waitMs)
+  #continue(work: Generator<number, void>): void {
+    const pause = work.next()
+    if (pause.done !== true) this.#cancel = this.#deps.clock.after(pause.value, () => this.#continue(work))
   }
 
-  #later(delayMs: number): void {
-    this.#cancel = this.#deps.clock.after(delayMs, () => this.#advance())
-  }
-
-  #advance(): void {
-    const [behavior] = this.#remaining
-    if (behavior === undefined) return
-    const { journal, format = () => CURRENT_FORMAT } = this.#deps
-    const { since } = journal.backlog()
-    if (format() < FORMAT_OF.attributes || (since !== undefined && since <= this.#since)) {
-      this.#waitMs = Math.min(WAIT_MS_MAX, 2 * this.#waitMs)
-      return this.#later(this.#waitMs)
+  /** Yields the lengths of its pauses. */
+  *#work(): Generator<number, void> {
+    const { journal, bindings, clock, limits } = this.#deps
+    const startedAt = clock.now()
+    for (const { type, version, attributes } of bindings.all) {
+      if (attributes === undefined) continue
+      let progress = journal.attributeIndexProgress(type, version)
+      if (progress?.by === attributes.fingerprint && progress.to === undefined) continue
+      this.#failed = 0
+      let waitMs = limits.settleAfterMs
+      yield waitMs
+      for (;;) {
+        while (!this.#mayRun(startedAt)) {
+          waitMs = Math.min(WAIT_MS_MAX, 2 * waitMs)
+          yield waitMs
+        }
+        progress = this.#indexPage(type, version, attributes, progress)
+        if (progress.to === undefined) break
+        yield PAUSE_MS
+      }
     }
-    if (this.#indexPage(behavior)) {
-      this.#remaining = this.#remaining.slice(1)
-      this.#next()
-    } else this.#later(PAUSE_MS)
   }
 
-  /** Indexes the next page. Returns true if it was the last. */
-  #indexPage(behavior: Behavior): boolean {
+  #mayRun(startedAt: number): boolean {
+    const { journal, format = () => CURRENT_FORMAT } = this.#deps
+    const { since = Number.POSITIVE_INFINITY } = journal.backlog()
+    return format() >= FORMAT_OF.attributes && since > startedAt
+  }
+
+  #indexPage(
+    type: string,
+    version: string,
+    definition: Definition,
+    from: AttributeIndexProgress | undefined,
+  ): AttributeIndexProgress {
     const { journal } = this.#deps
-    const { type, version } = behavior
-    const by = behavior.attributes!.fingerprint
-    const after = this.#progress?.by === by ? this.#progress.to : undefined
-    const page = journal.list({
-      roots: true,
-      type,
-      version,
-      limit: ACTORS,
-      after,
-    })
-    const isEnd = page.length < ACTORS
-    const entered = { by, to: isEnd ? undefined : page.at(-1)!.address }
-    const actors = page.flatMap(({ address, seq }: ListedActor) => {
-      const attributes = this.#attributesOf(address, behavior)
+    const by = definition.fingerprint
+    const after = from?.by === by ? from.to : undefined
+    const page = journal.list({ roots: true, type, version, limit: ACTORS, after })
+    const entered = { by, to: page[ACTORS - 1]?.address }
+    const actors = page.flatMap(({ address, seq }) => {
+      const attributes = this.#attributesOf(address, definition)
       return attributes === undefined ? [] : [{ address, seq, attributes }]
     })
-    journal.indexAttributes({ type, version, from: this.#progress, entered, actors })
-    this.#progress = entered
-    return isEnd
+    journal.indexAttributes({ type, version, from, entered, actors })
+    return entered
   }
 
-  #attributesOf(address: Address, behavior: Behavior): Attributes | undefined {
+  #attributesOf(address: Address, definition: Definition): Attributes | undefined {
     const { journal, bindings, limits, logger } = this.#deps
     try {
       const stored = journal.read(address)
@@ -114,9 +101,7 @@ export class AttributeBackfill implements Extension {
       const { record } = stored
       if (!bindings.hasCode(record)) return record.attributes
       const snapshot = snapshotOf(revive(record, bindings.of(record)))
-      const computed = runDeterministically({ at: record.at, seed: 0 }, () =>
-        behavior.attributes!.of(snapshot),
-      )
+      const computed = runDeterministically({ at: record.at, seed: 0 }, () => definition.of(snapshot))
       return storedAttributes(computed, limits)
     } catch (error) {
       if (this.#failed++ === 0)

@@ -101,8 +101,7 @@ export class DeadLetterLimiter implements Extension {
     return this.#ages.expiresSoonAt(this.#deps.clock.now(), this.#lastExpired)
   }
 
-  committed({ first, deadLetters, settledLetters }: Commit): void {
-    if (deadLetters.length === 0 && settledLetters.length === 0) return
+  lettersChanged({ first, deadLetters, settledLetters }: Commit): void {
     for (const { id } of settledLetters) this.#untrack(id)
     for (const { error, heldFor } of deadLetters)
       if (heldFor === undefined) this.#count(this.#created, error.name)

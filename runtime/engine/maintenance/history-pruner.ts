@@ -14,7 +14,7 @@ import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ListedActor, TimeSliced } from '../../../actors/ports/journal.js'
 import type { Host } from '../commit/extension.js'
 import type { ShardOptions } from '../ports/shard-options.js'
-import { type ActorInstance, revive } from '../step/actor-instance.js'
+import { revive } from '../step/actor-instance.js'
 import { entriesOf } from '../step/history.js'
 import { VerifyingReplay } from '../verify/verify.js'
 
@@ -30,8 +30,8 @@ export class HistoryPruner {
   readonly #deps: ShardOptions
   readonly #host: Pick<Host, 'wake'>
   readonly #mayRemove: () => boolean
-  /** With the incarnation that the actor had when its fold began. */
-  readonly #bases: { readonly base: ActorRecord; readonly incarnation: number }[] = []
+  /** Those that wait for a commit, each with the incarnation that the actor had when its fold began. */
+  readonly bases: { readonly base: ActorRecord; readonly incarnation: number }[] = []
   #cancel: (() => void) | undefined
   /** Whether another pass has to follow. */
   #isDue = false
@@ -41,26 +41,20 @@ export class HistoryPruner {
     this.#deps = deps
     this.#host = host
     this.#mayRemove = mayRemove
-    if (deps.journal.position > 0) this.#passAfter(deps.limits.settleAfterMs)
+    if (deps.journal.position > 0 && deps.bindings.all.some(({ keep }) => keep !== undefined))
+      this.#passAfter(deps.limits.settleAfterMs)
   }
 
-  get hasBases(): boolean {
-    return this.#bases.length > 0
-  }
-
-  /** Called after these actors were committed. */
-  note(committed: Iterable<ActorInstance>): void {
-    for (const { binding } of committed) {
-      if (binding.behavior.keep === undefined) continue
-      this.#isDue = true
-      if (this.#cancel === undefined) this.#passAfter(this.#deps.limits.retentionSweepMs)
-    }
+  /** An actor with `keep` has a new entry. */
+  noteGrowth(): void {
+    this.#isDue = true
+    if (this.#cancel === undefined) this.#passAfter(this.#deps.limits.retentionSweepMs)
   }
 
   /** The bases found since the last call, except those of actors that were removed meanwhile, or that an erasure prunes further. */
   take(newer: readonly ActorRecord[]): ActorRecord[] {
     const { journal } = this.#deps
-    return this.#bases
+    return this.bases
       .splice(0)
       .filter(({ base, incarnation }) => this.#incarnationOf(base.address) === incarnation)
       .map(({ base }) => base)
@@ -99,14 +93,14 @@ export class HistoryPruner {
     if (!isDone) this.#cancel = clock.after(REST_MS * shards, () => this.#slice(pass, worked))
     else if (this.#isDue)
       this.#passAfter(Math.max(REST_MS, limits.retentionSweepMs, worked * PAUSE_FACTOR * shards))
-    if (this.hasBases) this.#host.wake()
+    if (this.bases.length > 0) this.#host.wake()
   }
 
   /** The bases are added to a commit that may be full already. */
   get #hasSpace(): boolean {
     const { retentionShareMax, readAheadBytesMax } = this.#deps.limits
-    const bytes = this.#bases.reduce((sum, { base }) => sum + base.state.length, 0)
-    return this.#bases.length < retentionShareMax && bytes < readAheadBytesMax
+    const bytes = this.bases.reduce((sum, { base }) => sum + base.state.length, 0)
+    return this.bases.length < retentionShareMax && bytes < readAheadBytesMax
   }
 
   *#pass(): TimeSliced<void> {
@@ -160,7 +154,7 @@ export class HistoryPruner {
       yield
     }
     if (refold.record?.seq === upTo)
-      this.#bases.push({ base: refold.record, incarnation: present.incarnation })
+      this.bases.push({ base: refold.record, incarnation: present.incarnation })
   }
 
   /** By bisection, since times and positions never decrease within a history. Undefined: nothing is to be pruned. */

@@ -50,8 +50,7 @@ interface RetentionHost extends Pick<Host, 'wake'> {
 export class Retention implements Extension {
   readonly #deps: ShardOptions
   readonly #host: RetentionHost
-  /** Undefined unless a definition has `keep`. */
-  readonly #pruner: HistoryPruner | undefined
+  readonly #pruner: HistoryPruner
   /** Retention time in ms, by type. */
   readonly #retainMs: ReadonlyMap<string, number>
   /**
@@ -79,8 +78,7 @@ export class Retention implements Extension {
   constructor(deps: ShardOptions, host: RetentionHost) {
     this.#deps = deps
     this.#host = host
-    const isPruning = deps.bindings.all.some(({ keep }) => keep !== undefined)
-    this.#pruner = isPruning ? new HistoryPruner(deps, host, () => this.#mayRemove) : undefined
+    this.#pruner = new HistoryPruner(deps, host, () => this.#mayRemove)
     const longest = new Map<string, number>()
     const behaviors = deps.time === 'event' ? [] : deps.bindings.all
     for (const { type, retainMs = Number.POSITIVE_INFINITY, rememberIdsMs = 0 } of behaviors)
@@ -92,7 +90,7 @@ export class Retention implements Extension {
 
   /** At once for an erasure or a pruned history; otherwise at the next search for expired actors. */
   get commitDueAt(): number {
-    return this.#waiting.length > 0 || this.#pruner?.hasBases ? Number.NEGATIVE_INFINITY : this.#nextAt
+    return this.#waiting.length > 0 || this.#pruner.bases.length > 0 ? Number.NEGATIVE_INFINITY : this.#nextAt
   }
 
   /** @throws UnavailableError while a member of the cluster would ignore an erasure. */
@@ -106,20 +104,19 @@ export class Retention implements Extension {
   }
 
   /** Resolves once a commit has removed the root and its children; with true if it has changed consumer groups. */
-  erase(root: Address, caller?: Caller): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      this.assertCanErase(root)
-      this.#waiting.push({ root, caller, resolve, reject })
-      this.#host.wake()
-    })
+  async erase(root: Address, caller?: Caller): Promise<boolean> {
+    this.assertCanErase(root)
+    return this.#request({ root, caller })
   }
 
   /** Resolves once a commit has removed the root's events from the consumer groups of this shard; with false if none reads them. */
   eraseEvents(root: Address): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ root, caller: undefined, isOnlyOfEvents: true, resolve, reject })
-      this.#host.wake()
-    })
+    return this.#request({ root, caller: undefined, isOnlyOfEvents: true })
+  }
+
+  #request(erasure: Omit<Erasure, 'resolve' | 'reject'>): Promise<boolean> {
+    this.#host.wake()
+    return new Promise((resolve, reject) => this.#waiting.push({ ...erasure, resolve, reject }))
   }
 
   /** Decides what the commit removes. */
@@ -142,7 +139,7 @@ export class Retention implements Extension {
     for (const actor of expired) warnOfUndelivered(actor, this.#deps)
     const erased = this.#committing.filter(({ isOnlyOfEvents }) => isOnlyOfEvents !== true)
     const roots = [...erased.map(({ root }) => root), ...expired.map(({ address }) => address)]
-    const bases = [...(this.#pruner?.take(groupBases) ?? []), ...groupBases]
+    const bases = [...this.#pruner.take(groupBases), ...groupBases]
     const isErasure = erased.length + groupBases.length > 0 || this.#isErasureDue
     if (roots.length + bases.length > 0 || isErasure) open.removals = { roots, bases, isErasure }
     else for (const { resolve } of this.#committing.splice(0)) resolve(false)
@@ -164,7 +161,8 @@ export class Retention implements Extension {
   }
 
   committed({ removals }: Commit, open: OpenCommit): void {
-    this.#pruner?.note(open.instances.values())
+    for (const { binding } of open.instances.values())
+      if (binding.behavior.keep !== undefined) this.#pruner.noteGrowth()
     if (removals === undefined) return
     const { roots, isErasure } = removals
     const { cache } = this.#host
@@ -186,7 +184,7 @@ export class Retention implements Extension {
   }
 
   stop(): void {
-    this.#pruner?.stop()
+    this.#pruner.stop()
     for (const { reject } of [...this.#committing.splice(0), ...this.#waiting.splice(0)])
       reject(new UnavailableError('the runtime ended during the erasure: run it again'))
   }

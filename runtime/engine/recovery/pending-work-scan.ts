@@ -59,7 +59,8 @@ export class PendingWorkScan implements Extension {
   get canAdvance(): boolean {
     if (this.#deps.runner.wantsMore('users') || this.#builtIn.canAdvance) return true
     if (this.#isAtEnd) return this.#isRecovery || this.#isWantedAgain
-    return this.#canRead || (this.#mayBegin(this.#first) && this.#deps.runner.hasSpace('users'))
+    const [first] = this.#ahead.keys()
+    return this.#canRead || (this.#mayBegin(first) && this.#deps.runner.hasSpace('users'))
   }
 
   committed({ records }: { readonly records: readonly Pick<ActorWork, 'record'>[] }): void {
@@ -99,18 +100,13 @@ export class PendingWorkScan implements Extension {
     if (this.#isAtEnd) this.#next(isQuiet)
     this.#builtIn.advance(this.#sliceSize)
     this.#read()
+    if (this.#ahead.size === 0) return
     let left = this.#sliceSize
-    for (let first = this.#first; first !== undefined && this.#mayBegin(first); first = this.#first) {
-      if (left-- === 0 || !this.#deps.runner.hasSpace('users')) return
-      const stored = this.#ahead.get(first)!
-      this.#ahead.delete(first)
+    for (const [address, stored] of this.#ahead) {
+      if (!this.#mayBegin(address) || left-- === 0 || !this.#deps.runner.hasSpace('users')) return
+      this.#ahead.delete(address)
       this.#begin(stored)
     }
-  }
-
-  get #first(): Address | undefined {
-    for (const address of this.#ahead.keys()) return address
-    return undefined
   }
 
   /** How many actors to dispatch in one turn. Limited so that commands wait only a few milliseconds. */

@@ -5,7 +5,7 @@ import { suite, test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
 import { CommitScheduler } from '../../../../runtime/engine/commit/commit-scheduler.js'
 import { Followers } from '../../../../runtime/engine/dispatch/followers.js'
-import { MemoryInbox } from '../../../../runtime/engine/inbox/memory-inbox.js'
+import { MemoryInbox } from '../../../../runtime/engine/inbox/command-sources.js'
 import { ShardHost } from '../../../../runtime/engine/shard-host.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { shardFeatures } from '../../../../runtime/features/built-in.js'
@@ -101,7 +101,7 @@ async function busy() {
 }
 
 suite('commits of a member with busy shards', () => {
-  test('wait for the previous group, and their batches grow meanwhile', async () => {
+  test('wait for the previous group, and their commits grow meanwhile', async () => {
     const { a, b } = await busy()
     b.send(3)
     await turns()
@@ -149,7 +149,7 @@ suite('commits of a member with busy shards', () => {
     assert.deepEqual([c.carried, d.carried], [[1, 1], [1]])
   })
 
-  test('wait for growing batches, but at most departGatherMsMax', async () => {
+  test('wait for growing commits, but at most departGatherMsMax', async () => {
     const { clock, a, b } = await busy()
     void a.land()
     await sending(a, 20, 6)
@@ -159,7 +159,7 @@ suite('commits of a member with busy shards', () => {
     assert.deepEqual(b.carried, [10, 5])
   })
 
-  test('do not wait for batches that grow slowly', async () => {
+  test('do not wait for commits that grow slowly', async () => {
     const { a, b } = await busy()
     void a.land()
     await sending(a, 1, 16)

@@ -60,7 +60,7 @@ const toClosed = defineActor({
 
 suite('a message between actors', () => {
   for (const commitCommandsMax of [1, 3, 512])
-    test(`arrives once and in order across crashes, in batches of ${commitCommandsMax}`, async () => {
+    test(`arrives once and in order across crashes, in commits of ${commitCommandsMax}`, async () => {
       await using rt = await engineFixture([writer, counter], { commitCommandsMax })
       const w = rt.actor(writer, 'w')
       for (let from = 0; from < 60; from += 20) {
@@ -193,7 +193,7 @@ suite('actors that message each other endlessly', () => {
     assert.ok(steps < 30 * comers, `${steps} steps until ${comers} commands from outside were taken`)
   })
 
-  // With the default batch size, a single slice is committed whenever no commit is in flight, so each slice
+  // With the default commit size, a single slice is committed whenever no commit is being written, so each slice
   // must reserve a share for external commands.
   for (const { bounds, busyOnes } of [
     { bounds: { commitCommandsMax: 8 }, busyOnes: 20 },
@@ -325,7 +325,7 @@ test('a machine may repeatedly log values that cannot be serialized', async () =
   assertRefolds(rt)
 })
 
-test('the size limit of a record includes its timers, and a batch is limited in bytes', async () => {
+test('the size limit of a record includes its timers, and a commit is limited in bytes', async () => {
   const machine = setup({ types: { events: {} as { type: 'KEEP'; text: string } } }).createMachine({
     id: 'keeper',
     on: { KEEP: {} },

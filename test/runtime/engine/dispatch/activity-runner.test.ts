@@ -146,7 +146,7 @@ suite('an activity with `once`', () => {
       await rt.advance(60_000)
       const { value, context } = (await w.getSnapshot())!
       assert.deepEqual([value, context.error?.code], ['failed', 'OutcomeUnknown'])
-      assert.equal(called, 1, `with batches of ${commitCommandsMax}`)
+      assert.equal(called, 1, `with commits of ${commitCommandsMax}`)
       assertRefolds(rt)
     }
   })
