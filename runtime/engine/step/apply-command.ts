@@ -45,6 +45,7 @@ const DROPPED: Application = { kind: 'dropped' }
 
 /** @param before the actor at the command's target, if there is one */
 export function applyCommand(before: ActorInstance | undefined, sent: Command, deps: StepDeps): Application {
+  // Is there a step to take, and of which actor?
   const repeated = before && repetition(before, sent, deps.olderId)
   if (repeated !== undefined) return repeated
   if (sent.kind === 'operator' && rulesOf(sent.order).revise) return applyRevision(before, sent, deps)
@@ -57,6 +58,8 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
   const { binding } = actor
   if (actor.isNew && before !== undefined) inheritIds(draft, before.record)
   if (!binding.hasNoCode && binding.behavior.migration.workflow) draft.upgrader = restartUpgrader(draft)
+
+  // Does the actor accept the command? A refusal leaves no entry.
   let command = sent
   try {
     if (!deps.isReplay && binding.parser !== undefined && actor.record.status === 'active')
@@ -69,24 +72,21 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
   const refusal = deps.isReplay ? undefined : refusalOf(draft, command)
   if (refusal !== undefined) return { kind: 'refused', error: refusal }
 
+  // The step. If it throws, the draft is discarded and the entry holds the error.
   try {
     perform(draft, command)
     complete(before, draft)
   } catch (error) {
     return failed(actor, sent, deps, toTracedError(error))
   }
-  if (
-    !draft.handled &&
-    sent.kind === 'message' &&
-    draft.binding.behavior.unhandled === 'refuse' &&
-    !deps.isReplay
-  )
+  const mustHandle = draft.binding.behavior.unhandled === 'refuse' && !deps.isReplay
+  if (mustHandle && !draft.handled && sent.kind === 'message')
     return { kind: 'refused', error: new NotHandledError(sent.target, sent.event.type, stateValueOf(actor)) }
   const withState = deps.digest ?? isSampled(draft.record, draft.binding, deps.limits.digestEvery)
   return applied(actor.isNew ? undefined : actor, draft, command, withState)
 }
 
-/** The actor that the command applies to, which may be a new one. If there is none, what becomes of the command. */
+/** As `addressee`, unless a quarantine keeps the command from the actor. */
 function subject(
   before: ActorInstance | undefined,
   command: Command,
@@ -97,6 +97,7 @@ function subject(
   return duringQuarantine(actor, command, actor.record.quarantine.reason)
 }
 
+/** The actor that the command applies to, which may be a new one. If there is none, what becomes of the command. */
 function addressee(
   before: ActorInstance | undefined,
   command: Command,

@@ -32,7 +32,7 @@ const SPREAD = 2_654_435_761
 
 export class Sampler implements Extension {
   readonly #deps: SamplerDeps
-  readonly #host: Host
+  readonly #host: Pick<Host, 'submit'>
   /** Actors whose difference was already reported. */
   readonly #reported = new Set<Address>()
   /** The candidate among the actors committed since the last sample. */
@@ -42,7 +42,7 @@ export class Sampler implements Extension {
   #pauseMs: number
   #isOver = false
 
-  constructor(deps: SamplerDeps, host: Host) {
+  constructor(deps: SamplerDeps, host: Pick<Host, 'submit'>) {
     this.#deps = deps
     this.#host = host
     this.#pauseMs = deps.limits.verifyEveryMs * this.#hosts

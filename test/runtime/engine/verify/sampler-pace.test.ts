@@ -31,10 +31,10 @@ function taken(hosts: number): number {
     verify: {},
     hosts: () => hosts,
   }
-  const sampler = new Sampler(deps, () => {})
+  const sampler = new Sampler(deps, { submit() {} })
   const maker = new CommitMaker()
   for (let second = 1; second <= SECONDS; second++) {
-    sampler.note(maker.make([{ address: 'order/1' }]))
+    sampler.committed(maker.make([{ address: 'order/1' }]))
     while (clock.ring(T0 + second * 1_000));
   }
   sampler.stop()
