@@ -1,6 +1,6 @@
 /**
- * The journal bench: synced appends alone, in batches of 1, 100 and 500 entries over 50,000 actors, including
- * materialization as it falls due. One line for each batch size; rates are medians of rounds.
+ * The journal bench: synced appends alone, in commits of 1, 100 and 500 entries over 50,000 actors, including
+ * materialization as it falls due. One line for each size; rates are medians of rounds.
  */
 import { join } from 'node:path'
 import { encode } from '../../actors/codec/codec.js'
@@ -12,29 +12,29 @@ import { Latencies, median, round } from './statistics.js'
 
 const ACTORS = 50_000
 const ROUNDS = 7
-const BATCHES = [1, 100, 500]
+const SIZES = [1, 100, 500]
 /** Entries in a round: fewer when each entry costs a sync. */
-const ROUND_ENTRIES = { single: 2_000, batched: 40_000 }
+const ROUND_ENTRIES = { single: 2_000, several: 40_000 }
 
 export const journalBench: Bench = {
   name: 'journal',
   question: 'how many commits and entries a second the journal takes, each commit synced',
   async *run({ directory, progress }) {
-    for (const batch of BATCHES) {
-      progress(`journal: batches of ${batch}`)
-      yield await lineOf(batch, join(directory, `batch-${batch}`))
+    for (const size of SIZES) {
+      progress(`journal: commits of ${size}`)
+      yield await lineOf(size, join(directory, `size-${size}`))
     }
   },
 }
 
-async function lineOf(batch: number, path: string): Promise<Line> {
+async function lineOf(size: number, path: string): Promise<Line> {
   const journal = openJournal({ path, holder: { ...thisProcess(), since: Date.now() } })
   const latencies = new Latencies()
   const rates: number[] = []
   const source = new Commits()
-  const commits = (batch === 1 ? ROUND_ENTRIES.single : ROUND_ENTRIES.batched) / batch
+  const commits = (size === 1 ? ROUND_ENTRIES.single : ROUND_ENTRIES.several) / size
   for (let turn = 0; turn <= ROUNDS; turn++) {
-    const ready = Array.from({ length: commits }, () => source.next(batch))
+    const ready = Array.from({ length: commits }, () => source.next(size))
     if (turn === 1) latencies.reset()
     let elapsedMs = 0
     for (const commit of ready) {
@@ -53,13 +53,13 @@ async function lineOf(batch: number, path: string): Promise<Line> {
   journal.close()
   return {
     bench: 'journal',
-    entriesPerCommit: batch,
+    entriesPerCommit: size,
     commitsPerSecond: round(median(rates)),
-    entriesPerSecond: round(median(rates) * batch),
+    entriesPerSecond: round(median(rates) * size),
     p50Ms: latencies.percentile(50),
     p99Ms: latencies.percentile(99),
     settleRestMs: round(settleMs),
-    bytesPerEntry: round(bytes / (commits * batch * (ROUNDS + 1))),
+    bytesPerEntry: round(bytes / (commits * size * (ROUNDS + 1))),
   }
 }
 

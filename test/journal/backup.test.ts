@@ -63,11 +63,11 @@ function everything(path: string) {
 }
 
 describe('a backup', () => {
-  for (const held of [true, false])
-    it(`of ${held ? 'an open' : 'a closed'} journal restores to the same contents`, async () => {
+  for (const isOpen of [true, false])
+    it(`of ${isOpen ? 'an open' : 'a closed'} journal restores to the same contents`, async () => {
       const { journal } = await journalIn(at('data'))
-      if (!held) journal.close()
-      const from = held ? journal : openJournal({ path: at('data'), readOnly: true })
+      if (!isOpen) journal.close()
+      const from = isOpen ? journal : openJournal({ path: at('data'), readOnly: true })
       const was = everything(at('data'))
       const made = await from.backup(at('backup'))
       assert.equal(made.position, 40)

@@ -1,4 +1,4 @@
-/** A journal in a bad environment: a full disk, an unwritable directory, a directory that is already held. */
+/** A journal in a bad environment: a full disk, an unwritable directory, a directory that is already locked. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
@@ -151,7 +151,7 @@ describe('a directory that cannot be written to', () => {
 })
 
 for (const { name, ownThread } of writers)
-  describe(`a journal that is held, ${name}`, () => {
+  describe(`a journal that is locked, ${name}`, () => {
     it('is refused to the same process too, until it is closed', () => {
       const journal = openForTest(path, { ownThread })
       assert.throws(() => openForTest(path, { ownThread }), refusal('DirectoryHeld', /a test/))

@@ -39,7 +39,7 @@ suite('Arrivals', () => {
           for (const number of some) assert.ok(checked.has(number), `${number} is not checked yet`)
           taken.push(...some)
         }
-        const held = () => taken.length + arrivals.count
+        const buffered = () => taken.length + arrivals.count
         for (const [number, wait] of waits.entries()) {
           if (wait === undefined) arrivals.push(delivery(number), undefined)
           else {
@@ -49,7 +49,7 @@ suite('Arrivals', () => {
             arrivals.push(delivery(number), verdict)
           }
           if (number % 3 === 0) takeSome()
-          assert.equal(held(), number + 1)
+          assert.equal(buffered(), number + 1)
         }
         for (const { number, decide } of slow.sort((a, b) => a.wait - b.wait)) {
           checked.add(number)

@@ -26,7 +26,7 @@ function itemOf(command: Command) {
   return groupedCommand(rootOf(command.target), commandMessage(command, names, { replyTo }))
 }
 
-suite('a command batch', () => {
+suite('a group of commands', () => {
   test('round-trips its commands, each with its reply subject', () => {
     fc.assert(
       fc.property(fc.array(anyPublicCommand(), { minLength: 1, maxLength: 5 }), commands => {

@@ -153,7 +153,7 @@ describe('a writer thread', () => {
     journal = openForTest(path, { ownThread: true, limits })
     for (let at = 0; at < 60; at++) {
       await commit([{ address: `order/${at}` }, { address: `order/${at % 7}` }])
-      assert.ok(journal.backlog().segments <= 9, `${journal.backlog().segments} are unsettled`)
+      assert.ok(journal.backlog().segments <= 9, `${journal.backlog().segments} are not materialized`)
     }
   })
 
@@ -285,9 +285,9 @@ describe('a thread that writes several journals', () => {
     const append = ({ journal, maker }: (typeof sides)[number]) =>
       journal.append(maker.make([{ address: 'order/1', event }]))
     for (let round = 0; round < commits; round++) await Promise.all(sides.map(append))
-    const held = sides.reduce((sum, side) => sum + side.journal.backlog().bytes, 0)
+    const total = sides.reduce((sum, side) => sum + side.journal.backlog().bytes, 0)
     // Each journal has an active memtable and one being materialized, and each may exceed its limit by a commit.
-    assert.ok(held <= 2 * (backlogSharedBytesMax + sides.length * 2 * bytes), `${held} bytes`)
+    assert.ok(total <= 2 * (backlogSharedBytesMax + sides.length * 2 * bytes), `${total} bytes`)
     for (const { journal } of sides.slice(1)) journal.close()
     for (let round = 0; round < commits; round++) await append(sides[0]!)
     assert.ok(sides[0]!.journal.backlog().bytes > backlogSharedBytesMax, 'alone it shares with nobody')
