@@ -33,7 +33,7 @@ export function forkFailure(error: unknown, tooLarge: TooLargeError): unknown {
 }
 
 /** Nothing is recorded in the audit log while such a member runs. @throws any other error */
-export function noAuditRecords(error: Error): [] {
-  if (/^(no|unknown) verb /.test(error.message)) return []
+export function noAuditRecords(error: unknown): [] {
+  if (error instanceof OlderOwnerError) return []
   throw error
 }
