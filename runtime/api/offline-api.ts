@@ -37,7 +37,7 @@ export interface OfflineDeps {
   readonly perdure: string
   /** The definitions, if any were given. */
   readonly bindings: Bindings | undefined
-  /** Process id of a runtime that holds the directory but cannot be reached. */
+  /** Process id of a runtime that owns the directory but cannot be reached. */
   readonly holderPid?: number | undefined
 }
 

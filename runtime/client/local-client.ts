@@ -135,16 +135,8 @@ export class LocalClient {
     this.#assertKnown(definition)
     const { clock, limits, logger } = this.#service
     callOptions.list.assertForCall(query, definition.type, logger)
-    const {
-      limit = Number.POSITIVE_INFINITY,
-      orderBy,
-      order,
-      where,
-      idleMs,
-      prefix,
-      olderThanMs,
-      newerThanMs,
-    } = query
+    const { limit = Number.POSITIVE_INFINITY, orderBy, order, where, idleMs, prefix } = query
+    const { olderThanMs, newerThanMs } = query
     assertQuery(definition, { orderBy, where, idleMs, prefix, olderThanMs, newerThanMs })
     orderOf({ orderBy, order })
     let after: Address | undefined
@@ -225,19 +217,10 @@ function assertQuery({ type }: Definition, query: object): void {
 
 function filterOf(
   { type }: Definition,
-  {
-    state,
-    tag,
-    status,
-    version,
-    retrying,
-    idleMs,
-    where,
-    prefix,
-    ...ages
-  }: ListOptions & { readonly where?: object },
+  query: ListOptions & { readonly where?: object },
   nowMs: number,
 ): ListFilter {
+  const { state, tag, status, version, retrying, idleMs, where, prefix, ...ages } = query
   return {
     roots: true,
     type,

@@ -62,7 +62,6 @@ import { AnnouncedCode } from './announced-code.js'
 import { ClusterErasure } from './api/cluster-erasure.js'
 import { JournalTransfers } from './api/journal-transfer.js'
 import { openMemberEndpoints } from './api/member-endpoints.js'
-import { viewsOf } from './api/member-views.js'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
 import { clusterFindings } from './doctor/cluster-findings.js'
 import { HistoryKeeper } from './history/history-keeper.js'
@@ -207,17 +206,14 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const member: ClusterMember = new ClusterMember({
     ...checkpointing,
     ...recovery,
+    ...deps,
     bindings,
     histories,
     deploy,
-    clock,
-    limits,
     logger,
     mintId: () => parts.mintId(),
-    storage,
     ...observed(parts),
     metrics,
-    connection,
     shards: layout.shards,
     membership,
     format: () => membership.format,
@@ -246,7 +242,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
       ...parts,
       ...checkpointing,
       api,
-      views: viewsOf(member, layout.shards, storage),
+      views: { member, shards: layout.shards, storage },
       member: id,
       version: parts.about.perdure,
       client,

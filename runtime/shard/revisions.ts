@@ -15,7 +15,6 @@ import {
   PerdureError,
   UnavailableError,
 } from '../../actors/errors/errors.js'
-import type { Limits } from '../../actors/limits/limits.js'
 import { type Address, addressOf, childAddress, parentOf, typeOf } from '../../actors/model/address.js'
 import type { Command, InvocationToken, RevisionOperation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
@@ -28,7 +27,6 @@ import { admitCommandId, admitReason, admitWait } from '../client/handle/admissi
 import type { ActorService } from '../client/handle/service.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import { cancellationInProgress, continuing } from '../engine/step/apply-revision.js'
-import type { Bindings } from '../engine/step/bindings.js'
 import { isStartEntry, replay, startOf } from '../engine/step/history.js'
 import { rememberedCommand } from '../engine/step/recent-commands.js'
 import { awaitReparsing } from '../engine/step/reparse.js'
@@ -36,19 +34,13 @@ import { previewUpgrade } from '../engine/verify/upgrade-trial.js'
 import { assertSameCalls } from './changed-calls.js'
 import type { History } from './retry/last-steps.js'
 
-interface RevisionDeps {
-  readonly service: ActorService & { readonly journal: Journal; readonly history: History }
-  readonly bindings: Bindings
-  /** As last committed. */
-  instance(address: Address): ActorInstance | undefined
-  instanceAt(address: Address, seq: number): Promise<ActorInstance | undefined>
-}
+type Owner = ActorService & { readonly journal: Journal; readonly history: History }
 
 export class OwnerRevisions {
-  readonly #deps: RevisionDeps
+  readonly #service: Owner
 
-  constructor(deps: RevisionDeps) {
-    this.#deps = deps
+  constructor(service: Owner) {
+    this.#service = service
   }
 
   async reset(
@@ -56,7 +48,7 @@ export class OwnerRevisions {
     onlyIf?: ListFilter,
   ): Promise<AppliedCommand> {
     const { address } = request
-    const reason = admitReason(address, request.reason, this.#deps.service.limits)
+    const reason = admitReason(address, request.reason, this.#service.limits)
     assertSeq(address, 'toSeq', toSeq)
     const { incarnation } = this.#record(address)
     const { start: _, ...point } = await this.restorePoint({ address, atSeq: toSeq, rerun })
@@ -76,9 +68,9 @@ export class OwnerRevisions {
   async #assertKeepsCancellation(address: Address, toSeq: number, id: string | undefined): Promise<void> {
     const now = this.#record(address)
     if (now.status !== 'active' || now.link === undefined) return
-    if (rememberedCommand(this.#deps.service, address, id) !== undefined) return
+    if (rememberedCommand(this.#service, address, id) !== undefined) return
     let cancelledAt: number | undefined
-    for await (const { seq, position, command, outcome } of this.#deps.service.entries(address, toSeq)) {
+    for await (const { seq, position, command, outcome } of this.#service.entries(address, toSeq)) {
       if (position < now.incarnation || command.kind !== 'operator' || outcome !== 'applied') continue
       const { order } = command
       if (order.type === 'cancel' && 'token' in order) cancelledAt = seq
@@ -88,14 +80,13 @@ export class OwnerRevisions {
   }
 
   async #assertKeysAreFree(address: Address, toSeq: number, id: string | undefined): Promise<void> {
-    const { service, bindings } = this.#deps
+    const service = this.#service
     const now = this.#record(address)
     const isRepeated = rememberedCommand(service, address, id) !== undefined
-    const then = isRepeated || toSeq === now.seq ? undefined : await this.#deps.instanceAt(address, toSeq)
+    const then =
+      isRepeated || toSeq === now.seq ? undefined : await this.#service.history.instanceAt(address, toSeq)
     if (then === undefined) return
-    const { journal, limits } = service
-    const entries = service.entries.bind(service)
-    const started = await startedSince(then, now, { journal, bindings, limits, entries })
+    const started = await startedSince(then, now, service.history)
     if (started.length === 0) return
     throw new WorkInProgressError(
       address,
@@ -120,8 +111,8 @@ export class OwnerRevisions {
 
   /** While work is in progress that the new version cannot take over, it is tried again after each step of the actor. */
   async upgrade(request: Input<'upgrade'>, onlyIf?: ListFilter): Promise<AppliedCommand> {
-    const { service, bindings } = this.#deps
-    const { clock, limits } = service
+    const service = this.#service
+    const { bindings, clock, limits } = service
     const { address, version: needed, timeoutMs = limits.askTimeoutMs } = request
     const newest = bindings.current(typeOf(address))
     const { type, version } = newest
@@ -136,7 +127,7 @@ export class OwnerRevisions {
     const deadline = clock.elapsed() + waitMs
     for (;;) {
       const record = this.#record(address)
-      if (newest.parser !== undefined) await awaitReparsing(this.#deps.instance(address)!, newest)
+      if (newest.parser !== undefined) await awaitReparsing(this.#service.history.instance(address)!, newest)
       const start = record.version === version ? undefined : startOf(record, service.journal)
       try {
         return await this.#submit(
@@ -154,13 +145,12 @@ export class OwnerRevisions {
   }
 
   async previewUpgrade(address: Address): Promise<UpgradePreview> {
-    const { service, bindings } = this.#deps
-    const { journal, limits, clock } = service
+    const { journal, bindings, limits, clock } = this.#service
     return previewUpgrade(this.#record(address), { journal, bindings, limits, now: clock.now() })
   }
 
   #nextStep(address: Address, withinMs: number): Promise<void> {
-    const { service } = this.#deps
+    const service = this.#service
     return new Promise(resolve => {
       const end = (): void => {
         for (const stop of stops) stop()
@@ -179,11 +169,11 @@ export class OwnerRevisions {
     const now = this.#record(address)
     const seq = atSeq ?? now.seq
     if (seq > now.seq) throw new LaterEntryError(address, seq, now.seq)
-    const rebuilt = seq === now.seq ? undefined : await this.#deps.instanceAt(address, seq)
+    const rebuilt = seq === now.seq ? undefined : await this.#service.history.instanceAt(address, seq)
     const then = seq === now.seq ? now : rebuilt?.record
     if (then?.seq !== seq) throw this.#notKept(now, seq)
-    const present = this.#deps.instance(address)
-    if (rebuilt && present) await assertSameCalls(rebuilt, present, this.#deps.service.history)
+    const present = this.#service.history.instance(address)
+    if (rebuilt && present) await assertSameCalls(rebuilt, present, this.#service.history)
     const { incarnation, version, at, status, state, invocations, terminated, cancelled } = plainRecord(then)
     const pending = new Set(now.incarnation === incarnation ? now.timers.map(({ number }) => number) : [])
     const timers = then.timers.map(timer =>
@@ -191,7 +181,7 @@ export class OwnerRevisions {
     )
     const children: RestorePoint['children'][number][] = []
     for (const child of then.children) children.push(rerun ? await this.#withStart(then, child) : child)
-    const start = startOf(then, this.#deps.service.journal)
+    const start = startOf(then, this.#service.journal)
     return {
       ...{ address, incarnation, version, seq, at, status, state, invocations, timers, children },
       ...defined({ terminated, cancelled, start }),
@@ -199,13 +189,13 @@ export class OwnerRevisions {
   }
 
   #notKept({ address: actorId, seq: lastSeq }: ActorRecord, seq: number): PerdureError {
-    const firstSeq = this.#deps.service.journal.entries(actorId, 0, 1)[0]?.seq ?? lastSeq
+    const firstSeq = this.#service.journal.entries(actorId, 0, 1)[0]?.seq ?? lastSeq
     const message = `${actorId}: its state after entry ${seq} is not kept here: the oldest retained entry is ${firstSeq}`
     return new PerdureError('NotFound', message, { actorId, details: { firstSeq } })
   }
 
   async #withStart(parent: ActorRecord, child: Child): Promise<RestorePoint['children'][number]> {
-    for await (const { command } of this.#deps.service.entries(childAddress(parent.address, child.id), 0)) {
+    for await (const { command } of this.#service.entries(childAddress(parent.address, child.id), 0)) {
       if (command.kind !== 'operator' || command.order.type !== 'spawn') continue
       const { token, input, syncSnapshot } = command.order
       if (token.incarnation === parent.incarnation && token.epoch === child.epoch)
@@ -217,10 +207,10 @@ export class OwnerRevisions {
   #record(address: Address): ActorRecord {
     if (parentOf(address) !== undefined)
       throw new InvalidEventError(address, 'a root actor to reset, fork or upgrade', 'the address of a child')
-    this.#deps.bindings.current(typeOf(address))
-    const instance = this.#deps.instance(address)
+    this.#service.bindings.current(typeOf(address))
+    const instance = this.#service.history.instance(address)
     if (instance === undefined) throw new NotStartedError(address)
-    this.#deps.bindings.assertCode(instance.record)
+    this.#service.bindings.assertCode(instance.record)
     return instance.record
   }
 
@@ -230,7 +220,7 @@ export class OwnerRevisions {
     { id, trace, ...request }: Pick<Input<'upgrade'>, 'id' | 'trace' | 'caller' | 'reason'>,
     onlyIf?: ListFilter,
   ): Promise<AppliedCommand> {
-    const { service } = this.#deps
+    const service = this.#service
     const commandId = id === undefined ? service.mintId() : admitCommandId(target, id)
     return service.submit({
       kind: 'operator',
@@ -252,19 +242,12 @@ function assertSeq(address: Address, name: string, seq: unknown): void {
   throw new InvalidEventError(address, `an entry number of at least 1 for '${name}'`, found)
 }
 
-interface HistoryDeps {
-  readonly journal: Journal
-  readonly bindings: Bindings
-  readonly limits: Limits
-  entries(address: Address, after: number): AsyncIterable<JournalEntry>
-}
-
 /**
  * The root actors that were started by the work that a reset undoes: by the actor after `then`, or by children that
  * would run again. A key is used once, so the same `starts` would fail with `AlreadyExists` when the actor gets to it
  * again.
  */
-async function startedSince(then: ActorInstance, now: ActorRecord, deps: HistoryDeps): Promise<Address[]> {
+async function startedSince(then: ActorInstance, now: ActorRecord, deps: History): Promise<Address[]> {
   const { address, position, children: childrenThen, epoch, incarnation } = then.record
   const isSameActor = incarnation === now.incarnation
   const running = isSameActor ? continuing(now, joined(then.record.state)) : new Set<number>()
@@ -294,7 +277,7 @@ async function startedSince(then: ActorInstance, now: ActorRecord, deps: History
 function leavesKeyAsItWas(
   { outcome, commandId }: Extract<Command, { kind: 'result' }>,
   started: Address,
-  { bindings }: HistoryDeps,
+  { bindings }: History,
 ): boolean {
   if (/\.(refused|stillborn)$/.test(commandId)) return true
   const type = typeOf(started)
@@ -310,7 +293,7 @@ function keyOf({ actor, incarnation, epoch, task }: InvocationToken): string {
 async function* stepsOf(
   address: Address,
   from: ActorInstance | undefined,
-  { journal, bindings, limits, entries }: HistoryDeps,
+  { journal, bindings, limits, entries }: History,
 ): AsyncGenerator<{ readonly entry: JournalEntry; readonly sends: readonly Command[] }> {
   let instance = from
   for await (const entry of entries(address, from?.record.seq ?? 0)) {

@@ -81,6 +81,11 @@ export interface ShardServiceDeps {
   api?(): Api
 }
 
+interface Results {
+  readonly applied: AppliedCommand
+  readonly letter: LetterReceipt
+}
+
 export class ShardService implements ActorService {
   readonly bindings: Bindings
   readonly clock: Clock
@@ -101,12 +106,7 @@ export class ShardService implements ActorService {
     this.logger = deps.logger
     this.sendOrder = new SendOrder(deps.limits.inboxCommandsMax)
     this.#blobGate = new BlobGate(deps.limits)
-    this.revisions = new OwnerRevisions({
-      service: this,
-      bindings: deps.bindings,
-      instance: address => this.#open().host.cache.get(address, deps.clock.now()),
-      instanceAt: (address, seq) => this.#instanceAt(address, seq),
-    })
+    this.revisions = new OwnerRevisions(this)
   }
 
   get api(): Api {
@@ -130,14 +130,14 @@ export class ShardService implements ActorService {
   #submit(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
     return this.#blobGate.delays(command)
       ? this.#submitAfterBlobs(command, holdIfFailed)
-      : this.#submitNow(command, holdIfFailed)
+      : this.#offer(command, 'applied', holdIfFailed)
   }
 
   async #submitAfterBlobs(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
     const { host } = this.#open()
     // After a restart the blobs would no longer be pinned.
     const submit = (stored: Command) =>
-      host.isOver ? Promise.reject(host.refusal) : this.#submitNow(stored, holdIfFailed)
+      host.isOver ? Promise.reject(host.refusal) : this.#offer(stored, 'applied', holdIfFailed)
     try {
       return await this.#blobGate.send(command, this.blobs, submit, stored =>
         awaitSchemas(stored, this.bindings, false),
@@ -157,10 +157,6 @@ export class ShardService implements ActorService {
     return rememberedCommand(this, address, commandId) !== undefined
   }
 
-  #submitNow(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
-    return this.#offer(command, outcome => 'applied' in outcome && outcome.applied, holdIfFailed)
-  }
-
   /**
    * Redrives or drops a dead letter; resolves once that is durable.
    * @throws DeadLetterNotFoundError when there is no such letter any more; StepFailedError when the command failed again, which made a new
@@ -171,42 +167,32 @@ export class ShardService implements ActorService {
     if (letter === undefined || this.#open().host.heldForCode.isHeld(letter.id))
       throw new DeadLetterNotFoundError(order.letter)
     if (order.type === 'redrive') await awaitSchemas(letter.command, this.bindings, true)
-    const { target } = letter.command
-    const command: Command = {
+    const command = {
       kind: 'operator',
       commandId: this.mintId(),
-      target,
+      target: letter.command.target,
       order,
-      ...(caller && { caller }),
-    }
-    return this.#offer(command, outcome => 'letter' in outcome && outcome.letter)
+    } as const
+    return this.#offer({ ...command, ...(caller && { caller }) }, 'letter', false)
   }
 
-  /** @param pick takes the result out of the outcome; false when the outcome is of another kind. */
-  #offer<Receipt>(
+  /** @param kind the result that such a command has */
+  #offer<Kind extends keyof Results>(
     command: Command,
-    pick: (outcome: Extract<CommandOutcome, { ok: true }>) => Receipt | false,
-    holdIfFailed = false,
-  ): Promise<Receipt> {
+    kind: Kind,
+    holdIfFailed: boolean,
+  ): Promise<Results[Kind]> {
     const { host, inbox } = this.#deps.shard()
     return new Promise((resolve, reject) => {
       const { refusal } = host
       if (refusal !== undefined) throw refusal
-      inbox.offer({
-        command,
-        bytes: encodedLength(command),
-        holdIfFailed,
-        settle: outcome => {
-          const picked = outcome.ok && pick(outcome)
-          if (picked !== false) resolve(picked)
-          else
-            reject(
-              outcome.ok
-                ? new Error(`internal error: command ${command.commandId} got a reply of the wrong kind`)
-                : outcome.error,
-            )
-        },
-      })
+      const settle = (outcome: CommandOutcome) => {
+        const result = (outcome as Partial<Results>)[kind]
+        if (!outcome.ok) reject(outcome.error)
+        else if (result !== undefined) resolve(result)
+        else reject(new Error(`internal error: command ${command.commandId} got a reply of the wrong kind`))
+      }
+      inbox.offer({ command, bytes: encodedLength(command), holdIfFailed, settle })
     })
   }
 
@@ -456,7 +442,7 @@ function stateAfter({ command, outcome, error }: JournalEntry, instance: ActorIn
   // After these the actor cannot continue by itself, and no sender gets the error.
   const isStuck = command.kind === 'timer' || (command.kind === 'result' && isWorkflowMistake(error))
   if (!isStuck) return stateOf(instance)
-  // Only the entry holds the stack.
+  // Only the entry has the stack.
   const { stack: _, ...failure } = error
   return { ...stateOf(instance), failure }
 }

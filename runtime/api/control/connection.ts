@@ -2,7 +2,7 @@
  * HTTP over the control socket of a data directory, and the errors of such a connection.
  *
  * Invariants: the socket is looked up again for each connection, so a restarted runtime is found; a failure of the connection is an
- * `Unavailable` that tells whether the request may have arrived.
+ * `Unavailable` that says whether the request may have arrived.
  */
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
@@ -249,7 +249,7 @@ export class NotRunningError extends UnavailableError {
 const START_ONE =
   "Start one on that directory (createRuntime with this path, or 'perdure run'), " + 'or check the path'
 
-/** A process holds the directory but has no control socket: the request was certainly not applied. */
+/** A process owns the directory but has no control socket: the request was certainly not applied. */
 class NoSocketError extends NotRunningError {
   constructor(directory: string, pid: number) {
     super(

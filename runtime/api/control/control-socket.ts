@@ -2,7 +2,7 @@
  * The control socket: an HTTP server on a socket in the data directory, for processes of the same user.
  *
  * Invariants: other users can never connect, not even for a moment, since the socket is created in a private directory and then moved.
- * Only the process that holds the data directory calls this, so an existing socket was left by a process that is gone. A runtime works
+ * Only the process that owns the data directory calls this, so an existing socket was left by a process that is gone. A runtime works
  * without a control socket if none can be created.
  */
 
@@ -21,7 +21,7 @@ import { inRequestOrder } from './request-order.js'
 import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
 
 export interface ControlOptions {
-  /** The data directory, held by this runtime. */
+  /** The data directory, owned by this runtime. */
   readonly directory: string
   readonly handler: RequestListener
   /** Serves the channels of workers. Absent: they use HTTP. */

@@ -1,5 +1,5 @@
 /**
- * Finds the control socket of a data directory, and the process that holds it. Normally the socket is `control.sock` in the directory. If that is impossible (the path is too
+ * Finds the control socket of a data directory, and the process that owns it. Normally the socket is `control.sock` in the directory. If that is impossible (the path is too
  * long for a socket, or the file system has none), it is in a private directory below the system's temporary one, and the file `control`
  * names it. On Windows it is a named pipe whose name derives from the directory.
  *
@@ -77,7 +77,7 @@ function nameOf(directory: string): string {
   return createHash('sha256').update(resolve(directory)).digest('hex').slice(0, 16)
 }
 
-/** Undefined when no process on this machine holds it. */
+/** Undefined when no process on this machine owns it. */
 export function runningHolder(path: string): Holder | undefined {
   try {
     const holder = JSON.parse(readFileSync(join(path, 'holder.json'), 'utf8')) as Holder

@@ -41,7 +41,7 @@ export async function serveBlob(
   await pipeline(verifiedFirst(readBlob(hash, store)), response)
 }
 
-/** Holds the last chunk back until the hash is verified, so that a damaged blob never arrives complete. */
+/** Keeps the last chunk back until the hash is verified, so that a damaged blob never arrives complete. */
 async function* verifiedFirst(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let last: Uint8Array | undefined
   for await (const chunk of chunks) {

@@ -9,7 +9,7 @@
 
 import type { AuditView } from '../../../actors/contract/audit.js'
 import { toEndCommand, toMessageCommand, toStartCommand } from '../../../actors/contract/command-verbs.js'
-import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { Api, Input, VerbName } from '../../../actors/contract/contract.js'
 import type {
   AskReply,
   CompactReply,
@@ -167,6 +167,10 @@ async function* events(
 
 /** Verbs about the actors or dead letters of all shards, and those that a cluster does not have. */
 function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: Limits): Partial<Api> {
+  const ofLetter = async <Result>(verb: VerbName, { id, ...request }: { readonly id: string }) => {
+    const location = parseLetterId(id)
+    return requests.of<Result>(location.shard, verb, { ...request, id: location.id })
+  }
   return {
     describe: () => requests.of(0, 'describe', {}),
     stats: async () => sumStats(await requests.ofAll<Stats>('stats', {})),
@@ -199,21 +203,12 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
       }
       return letters
     },
-    deadLetter: async ({ id }) => {
-      const location = parseLetterId(id)
-      const letter = await requests.of<DeadLetterView | undefined>(location.shard, 'deadLetter', {
-        id: location.id,
-      })
-      return letter && { ...letter, id }
+    deadLetter: async request => {
+      const letter = await ofLetter<DeadLetterView | undefined>('deadLetter', { id: request.id })
+      return letter && { ...letter, id: request.id }
     },
-    retryDeadLetter: async ({ id, ...request }) => {
-      const location = parseLetterId(id)
-      return requests.of(location.shard, 'retryDeadLetter', { ...request, id: location.id })
-    },
-    dropDeadLetter: async ({ id, ...request }) => {
-      const location = parseLetterId(id)
-      return requests.of(location.shard, 'dropDeadLetter', { ...request, id: location.id })
-    },
+    retryDeadLetter: request => ofLetter('retryDeadLetter', request),
+    dropDeadLetter: request => ofLetter('dropDeadLetter', request),
     compact: () => compactAll(requests),
     backup: async () => {
       throw new UnavailableError(

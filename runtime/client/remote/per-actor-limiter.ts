@@ -1,7 +1,7 @@
 /**
  * Limits how many commands of this client to one actor are in flight, and keeps their order.
  *
- * Before format 6, or with `recentCommandsMax`, an actor may remember only the ids in its record. So at most half as many are in flight, and
+ * In a cluster of an older format, or with `recentCommandsMax`, an actor may remember only the ids in its record. So at most half as many are in flight, and
  * while one has to be repeated because its response was lost, no newer one is sent. That way this client's own commands never push out the id
  * of one that it repeats.
  */
@@ -19,7 +19,7 @@ interface ActorQueue {
   readonly waiting: Array<() => void>
 }
 
-/** Held by a command until its reply arrives. */
+/** A command's place among those in flight, until its reply arrives. */
 export class Slot {
   /** Whether no other command to the actor was in flight when this one was sent. */
   readonly isAlone: boolean

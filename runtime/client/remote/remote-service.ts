@@ -134,7 +134,7 @@ export class RemoteService implements ActorService {
       : this.#submitNow(command, until)
   }
 
-  /** A blob that was stored already may be deleted with its last holder before the command arrives. Then it is uploaded again. */
+  /** A blob that was stored already may be deleted with the last reference to it before the command arrives. Then it is uploaded again. */
   async #submitAfterBlobs(command: Command, until: SubmitUntil | undefined): Promise<EncodedApplied> {
     for (let uploads = 1; ; uploads++) {
       try {

@@ -1,11 +1,11 @@
 /**
  * Requests the status of each member of a cluster.
  */
-import { encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { ClusterAccess } from '../../client/cluster/connect-cluster.js'
-import { type Drained, type LocalShard, type MemberReply, readMemberReply } from './member-views.js'
+import type { Drained, LocalShard, MemberReply } from './member-views.js'
 
 type ConnectedCluster = Pick<ClusterAccess, 'client' | 'layout'>
 
@@ -15,7 +15,7 @@ export interface MemberCopies {
   readonly copies: readonly LocalShard[]
   readonly requestError?: string
   /** The reason why the member cannot store commits. */
-  readonly trouble?: string
+  readonly storageProblem?: string
   readonly fetchesHistories?: true
 }
 
@@ -31,8 +31,8 @@ export async function copiesOf(
       try {
         const reply = await requestMember(cluster, member, 'shards')
         if (reply.ok && 'shards' in reply) {
-          const { shards: copies, trouble, fetchesHistories } = reply
-          return { member, copies, trouble, fetchesHistories }
+          const { shards: copies, trouble: storageProblem, fetchesHistories } = reply
+          return { member, copies, storageProblem, fetchesHistories }
         }
         return {
           member,
@@ -65,5 +65,5 @@ export async function requestMember(
   { body = encode({}), waitMs = memberMsMax }: { readonly body?: Uint8Array; readonly waitMs?: number } = {},
 ): Promise<MemberReply> {
   const subject = layout.names.member(member, verb)
-  return readMemberReply(await client.requests.ask(subject, `member ${member}`, body, waitMs).reply)
+  return decode(await client.requests.ask(subject, `member ${member}`, body, waitMs).reply) as MemberReply
 }

@@ -1,5 +1,5 @@
 /**
- * What one member tells the command line about its copies of shards, and the operations it accepts from there. What all members agree on
+ * What one member reports to the command line about its copies of shards, and the operations it accepts from there. What all members agree on
  * (which are alive, which shard is whose) is read from the buckets instead.
  */
 
@@ -16,7 +16,7 @@ import type { MemberShard } from '../shards/member-shard.js'
 export interface LocalShard {
   readonly shard: number
   readonly role: 'owner' | 'standby' | 'broken'
-  /** Position of its journal, and the last commit of the log that it holds; absent: it holds none. */
+  /** Position of its journal, and the last commit of the log that it has; absent: it has none. */
   readonly position: number
   readonly sequence?: number
   readonly incarnation?: number
@@ -48,22 +48,13 @@ export interface Drained {
   readonly fetched?: readonly number[]
 }
 
-export interface MemberViews {
-  localShards(): readonly LocalShard[]
-  readonly trouble: string | undefined
-  /** Hands all shards over to other members and takes no new ones. Waits for that at most `leaveMsMax`. It stays a member. */
-  drain(): Promise<Drained>
-  /** @throws UnavailableError when the shard has no copy on this member. */
-  digestOf(request: DigestRequest): CopyDigest
-}
-
 /** Reply to the verbs `shards`, `drain` and `digest`. */
 export type MemberReply =
   | { readonly ok: true; readonly digest: CopyDigest }
   | {
       readonly ok: true
       readonly shards: readonly LocalShard[]
-      /** Why commits cannot be stored there. */
+      /** Why commits cannot be stored there. The name is that of the wire protocol. */
       readonly trouble?: string
       /** Absent in releases that neither send nor fetch histories. */
       readonly fetchesHistories?: true
@@ -71,57 +62,50 @@ export type MemberReply =
   | ({ readonly ok: true } & Drained)
   | { readonly ok: false; readonly message: string }
 
+interface ViewedMember {
+  readonly membership: Membership
+  readonly broken: ReadonlyMap<number, unknown>
+  readonly historyKeeper: { isFetching(shard: MemberShard): boolean }
+  shard(number: number): MemberShard | undefined
+  /** Hands all shards over to other members and takes no new ones. Waits for that at most `leaveMsMax`. It stays a member. */
+  drain(): Promise<Drained>
+}
+
+export interface MemberViews {
+  readonly member: ViewedMember
+  readonly shards: number
+  readonly storage: StorageHealth
+}
+
 /** Never rejects. */
 export async function handleMemberVerb(
   views: MemberViews,
   verb: string,
   body: Uint8Array,
 ): Promise<Uint8Array> {
-  return encode(await replyTo(views, verb, body))
+  const failure = (error: unknown): MemberReply => ({ ok: false, message: toErrorValue(error).message })
+  return encode(await replyTo(views, verb, body).catch(failure))
 }
 
-export function readMemberReply(bytes: Uint8Array): MemberReply {
-  return decode(bytes) as MemberReply
-}
-
-async function replyTo(views: MemberViews, verb: string, body: Uint8Array): Promise<MemberReply> {
-  try {
-    if (verb === 'shards') {
-      const { trouble } = views
-      return { ok: true, shards: views.localShards(), fetchesHistories: true, ...defined({ trouble }) }
-    }
-    if (verb === 'drain') return { ok: true, ...(await views.drain()) }
-    if (verb === 'digest') return { ok: true, digest: views.digestOf(decode(body) as DigestRequest) }
+async function replyTo(
+  { member, shards, storage }: MemberViews,
+  verb: string,
+  body: Uint8Array,
+): Promise<MemberReply> {
+  if (verb === 'shards') {
+    const copies = Array.from(
+      { length: shards },
+      (_, shard) => localShard(member, shard, storage) ?? [],
+    ).flat()
+    return { ok: true, shards: copies, fetchesHistories: true, ...defined({ trouble: storage.problem }) }
+  }
+  if (verb === 'drain') return { ok: true, ...(await member.drain()) }
+  if (verb !== 'digest')
     return { ok: false, message: `expected the verb shards, drain or digest, found '${verb}'` }
-  } catch (error) {
-    return { ok: false, message: toErrorValue(error).message }
-  }
-}
-
-interface ViewedMember {
-  readonly membership: Membership
-  readonly broken: ReadonlyMap<number, unknown>
-  readonly historyKeeper: { isFetching(shard: MemberShard): boolean }
-  shard(number: number): MemberShard | undefined
-  drain(): Promise<Drained>
-}
-
-export function viewsOf(member: ViewedMember, shards: number, storage: StorageHealth): MemberViews {
-  return {
-    localShards: () =>
-      Array.from({ length: shards }, (_, shard) => localShard(member, shard, storage)).filter(
-        one => one !== undefined,
-      ),
-    get trouble() {
-      return storage.problem
-    },
-    drain: () => member.drain(),
-    digestOf: ({ shard, ...range }) => {
-      const journal = member.shard(shard)?.journal
-      if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy on this member`)
-      return copyDigest(journal, range)
-    },
-  }
+  const { shard, ...range } = decode(body) as DigestRequest
+  const journal = member.shard(shard)?.journal
+  if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy on this member`)
+  return { ok: true, digest: copyDigest(journal, range) }
 }
 
 function localShard(member: ViewedMember, shard: number, storage: StorageHealth): LocalShard | undefined {

@@ -235,14 +235,14 @@ function memberFindings(
         advice: 'upgrade it to the version of Perdure that the other members run',
       }),
     ),
-    ...memberCopies.flatMap(({ member, trouble }): Finding[] =>
-      trouble === undefined
+    ...memberCopies.flatMap(({ member, storageProblem }): Finding[] =>
+      storageProblem === undefined
         ? []
         : [
             {
               about: `commits of member ${member}`,
               verdict: 'bad',
-              found: trouble,
+              found: storageProblem,
               advice: 'free disk space on that member; commits resume automatically',
             },
           ],

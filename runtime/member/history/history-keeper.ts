@@ -292,9 +292,9 @@ export class HistoryKeeper {
       position,
       isDone: assigned.length > 0 && assigned.every(member => holders.includes(member)),
       isLast,
-      isExpected: lacking.some(({ requestError, fetchesHistories, trouble, copy }) => {
+      isExpected: lacking.some(({ requestError, fetchesHistories, storageProblem, copy }) => {
         if (requestError !== undefined) return isLast
-        if (trouble !== undefined || copy?.role === 'broken') return false
+        if (storageProblem !== undefined || copy?.role === 'broken') return false
         // A member of an earlier release can still get the history from the log.
         return fetchesHistories === true || (copy !== undefined && (copy.historyFrom ?? 1) <= historyFrom)
       }),
