@@ -6,16 +6,16 @@
 export const internalLimits = {
   // Engine, journal and clients
 
-  /** Bytes of one batch; further commands wait for the next. */
+  /** Bytes of one commit; further commands wait for the next. */
   commitBytesMax: 32 * 1024 * 1024,
-  /** Commands that actors have sent and no batch has stepped yet; a step that would exceed a limit fails. */
+  /** Commands that actors have sent and that are not stepped yet; a step that would exceed a limit fails. */
   pendingCommandsMax: 50_000,
   pendingBytesMax: 32 * 1024 * 1024,
   /** Bytes of everything that one step sends, emits and passes to its children. */
   stepSendsBytesMax: 16 * 1024 * 1024,
-  /** Effects of one step while a member needs format 4, in which all events of a commit must fit one batch. Members lower it. */
+  /** Effects of one step while a member needs format 4, in which all events of a commit must fit one atomic publish. Members lower it. */
   format4StepEffectsMax: Number.MAX_SAFE_INTEGER,
-  /** Events and commands to other shards in one commit; reaching it ends the batch. */
+  /** Events and commands to other shards in one commit; reaching it fills the commit. */
   commitMessagesMax: 4_096,
   /** Cached sets of active states of a compiled machine; a full cache is cleared. */
   configurationsMax: 4_096,

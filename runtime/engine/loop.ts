@@ -121,32 +121,43 @@ export class Loop {
   /** Steps a slice of the waiting commands into the open commit, and sends that if it can. */
   #turn(): void {
     const { sources, extensions, poisonDetector } = this.#parts
-    const detector = poisonDetector?.isActive === true ? poisonDetector : undefined
-    // The poison detector steps only on what is durable.
-    if (detector !== undefined && this.#writing !== undefined) return
+    if (poisonDetector?.isActive === true) return this.#turnAfterKill(poisonDetector)
     const now = this.#options.clock.now()
-    if (this.state === 'running') {
-      sources.fetchDue(now)
-      const isQuiet = sources.internalSize === 0 && this.#durable.pending.length === 0
-      for (const extension of extensions) extension.advance?.(isQuiet)
-    }
-    if (this.#isBlocked) return
+    this.#findWork(now)
     const open = this.#resume(now)
     const stepper = new Stepper(open, extensions)
     const from = open.entries.length
-    // If no commit is being written, a part is committed alone and the rest is stepped meanwhile. The shards of a member overlap with each other.
-    const mayOverlap = this.#writing === undefined && this.#slot === undefined
-    if (detector !== undefined) detector.fill(stepper, sources)
-    else if (mayOverlap)
+    // While the disk is idle, half of a burst may be committed first. A member needs no such overlap: its shards overlap with each other.
+    if (this.#writing === undefined && this.#slot === undefined)
       this.#overlap.fill(sources.size, SLICE_COMMANDS_MAX, max => stepper.fill(sources, max))
     else stepper.fill(sources, SLICE_COMMANDS_MAX)
     open.observer?.paused()
-    if (detector !== undefined) return this.#send(open)
     if (open.size === 0 && open.isEmpty && !this.#wantsCommit && !this.#isJournalFull) this.#open = undefined
     let expectsMore = false
     for (const extension of extensions) if (extension.afterSteps?.(open, from)) expectsMore = true
     // A commit waits only once, or a steady stream of commands could delay it until it is full.
     if (!expectsMore || from > 0) this.#sendIfReady()
+  }
+
+  /** The detector steps only on what is durable, and each of its commits is sent at once. */
+  #turnAfterKill(detector: PoisonDetector): void {
+    if (this.#writing !== undefined) return
+    const now = this.#options.clock.now()
+    this.#findWork(now)
+    if (this.#isBlocked) return
+    const open = this.#resume(now)
+    detector.fill(new Stepper(open, this.#parts.extensions), this.#parts.sources)
+    open.observer?.paused()
+    this.#send(open)
+  }
+
+  /** Queues the commands that are due, and lets the extensions work. */
+  #findWork(now: number): void {
+    if (this.state !== 'running') return
+    const { sources, extensions } = this.#parts
+    sources.fetchDue(now)
+    const isQuiet = sources.internalSize === 0 && this.#durable.pending.length === 0
+    for (const extension of extensions) extension.advance?.(isQuiet)
   }
 
   /** The open commit, or a new one, ready for steps at that time. */
@@ -170,7 +181,8 @@ export class Loop {
     const open = this.#open
     if (open === undefined || this.#writing !== undefined) return
     const mayWait = this.state === 'running' && !open.isFull
-    if (!(mayWait && (open.isMostlyPending || this.#slot?.ask() === false))) this.#send(open)
+    if (mayWait && (open.isMostlyPending || this.#slot?.ask() === false)) return
+    this.#send(open)
   }
 
   #send(open: OpenCommit): void {
