@@ -200,7 +200,7 @@ export function admitReason(actor: Address, reason: string, limits: Limits): str
 }
 
 /** A delay is stored as a timer of the actor, so it may be as long as any timer. @throws InvalidEventError */
-export function admitDelay(actor: Address, delay: Duration): number {
+function admitDelay(actor: Address, delay: Duration): number {
   return admitDuration(actor, 'a delay', delay, DELAY_MS_MAX)
 }
 
