@@ -245,7 +245,8 @@ export class ShardService implements ActorService {
   watch(address: Address, listener: StateListener): Watch {
     const stop = this.#deps.shard().host.followers.onStep(address, step => {
       if (isHeartbeat(step.entry.command) || (listener.isForEnd === true && isBeforeEnd(step))) return
-      listener.next(followedState(step))
+      // A promise from an async listener is passed on, so that its rejection is logged.
+      return listener.next(followedState(step))
     })
     return { now: () => this.getState(address), stop }
   }

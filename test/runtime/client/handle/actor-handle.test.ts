@@ -59,6 +59,17 @@ suite('an in-process actor handle', () => {
     assert.deepEqual(logger.logged, ['a listener threw', 'a listener threw'])
   })
 
+  test('logs the rejection of an async subscriber', async () => {
+    const logger = listeningLogger()
+    await using rt = await engineFixture([counter], {}, logger)
+    const c = rt.actor(counter, 'c')
+    await c.send(add(1))
+    c.subscribe(() => Promise.reject(new Error('a subscriber that rejects harms nobody')))
+    await c.send(add(2))
+    await c.getSnapshot()
+    assert.deepEqual(logger.logged, ['a listener threw'])
+  })
+
   test('sends nothing when its signal is already aborted', async () => {
     await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
