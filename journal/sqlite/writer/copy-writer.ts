@@ -32,7 +32,7 @@ export class CopyWriter extends ThreadWriter {
   /** Undefined while it is empty. */
   #buffer: CommitBuffer | undefined
   #sentAt: number | undefined
-  /** Number of the last commit that was added. */
+  /** Number of the last commit that was given to `add`. The process stays alive until it is written. */
   #last: number | undefined
   /** Materialization was requested, and no commit has arrived since. */
   #isIdle = false
@@ -53,6 +53,7 @@ export class CopyWriter extends ThreadWriter {
   add(segment: PackedSegment, metadata: JournalMetadata): void {
     const { copyBufferCommitsMax, copyBufferBytesMax, copyBufferMs } = this.#limits
     this.expect(segment.number)
+    this.#last = segment.number
     this.#isIdle = false
     const before = this.#buffer
     // Before adding: the caller has only the earlier commits in its memtable yet.
@@ -70,7 +71,6 @@ export class CopyWriter extends ThreadWriter {
     this.#buffer.segments.push(segment)
     this.#buffer.metadata = metadata
     this.#buffer.bytes += segment.entries.length + segment.records.length
-    this.#last = segment.number
     this.lag.sent(segment)
   }
 

@@ -162,6 +162,16 @@ describe('commits that are durable in the log', () => {
     assertSameAsModel(journal, model, ADDRESSES)
   })
 
+  it('keep the process alive until they are written, also behind a full buffer', async () => {
+    const ports = () => process.getActiveResourcesInfo().filter(kind => kind === 'MessagePort').length
+    open({ limits: { copyBufferMs: FOREVER_MS, copyBufferCommitsMax: 2 } })
+    await commitSome(3)
+    await until(() => journal.backlog().segments === 1 || undefined)
+    const whileBuffered = ports()
+    journal.flush()
+    assert.ok(ports() < whileBuffered)
+  })
+
   it('are materialized in slices while more arrive', async () => {
     open({ limits: { backlogSegmentsMax: 4, materializeSliceEntriesMax: 1, copyBufferCommitsMax: 3 } })
     for (let round = 0; round < 10; round++) {
