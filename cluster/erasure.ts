@@ -17,7 +17,6 @@ const PADDING_BYTES_MAX = 256 * 1024
 export interface StreamMarks {
   readonly commands: number
   readonly journal: number
-  /** The checkpoint stream. Marks are sent to other members, so the field keeps this name. */
   /** In the stream of checkpoints. Members exchange it under this name. */
   readonly images: number
   /** The last published event in the log at that time; 0: none that `EVENTS` has yet to copy. */

@@ -24,7 +24,7 @@ export interface HeartbeatTask {
   readonly about: MemberInfo
 }
 
-/** Operations for the thread. `say` sends a heartbeat with new contents at once; `end` removes the member's key and ends the thread. */
+/** Operations for the thread. `announce` sends a heartbeat with new contents at once; `end` removes the member's key and ends the thread. */
 export type HeartbeatOperation =
   | { readonly kind: 'announce'; readonly about: MemberInfo }
   | { readonly kind: 'end' }

@@ -32,7 +32,7 @@ export function checkIntegrity(directory: string): JournalIntegrity {
   return translating(files.journal, () => {
     const db = connect(files.journal, { readOnly: true, durability: 'full' })
     try {
-      migrate(db, files.journal, true)
+      migrate(db, true)
       db.exec('BEGIN')
       const end = endOf(new SegmentTable(db).newest())
       assertQuickCheck(db)

@@ -74,7 +74,7 @@ export async function makeCheckpoint({ from, file }: MakeTask): Promise<Checkpoi
       // The file is private until it is complete, so it needs neither rollback nor syncs.
       db.pragma('journal_mode = OFF')
       db.pragma('synchronous = OFF')
-      migrate(db, copy, false)
+      migrate(db, false)
       db.run('ATTACH ? AS live', journalFiles(from).journal)
       metadata = db.transaction(() => copyState(db, copy))()
     } finally {

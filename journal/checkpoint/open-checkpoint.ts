@@ -39,7 +39,7 @@ export async function openCheckpoint({ file, to, metadata }: OpenTask): Promise<
   const db = connect(files.journal, { readOnly: false, durability: 'normal' })
   try {
     // Whether the previous release may still use it is decided when the journal is opened.
-    migrate(db, files.journal, false, SCHEMA_WITHOUT_BLOBS)
+    migrate(db, false, SCHEMA_WITHOUT_BLOBS)
     const segments = new SegmentTable(db)
     const end = endOf(segments.newest())
     const found = {

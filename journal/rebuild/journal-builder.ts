@@ -86,7 +86,7 @@ export class JournalBuilder {
     // One transaction on a new file needs no rollback data, while a write-ahead log would hold everything twice.
     db.pragma('journal_mode = MEMORY')
     db.pragma(`cache_size = -${cacheKib}`)
-    migrate(db, this.#files.journal, false)
+    migrate(db, false)
     db.exec('BEGIN')
     this.#db = db
     this.#segments = new SegmentTable(db)

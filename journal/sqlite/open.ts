@@ -121,7 +121,7 @@ function openFiles(
   if (keptSchema !== undefined) cleanup.add(() => cleanup.isOpened && settleSchema(open, downgradeTo()))
   let db = open()
   cleanup.add(() => db.close())
-  migrate(db, files.journal, readOnly, keptSchema)
+  migrate(db, readOnly, keptSchema)
   const segments = new SegmentTable(db)
   const bounds = { ...limits, ...options.limits }
   const hasThread = !readOnly && (options.ownThread === true || sharedThread !== undefined)

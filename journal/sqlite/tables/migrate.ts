@@ -21,7 +21,8 @@ const APPLICATION_ID = 0x50657264
  * @throws SetupError `JournalTooNew` if a later release wrote it, `JournalTooOld` if a read-only connection would need
  *   a migration, `JournalCorrupt` if it is not a journal.
  */
-export function migrate(db: Connection, file: string, readOnly: boolean, downgradeTo?: number): void {
+export function migrate(db: Connection, readOnly: boolean, downgradeTo?: number): void {
+  const file = db.name
   const marked = markOf(db)
   const found = schemaOf(db)
   const mark = Math.max(marked, downgradeTo ?? schemaVersion)
@@ -62,7 +63,7 @@ export function settleSchema(open: () => Connection, downgradeTo: number | undef
   try {
     db = open()
     alignWithMark(db, downgradeTo)
-    if (downgradeTo === undefined) migrate(db, db.name, false)
+    if (downgradeTo === undefined) migrate(db, false)
   } catch {
     // As after a crash, the journal stays as it was opened, which both releases can use.
   } finally {

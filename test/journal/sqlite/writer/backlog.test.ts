@@ -17,7 +17,7 @@ function opened(t: TestContext, options: Partial<WriterDeps>) {
   const { path, remove } = temporaryDirectory()
   const files = journalFiles(path)
   const db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
-  migrate(db, files.journal, false)
+  migrate(db, false)
   const writer = new Writer({ ...files, db, limits, durability: 'normal', notify: () => {}, ...options })
   t.after(() => {
     writer.finish()

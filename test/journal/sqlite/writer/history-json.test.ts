@@ -169,7 +169,7 @@ test('the view of histories shows the short form as it shows the long one', t =>
     db.close()
     remove()
   })
-  migrate(db, db.name, false)
+  migrate(db, false)
   db.exec(`INSERT INTO actor (no, address, status, version, seq, position, at, states, tags, owes, checksum, record, kind)
     VALUES (1, '${target}', 'active', '1', 1, 1, 1, '', '[]', 0, 0, x'', 1)`)
   const write = db.prepare('INSERT OR REPLACE INTO page VALUES (1, 1, 1, CAST(? AS TEXT))')
