@@ -3,7 +3,7 @@
  *
  * Such a generator never passes through Perdure's code. But `yield*` asks it for its iterator, and then calls that iterator's
  * `next`. So `Symbol.iterator` is wrapped once for all generators, and while a body runs, it lets `next` report whether a step
- * began. Generators of data take no steps, and so are never reported.
+ * began. A generator that yields anything but a step is one of data, and is left alone from then on.
  */
 
 export interface GeneratorWatcher {
@@ -11,6 +11,8 @@ export interface GeneratorWatcher {
   readonly stepsBegun: number
   /** Called when a generator has taken a step, also again. */
   markOwn(generator: Generator): void
+  /** Called when a generator has yielded data, which it may do between steps. */
+  unmark(generator: Generator): void
 }
 
 /** Each watched generator adds a frame to the stack, which must not end a deep recursion earlier. */
@@ -18,6 +20,7 @@ const DEPTH_MAX = 64
 
 const prototype: Generator = Object.getPrototypeOf(function* () {}).prototype
 const { next } = prototype
+const ofData = new WeakSet<Generator>()
 
 let watcher: GeneratorWatcher | undefined
 let depth = 0
@@ -37,19 +40,29 @@ function wrapIterator(): void {
   const original = prototype[Symbol.iterator]
   function iterator(this: Generator): Generator {
     const isWatched = watcher !== undefined && depth < DEPTH_MAX && this.next === next
-    if (isWatched && Object.isExtensible(this)) this.next = watchedNext
+    if (isWatched && Object.isExtensible(this) && !ofData.has(this)) this.next = watchedNext
     return original.call(this)
   }
   Reflect.defineProperty(prototype, Symbol.iterator, { value: iterator, writable: true, configurable: true })
 }
 
 function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {
+  // A loop keeps the function that it has begun with.
+  if (this.next !== watchedNext) return next.call(this, value)
   const before = watcher?.stepsBegun
   depth++
   try {
-    return next.call(this, value)
+    const result = next.call(this, value)
+    if (result.done !== true && watcher?.stepsBegun === before) unwatch(this)
+    return result
   } finally {
     depth--
     if (watcher?.stepsBegun !== before) watcher?.markOwn(this)
   }
+}
+
+function unwatch(generator: Generator): void {
+  ofData.add(generator)
+  Reflect.deleteProperty(generator, 'next')
+  watcher?.unmark(generator)
 }

@@ -155,6 +155,10 @@ export class StepMaker implements GeneratorWatcher {
     step[Symbol.iterator] = iteratorOfStep
   }
 
+  unmark(generator: Generator): void {
+    Reflect.deleteProperty(generator, STARTED)
+  }
+
   /** The mistake of starting a step again. */
   repeated({ what }: Made): WorkflowMistake | undefined {
     const [step, call] =
