@@ -30,7 +30,7 @@ export {
 } from './invoke/activity-policy.js'
 export { type AskOptions, asks, type Question, ref, type Start, starts } from './invoke/other-actors.js'
 export { machineLogic, referenceLogic } from './statechart/machine-logic.js'
-export { type Relocated, relocateMachine } from './statechart/migration/relocate.js'
+export { machineWithContextOf, type Relocated, relocateMachine } from './statechart/migration/relocate.js'
 export type { StoreActorLogic, StoreActorSnapshot, StoreConfig } from './store/store-actor.js'
 export { storeLogic } from './store/store-logic.js'
 export { inputHash } from './workflow/input-hash.js'

@@ -10,6 +10,7 @@ import type { LogLine, RecordedCalls, ReplayProblem } from '../../actors/model/l
 import { required } from '../../actors/util/invariant.js'
 import { runDeterministically } from '../common/deterministic-window.js'
 import type { Body, BodyDefinition } from './body.js'
+import { inputHash } from './input-hash.js'
 import { newBody } from './legacy.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { stepId } from './pending-waits.js'
@@ -119,6 +120,7 @@ export const recordedCalls: RecordedCalls<WorkflowState> = {
     const recorded = new RecordedInputs(
       presentRows.flatMap((row, index) => (isShared(index) && row.inputs) || []),
     )
+    if (isShared(0) && inputHash(inputIn(rows)) !== inputHash(inputIn(presentRows))) return 'continueAsNew'
     const finished = new Set(rows.flatMap(({ outcomes }) => outcomes.map(({ id }) => id)))
     for (const [rowIndex, { inputs = [] }] of rows.entries()) {
       // Such a row has a hash for every call, so one without a hash was not made.

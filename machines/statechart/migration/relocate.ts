@@ -40,3 +40,10 @@ export function relocateMachine(state: Uint8Array, { from, to, instances }: Relo
   const parts = Object.keys(others).length === 0 ? [value, context] : [value, context, others]
   return { state: encode(relocate(parts)), relocate }
 }
+
+/** The stored state of a machine, with the context of another of its states. */
+export function machineWithContextOf(state: Uint8Array, other: Uint8Array): Uint8Array {
+  const { value, rest } = readStored(state)
+  const { context } = readStored(other)
+  return encode(Object.keys(rest).length === 0 ? [value, context] : [value, context, rest])
+}

@@ -4,7 +4,7 @@
  * actors in the background.
  *
  * Invariants: an actor's last entry stays; so does a history that does not replay as it was committed, and entries
- * whose events a consumer group has not read.
+ * whose events a consumer group has not read. A failed actor keeps its history, from which a retry resumes it.
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
@@ -136,6 +136,7 @@ export class HistoryPruner {
     const { journal, bindings, limits } = this.#deps
     if (seq <= (keep.entries ?? 1)) return
     const present = journal.read(address)?.record
+    if (present?.status === 'error') return
     const upTo = present && this.#lastToPrune(present, keep, unread)
     if (present === undefined || upTo === undefined) return
     const from = journal.recordAt(address, upTo)

@@ -14,6 +14,7 @@ import type { ResumePoint } from '../../../actors/model/revision.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import { applyEffects, applyStep, resumeChild, startLogic } from './apply-effects.js'
 import { Draft } from './draft.js'
+import { forgetIds } from './recent-commands.js'
 import { beginAgain, type Revised, type Revision, recordAt, restoredTimer } from './restored-work.js'
 
 export function prepareResume(revision: Revision<OperationOf<'prepareResume'>>): Revised {
@@ -57,12 +58,10 @@ function hasChanged({ address: actorId }: ActorRecord): PerdureError {
 
 function resumeAt(encoded: Uint8Array, ended: ActorRecord, { command, deps, perform }: Revision): Revised {
   const point = decode(encoded) as ResumePoint
-  const freed = new Set(point.freedIds)
-  // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
-  const recent = ended.recent.filter(({ commandId }) => !freed.has(commandId)).map(one => ({ ...one }))
-  const record = { ...recordAt(point, ended), recent, timers: [], invocations: [], children: [] }
+  const record = { ...recordAt(point, ended), timers: [], invocations: [], children: [] }
   const draft = new Draft(revive(record, deps.bindings.of(record)), command, deps)
   draft.mayUse(FORMAT_OF.resume)
+  if (point.freedIds !== undefined) forgetIds(draft, point.freedIds)
   if (point.start !== undefined) startLogic(draft, point.start.input)
   // An actor that keeps its end only reports it again.
   else if (point.status !== 'active') applyEffects(draft, [])

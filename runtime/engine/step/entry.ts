@@ -150,7 +150,26 @@ function effectsHash(effects: readonly Effect[]): string | undefined {
   const compared: unknown[] = []
   for (const effect of effects)
     if (effect.type !== 'log') compared.push(effect.type === 'act' ? effect.type : effect)
-  return compared.length === 0 ? undefined : inputHash(compared).toString(RADIX)
+  return compared.length === 0 ? undefined : markOf(effects) + inputHash(compared).toString(RADIX)
+}
+
+/** A hash begins with one of these if the step has reached the outside, so that a retry knows it whatever the code does by then. */
+const MARKS = { sent: 'S', published: 'P' } as const
+
+function markOf(effects: readonly Effect[]): string {
+  let mark = ''
+  for (const { type } of effects) {
+    if (type === 'send' || type === 'act') return MARKS.sent
+    if (type === 'publish') mark = MARKS.published
+  }
+  return mark
+}
+
+/** The most that a step has done outside of its actor. `sent` includes custom actions. Undefined if its entry does not show that. */
+export function outsideEffectsOf(entry: JournalEntry): keyof typeof MARKS | 'none' | undefined {
+  if (hasLegacyDigest(entry)) return undefined
+  const mark = entry.digest?.[0]
+  return mark === MARKS.sent ? 'sent' : mark === MARKS.published ? 'published' : 'none'
 }
 
 /**
@@ -176,10 +195,6 @@ export function coversState(entry: JournalEntry): boolean {
 
 export function coversEffects(entry: JournalEntry): boolean {
   return entry.digest !== undefined || !hasLegacyDigest(entry)
-}
-
-export function hadNoEffects(entry: JournalEntry): boolean {
-  return !hasLegacyDigest(entry) && effectsIn(entry) === ''
 }
 
 /** False for an entry whose digest does not distinguish effects from state. */

@@ -109,21 +109,11 @@ export function whyNotUndone(undone: readonly ReplayedStep[], ended: ActorRecord
     const begun = later.map(resultIn).find(result => result !== undefined && result.token.epoch > epoch)
     return `${begun ? `'${begun.token.id}'` : 'a step'} began after the failure, and may have taken effect`
   }
-  for (const step of undone) {
-    const effect = outsideEffectOf(step)
-    if (effect !== undefined) return `${effect} after the failure, in entry ${step.entry.seq}`
-  }
+  const sender = undone.find(({ sent }) => sent !== undefined)
+  if (sender !== undefined) return `${sender.sent} after the failure, in entry ${sender.entry.seq}`
   const earlier = undone[0]!.before?.record.state
   const replied = repliedCall(earlier && joined(earlier), joined(ended.state))
   return replied && `it replied to the call '${replied}' after the failure`
-}
-
-function outsideEffectOf({ sends, action }: ReplayedStep): string | undefined {
-  const sent = sends.find(({ kind }) => kind === 'message' || kind === 'start')
-  if (sent?.kind === 'message') return `'${sent.event.type}' was sent to ${sent.target}`
-  if (sent !== undefined) return `it started ${sent.target}`
-  // A custom action may do anything, and no history shows what.
-  return action === undefined ? undefined : `the action '${action}' ran`
 }
 
 /** The id of a call that has a reply in the later state, and had none in the earlier one. */

@@ -3,14 +3,14 @@
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
+import type { Applied } from '../../engine/step/application.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import { effectsDiffer, hadNoEffects } from '../../engine/step/entry.js'
-import { replay } from '../../engine/step/history.js'
+import { effectsDiffer, outsideEffectsOf } from '../../engine/step/entry.js'
+import { entryFrom, replay } from '../../engine/step/history.js'
 
 export interface History {
   readonly journal: Journal
@@ -28,9 +28,8 @@ export interface ReplayedStep {
   /** Undefined for the actor's first entry. */
   readonly before: ActorInstance | undefined
   readonly after: ActorInstance | undefined
-  readonly sends: readonly Command[]
-  /** The name of its first custom action, if it has any. */
-  readonly action: string | undefined
+  /** In words, the first message that it has sent or custom action that it has run. */
+  readonly sent: string | undefined
   /** Types of the events that it has published. */
   readonly published: readonly string[]
   /** Whether today's code fails in this step or ignores its command, and the recorded one did not, or the reverse. */
@@ -66,7 +65,7 @@ export async function lastSteps(record: ActorRecord, history: History): Promise<
   for (const entry of entriesBackward(address, seq, history.journal)) {
     if (last === 0 && !mayEnd(entry)) continue
     // The state after such an entry is a persisted snapshot, which corrected code need not reach from the earlier ones.
-    if (last !== 0 && replacesState(entry)) break
+    if (last !== 0 && (replacesState(entry) || entry.upgrade !== undefined)) break
     last ||= entry.seq
     first = entry.seq
     if (entry.position === incarnation || replacesState(entry) || last - first >= STEPS_MAX) break
@@ -98,21 +97,39 @@ export async function* stepsBetween(
     instance = applied?.instance ?? instance
     const differs = applied === undefined || entry.outcome !== applied.entry.outcome
     const hasOtherEffects = applied !== undefined && effectsDiffer(entry, applied.entry)
-    // Corrected code may send what the recorded step did not.
-    const effects = hadNoEffects(entry) ? undefined : applied
-    const action = effects?.acts.find(act => 'run' in act)?.name
-    const published = effects?.published.map(({ event }) => event.type) ?? []
-    yield {
-      entry,
-      before,
-      after: instance,
-      sends: effects?.sends ?? [],
-      action,
-      published,
-      differs,
-      hasOtherEffects,
-    }
+    yield { entry, before, after: instance, differs, hasOtherEffects, ...outsideOf(entry, applied) }
   }
+}
+
+/** The entry says whether the step has reached the outside. The replay says how, unless the code was changed. */
+function outsideOf(
+  entry: JournalEntry,
+  replayed: Applied | undefined,
+): Pick<ReplayedStep, 'sent' | 'published'> {
+  const recorded = outsideEffectsOf(entry)
+  if (recorded === 'none') return { sent: undefined, published: [] }
+  const isChanged = replayed === undefined || effectsDiffer(entry, replayed.entry)
+  const types = replayed?.published.map(({ event }) => event.type) ?? []
+  const published = recorded === 'published' && types.length === 0 ? ['an event'] : types
+  if (recorded === 'published') return { sent: undefined, published }
+  const unknown = recorded === 'sent' && isChanged ? 'a message was sent or an action ran' : undefined
+  return { sent: (replayed && sentBy(replayed)) ?? unknown, published }
+}
+
+function sentBy({ sends, acts }: Applied): string | undefined {
+  const sent = sends.find(({ kind }) => kind === 'message' || kind === 'start')
+  if (sent?.kind === 'message') return `'${sent.event.type}' was sent to ${sent.target}`
+  if (sent !== undefined) return `it started ${sent.target}`
+  // A custom action may do anything, and no history shows what.
+  const action = acts.find(act => 'run' in act)
+  return action && `the action '${action.name}' ran`
+}
+
+/** The first entry to replay for the state after entry `seq`: it follows the nearest stored record, or starts the actor. */
+export function firstToReplay({ address, incarnation }: ActorRecord, seq: number, journal: Journal): number {
+  const stored = journal.recordAt(address, seq)
+  if (stored?.incarnation === incarnation) return stored.seq + 1
+  return entryFrom(journal, address, incarnation, seq)?.seq ?? seq + 1
 }
 
 /** Entries from `seq` down to the oldest that is kept. */

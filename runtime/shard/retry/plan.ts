@@ -16,7 +16,6 @@ import { readerOf } from '../../../machines/index.js'
 import { type ActorInstance, DELAYED } from '../../engine/step/actor-instance.js'
 import { applyCommand } from '../../engine/step/apply-command.js'
 import { holdsTermination } from '../../engine/step/held-commands.js'
-import { keyHashesOf } from '../../engine/step/key-hashes.js'
 import { failedItemsOf, failingStep, invocationOf, isUndoneStop, resultIn, whyNotUndone } from './failure.js'
 import {
   entriesBackward,
@@ -26,6 +25,7 @@ import {
   type ReplayedStep,
   replacesState,
 } from './last-steps.js'
+import { undoneSteps } from './undone-steps.js'
 import { resumedInvocation } from './unfinished-tasks.js'
 
 export interface Plan {
@@ -59,59 +59,27 @@ export async function planOf(
     return { point: pointOf(record), children: [], started: [], published: [] }
   }
   const index = Math.min(...indexes)
-  const undone = steps.slice(index)
+  const undone = await undoneSteps(steps, index, ended, history)
   const why =
-    changedCode(steps.slice(0, index), undone[0]!.before, ended, history) ??
     whyNoPoint(undone[0]!, waiter) ??
     whyNotUndone(undone, record) ??
     missedEvent(record, undone, waiter, history)
   if (why !== undefined) throw leave(why)
-  const repeated = index === failure ? commandToRepeat(steps, index, history) : undefined
-  const commands = [...(repeated ?? []), ...acceptedIn(undone.slice(1), waiter, now)]
-  const plan = await planBefore(
-    undone,
-    commands.filter(one => !isCall(one)),
-    history,
-  )
+  const repeated =
+    index === failure ? commandToRepeat([...steps.slice(0, index), ...undone], index, history) : []
+  const commands = [...repeated, ...acceptedIn(undone.slice(1), waiter, now)].filter(one => !isCall(one))
+  const again = publishedAgain(undone, commands)
+  if (again !== undefined) throw leave(again)
+  const plan = await planBefore(undone, commands, history)
   const point = withoutUnreceivedCalls(plan.point, undone)
   return { ...plan, point, published: undone.flatMap(step => step.published) }
 }
 
-/** What today's code does differently on the way to the failure, if that matters. @param before its state at the end of that way */
-function changedCode(
-  steps: readonly ReplayedStep[],
-  before: ActorInstance | undefined,
-  ended: ActorInstance,
-  { storeId }: History,
-): string | undefined {
-  const changed = steps.find(step => step.differs)
-  if (changed !== undefined) return `its code does not do what entry ${changed.entry.seq} has recorded`
-  if (before === undefined) return undefined
-  const call = before.binding.logic.calls?.changed(before.state, ended.state, 'all')
-  if (call !== undefined)
-    return `its code now gives the step '${call}' another input than its history has, or that step is new`
-  const misdirected = misdirectedResult(steps)
-  if (misdirected !== undefined) return `its code now gives the result of '${misdirected}' to another call`
-  if (storeId === undefined) return undefined
-  // A replay gives the recorded idempotency keys to whatever calls the code makes now.
-  const running = new Set(itemsOf(before.record.invocations).map(({ epoch }) => epoch))
-  for (const step of steps.filter(({ hasOtherEffects }) => hasOtherEffects))
-    for (const one of itemsOf(step.after?.record.invocations ?? [])) {
-      const isBegun = one.epoch > (step.before?.record.epoch ?? 0) && running.has(one.epoch)
-      if (isBegun && one.keyHashes !== undefined && one.keyHashes !== keyHashesOf(storeId, one))
-        return `its code now makes the call '${one.id}' in entry ${step.entry.seq}, where its history has another call or input`
-    }
-  return undefined
-}
-
-/** A result finds its call by position. An upgrade may have renamed the calls that began before these steps. */
-function misdirectedResult(steps: readonly ReplayedStep[]): string | undefined {
-  const epoch = steps[0]?.before?.record.epoch ?? 0
-  for (const step of steps) {
-    const [token, invocation] = [resultIn(step)?.token, invocationOf(step)]
-    if (token && invocation && token.epoch > epoch && token.id !== invocation.id) return token.id
-  }
-  return undefined
+/** Consumers would get such an event twice, under different ids. */
+function publishedAgain(undone: readonly ReplayedStep[], again: readonly Command[]): string | undefined {
+  const ids = new Set(again.map(({ commandId }) => commandId))
+  const step = undone.find(({ entry, published }) => published.length > 0 && ids.has(entry.command.commandId))
+  return step && `it would publish '${step.published[0]}' of entry ${step.entry.seq} a second time`
 }
 
 function isCall(command: Command): boolean {

@@ -504,7 +504,7 @@ test('a call whose caller got an error is not delivered by the retry, and its id
   const till = workflow({
     type: 'till',
     version: '1',
-    types: { events: {} as { type: 'PAY'; what: string } | { type: 'GO' } },
+    types: { events: {} as { type: 'PAY'; what: string } | { type: 'GO' | 'NOTE' } },
     actors: { act: outside.activity() },
     *run({ act, receive, reply }) {
       for (;;) {
@@ -520,6 +520,8 @@ test('a call whose caller got an error is not delivered by the retry, and its id
   outside.down.add('received')
   await handle.start()
   const failed = ['received', 'waiting'].map(what => assert.rejects(pay(what), { code: 'NotHandled' }))
+  // These move the ids of the calls out of the record.
+  for (let count = 0; count < 70; count++) await handle.send({ type: 'NOTE' }, { id: `note-${count}` })
   for (const _ of failed) await handle.send({ type: 'GO' })
   await Promise.all(failed)
   outside.repair()

@@ -1,0 +1,175 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { assign, setup } from 'xstate'
+import { defineActor, each, ref, workflow } from '../../../../runtime/index.js'
+import { Outside, retryAll, runtimeFor } from '../../../support/retry-fixture.js'
+import { until } from '../../../support/until.js'
+
+const CHANGED = { isCodeChanged: true }
+
+test('a machine continues with the context that it had, although its code now computes another', async t => {
+  const outside = new Outside()
+  let fee = 2
+  const machine = setup({ actors: { act: outside.activity() } }).createMachine({
+    id: 'account',
+    context: { due: 0 },
+    initial: 'open',
+    states: {
+      open: {
+        on: { USE: { actions: assign({ due: ({ context }) => context.due + fee }) }, CLOSE: 'mailing' },
+      },
+      mailing: { invoke: { src: 'act', input: 'mail', onDone: 'billing' } },
+      billing: { invoke: { src: 'act', input: ({ context }) => `bill ${context.due}`, onDone: 'closed' } },
+      closed: { type: 'final' },
+    },
+  })
+  const account = defineActor({ machine, version: '1' })
+  const runtime = runtimeFor(t, [account], CHANGED)
+  const handle = runtime.actor(account, 'a')
+  outside.down.add('mail')
+  await handle.start(undefined)
+  for (const type of ['USE', 'USE', 'CLOSE']) await handle.send({ type })
+  await assert.rejects(handle.output())
+  outside.repair()
+  fee = 3
+  await runtime.crash()
+  assert.equal((await retryAll(runtime, account)).applied, 1)
+  await handle.output()
+  assert.deepEqual(outside.done, ['bill 4', 'mail'])
+})
+
+test('a changed list of an each pays nobody twice, however long ago it began', async t => {
+  const outside = new Outside()
+  let partners = Array.from({ length: 250 }, (_, index) => `p${index}`)
+  const machine = setup({
+    actors: { payAll: each(outside.activity(), { concurrency: 1 }), act: outside.activity() },
+  }).createMachine({
+    id: 'payout',
+    type: 'parallel',
+    states: {
+      paying: { invoke: { src: 'payAll', input: () => partners } },
+      reporting: {
+        initial: 'idle',
+        states: { idle: { on: { REPORT: 'busy' } }, busy: { invoke: { src: 'act', input: 'report' } } },
+      },
+    },
+  })
+  const payout = defineActor({ machine, version: '1', snapshotEvery: 1_000 })
+  const runtime = runtimeFor(t, [payout], CHANGED)
+  const handle = runtime.actor(payout, 'may')
+  outside.down.add('report')
+  outside.silent.add('p220')
+  await handle.start(undefined)
+  await until(() => outside.keysOf('p220').length > 0 || undefined)
+  await handle.send({ type: 'REPORT' })
+  await assert.rejects(handle.output())
+  outside.repair()
+  partners = partners.toReversed()
+  await runtime.crash()
+  assert.match((await retryAll(runtime, payout)).reason!, /where its history has another call or input/)
+})
+
+test('a total that was carried into a new run is not computed again', async t => {
+  const outside = new Outside()
+  let fee = 2
+  const account = workflow({
+    type: 'account',
+    version: '1',
+    actors: { act: outside.activity() },
+    *run({ act, continueAsNew, sleep }, due: number) {
+      if (due === 0) {
+        yield* sleep(1)
+        yield* continueAsNew(fee)
+      }
+      yield* act('mail')
+      yield* act(`bill ${due}`)
+    },
+  })
+  const runtime = runtimeFor(t, [account], CHANGED)
+  outside.down.add('mail')
+  await runtime.actor(account, 'a').start(0)
+  await runtime.advance(1)
+  await assert.rejects(runtime.actor(account, 'a').output())
+  outside.repair()
+  fee = 3
+  await runtime.crash()
+  assert.match((await retryAll(runtime, account)).reason!, /the step 'continueAsNew' another input/)
+})
+
+test('a compensation counts although the code no longer has it', async t => {
+  const outside = new Outside()
+  let refunds = true
+  const bank = defineActor({
+    type: 'bank',
+    version: '1',
+    create: () => undefined,
+    store: { context: {}, on: { REFUND: context => context } },
+  })
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    actors: { act: outside.activity() },
+    *run({ act, sendTo }) {
+      try {
+        yield* act('ship')
+      } catch (error) {
+        if (refunds) sendTo(ref('bank', 'b'), { type: 'REFUND' })
+        throw error
+      }
+    },
+  })
+  const runtime = runtimeFor(t, [order, bank], CHANGED)
+  outside.down.add('ship')
+  await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+  outside.repair()
+  refunds = false
+  await runtime.crash()
+  assert.match(
+    (await retryAll(runtime, order)).reason!,
+    /a message was sent or an action ran after the failure/,
+  )
+})
+
+test('an event that was published before the code threw is not published again', async t => {
+  const outside = new Outside()
+  let isWrong = true
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    types: { emitted: {} as { type: 'PAID' } },
+    actors: { act: outside.activity() },
+    *run({ act, emit }) {
+      yield* act('charge')
+      emit({ type: 'PAID' })
+      if (isWrong) throw new Error('a bug')
+    },
+  })
+  const runtime = runtimeFor(t, [order], CHANGED)
+  await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+  isWrong = false
+  assert.match((await retryAll(runtime, order)).reason!, /would publish 'PAID' of entry 2 a second time/)
+})
+
+test('a failed actor keeps the entries that its retry needs', async t => {
+  const outside = new Outside()
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    keep: { entries: 2 },
+    types: { events: {} as { type: 'NOTE' } },
+    actors: { act: outside.activity() },
+    *run({ act, receive }) {
+      yield* act('charge')
+      return (yield* receive('NOTE')).type
+    },
+  })
+  const runtime = runtimeFor(t, [order])
+  const handle = runtime.actor(order, 'o')
+  outside.down.add('charge')
+  await handle.start(undefined, { until: 'done' })
+  for (let count = 0; count < 5; count++) await handle.send({ type: 'NOTE' })
+  await runtime.advance('1d')
+  outside.repair()
+  assert.equal((await retryAll(runtime, order)).applied, 1)
+  assert.equal(await handle.output(), 'NOTE')
+})
