@@ -154,7 +154,8 @@ export class Stepper {
       this.record(start, start.entry.command)
       return result
     }
-    // The events that the ended actor has held come before the message. Its step is discarded, and may have changed the state in place.
+    // The events that the ended actor has held come first, so the message is stepped again after them. The state is decoded anew, since
+    // the discarded step may have changed it in place.
     const { record, binding } = start.instance
     this.record({ ...start, instance: revive(record, binding), released: [] }, start.entry.command)
     this.#takeReleased(start.released)

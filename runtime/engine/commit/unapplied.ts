@@ -152,13 +152,16 @@ function existing(open: OpenCommit, address: Address): ActorInstance {
 
 /** Whether a remembered command created its actor, as a start or as a message with an implicit start. */
 function wasCreatedBy(
-  { commandId, position, created }: RecentCommand,
+  { commandId, seq, position, created }: RecentCommand,
   instance: ActorInstance,
   olderId: OlderIds,
 ): boolean {
   if (created !== undefined) return created
-  const implicitStart = findId(instance.record, implicitStartIdOf(commandId), olderId)
-  return implicitStart?.created === true && implicitStart.position === position - 1
+  const start = findId(instance.record, implicitStartIdOf(commandId), olderId)
+  if (start?.created !== true) return false
+  // After a start that reopens an actor, the events that it has held come first.
+  const distance = start.seq > 1 ? seq - start.seq : 1
+  return distance > 0 && position === start.position + distance
 }
 
 /** The reply to a command that changed nothing: the actor's current state. */

@@ -60,6 +60,21 @@ for (const hasCrashed of [false, true])
     assert.deepEqual(await handle.output(), ['first', 'second'])
   })
 
+test('the repeat of an event that has started a failed actor again also reports that it created it', async t => {
+  const { runtime, handle } = await failedSubscription(t, { reopen: 'failed' })
+  await handle.send(note('first'))
+  const init = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', 'idempotency-key': 'b' },
+    body: JSON.stringify({ event: note('second'), start: { input: null } }),
+  }
+  for (const isRepeat of [false, true]) {
+    const response = await runtime.fetch(new Request('http://localhost/actors/subscription/ann/ask', init))
+    const { created, duplicate } = (await response.json()) as { created: boolean; duplicate: boolean }
+    assert.deepEqual({ created, duplicate }, { created: true, duplicate: isRepeat })
+  }
+})
+
 test('an event whose sender was told that it was not handled is not delivered, and its id stays free', async t => {
   const { handle, retry } = await failedSubscription(t)
   assert.equal((await handle.ask(note('asked'), { id: 'a' })).handled, false)
