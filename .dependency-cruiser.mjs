@@ -12,9 +12,9 @@ const MAY_IMPORT = {
 }
 
 /**
- * The layers within each top-level folder, lowest first: a file may import from its own layer and from those listed
- * before it. A name stands for the files directly in that folder, and `.` for those in the top-level folder itself.
- * Folders in one inner array form one layer.
+ * The layers within a folder, lowest first: a file may import from its own layer and from those listed before it. A name
+ * stands for the files directly in that subfolder, or with a `/` also for those below it; `.` stands for the files in the
+ * folder itself. Folders in one inner array form one layer.
  */
 // biome-ignore format: one line for each group of layers
 const LAYERS = {
@@ -32,25 +32,14 @@ const LAYERS = {
     'status', 'client', 'service', 'backup', '.',
   ],
   runtime: [
-    'util',
-    // The engine
-    'engine/step', 'engine/ports', 'engine/inbox', 'engine/commit', 'engine/verify', 'engine/recovery',
-    'engine/dispatch', 'engine/maintenance', 'engine', 'observe',
-    // A shard, and the features built on it
-    'client/handle', 'api/common', 'shard/retry', 'shard', 'features/queues', 'features/schedules', 'features/batches',
-    'features/consumer-groups', 'features', 'system',
-    // The verbs, their transports, and the clients that programs get
-    'api', 'api/http', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',
-    'console', 'inspector', 'client',
-    // The two kinds of runtime, and the entry point `perdure`
-    'embedded', 'member/shards', 'member/repair', 'member/api', 'member/history', 'member/doctor', 'member', 'backup', '.',
-    // The console's page: its folders are one layer
-    ['console/page', 'console/page/.+'],
-    // The command line
-    'cli/output', 'cli/input', 'cli/sources', 'cli/doctor', 'cli/commands', 'cli',
-    // The entry point `perdure/testing`
-    'testing/nats-server', 'testing',
+    'util/', 'engine/', 'observe/', 'handle/', 'views/', 'shard/', 'features/', 'api/', 'transports/', 'worker/',
+    'console/', 'inspector/', 'client/', 'embedded/', 'member/', 'backup/', '.', 'cli/', 'testing/',
   ],
+  'runtime/engine': ['step', 'ports', 'inbox', 'commit', 'verify', 'recovery', 'dispatch', 'maintenance', '.'],
+  'runtime/features': ['queues', 'schedules', 'batches', 'consumer-groups', '.'],
+  'runtime/transports': ['http', 'remote', 'control', 'cluster'],
+  'runtime/member': ['shards', 'repair', 'api', 'history', 'doctor', '.'],
+  'runtime/cli': ['output', 'input', 'sources', 'doctor', 'commands', '.'],
 }
 
 /** A thread's entry file loads the program that the thread is to run, from whichever layer. */
@@ -191,5 +180,8 @@ function under(folders) {
 }
 
 function filesIn(top, layers) {
-  return layers.flat().map(folder => `^${top}/${folder === '.' ? '' : `${folder}/`}[^/]+$`)
+  return layers.flat().map(folder => {
+    if (folder.endsWith('/')) return `^${top}/${folder}`
+    return `^${top}/${folder === '.' ? '' : `${folder}/`}[^/]+$`
+  })
 }

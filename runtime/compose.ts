@@ -12,11 +12,7 @@ import type { Journal } from '../actors/ports/journal.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import { journalFiles, openJournal } from '../journal/index.js'
 import type { AnyDefinition } from '../machines/index.js'
-import { type ControlOptions, type ControlSocket, openControlSocket } from './api/control/control-socket.js'
-import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
-import { httpHandler } from './api/http/handler.js'
 import type { About } from './api/live-api.js'
-import { CONNECTION_NAMES } from './client/cluster/connection-options.js'
 import type { LocalClient } from './client/local-client.js'
 import type { EventTimeRuntime, Runtime } from './client/types.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runtime.js'
@@ -42,6 +38,14 @@ import type { EngineMetrics } from './observe/engine-metrics.js'
 import { tracingFor } from './observe/engine-observer.js'
 import { openDataDirectory } from './shard/data-directory.js'
 import { storeRedactedFields } from './shard/redacted-fields.js'
+import { CONNECTION_NAMES } from './transports/cluster/connection-options.js'
+import {
+  type ControlOptions,
+  type ControlSocket,
+  openControlSocket,
+} from './transports/control/control-socket.js'
+import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/access.js'
+import { httpHandler } from './transports/http/handler.js'
 import { mintCommandId, mintLocalCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
 import { packageVersion } from './util/package-version.js'
@@ -239,7 +243,7 @@ async function createSharedRuntime(given: RuntimeOptions, ifHeld: 'take' | 'shar
     },
     ...(cluster && {
       connectToCluster: async () =>
-        (await import('./client/cluster/connect-cluster.js')).clusterTransport({ ...deps, cluster }),
+        (await import('./transports/cluster/connect-cluster.js')).clusterTransport({ ...deps, cluster }),
     }),
   })
   if (cluster !== undefined) runtime.backupCluster = clusterBackup(cluster, deps)

@@ -5,12 +5,12 @@ import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
-import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
-import { CONNECTION_NAMES } from './client/cluster/connection-options.js'
 import type { Client } from './client/types.js'
 import { clusterBackup } from './compose.js'
 import { Bindings } from './engine/step/bindings.js'
 import { builtInDefinitions } from './features/built-in.js'
+import { CONNECTION_NAMES } from './transports/cluster/connection-options.js'
+import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/access.js'
 import { mintCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
 import { SystemClock } from './util/system-clock.js'
@@ -68,11 +68,11 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   // Imported lazily: embedded programs do not load NATS, and most never connect.
   const { RemoteClient } = await import('./client/remote-client.js')
   if (options.servers === undefined) {
-    const { controlApi } = await import('./api/control/control-api.js')
+    const { controlApi } = await import('./transports/control/control-api.js')
     const transport = controlApi({ path: resolve(options.path), clock, limits })
     return Object.assign(await RemoteClient.open(transport, transport.describe(), deps), { access })
   }
-  const { clusterTransport, describeCluster } = await import('./client/cluster/connect-cluster.js')
+  const { clusterTransport, describeCluster } = await import('./transports/cluster/connect-cluster.js')
   const cluster = { ...deps, cluster: options }
   const transport = await clusterTransport(cluster)
   const client = await RemoteClient.open(transport, describeCluster(transport, cluster), deps)

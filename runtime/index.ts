@@ -28,19 +28,6 @@ export type {
   WorkflowSteps,
 } from '../machines/index.js'
 export { activity, asks, defineActor, each, ref, starts, workflow } from '../machines/index.js'
-export type { Permission } from './api/http/permissions.js'
-export type {
-  ActorHandle,
-  Applied,
-  DurableSnapshot,
-  HistoryEntry,
-  Listed,
-  ListOptions,
-  PendingWork,
-  Query,
-  Receipt,
-  Wait,
-} from './client/handle/types.js'
 export type { AttemptHandle, Backup, DeadLetter, DeadLetters } from './client/operations.js'
 export type { Client, EventTimeRuntime, Runtime } from './client/types.js'
 export { createRuntime, type RuntimeOptions } from './compose.js'
@@ -56,6 +43,19 @@ export type {
   ConsumerOptions,
   EventDelivery,
 } from './features/consumer-groups/types.js'
-export { createWorker, type Worker, type WorkerOptions } from './features/queues/worker/create-worker.js'
 export type { ListedSchedule, Schedule, ScheduleOptions } from './features/schedules/client.js'
+export type {
+  ActorHandle,
+  Applied,
+  DurableSnapshot,
+  HistoryEntry,
+  Listed,
+  ListOptions,
+  PendingWork,
+  Query,
+  Receipt,
+  Wait,
+} from './handle/types.js'
 export type { InspectOptions, InspectQuery } from './inspector/options.js'
+export type { Permission } from './transports/http/permissions.js'
+export { createWorker, type Worker, type WorkerOptions } from './worker/create-worker.js'

@@ -1,9 +1,9 @@
 /** The verbs that only read a journal, and so are the same with a runtime (live-api.ts) and without one (offline-api.ts). */
 
 import type { Api } from '../../actors/contract/contract.js'
-import { auditPage } from './common/audit-page.js'
-import { timelineOf } from './common/timeline.js'
-import { letterView } from './common/views.js'
+import { auditPage } from '../views/audit-page.js'
+import { timelineOf } from '../views/timeline.js'
+import { letterView } from '../views/views.js'
 import { definitionView } from './definition.js'
 import { counted, type ListingDeps, listed } from './listing.js'
 import { problemMembersOf, problemsOf, statesOf, suggestionsOf } from './summaries.js'

@@ -11,7 +11,7 @@ import { orderOf, startBounds } from '../../actors/model/list.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal, ListFilter, TimeSliced } from '../../actors/ports/journal.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { listedView } from './common/views.js'
+import { listedView } from '../views/views.js'
 
 type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy' | 'order'>
 

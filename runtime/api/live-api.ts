@@ -6,15 +6,17 @@ import { InvalidEventError } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import { defined } from '../../actors/util/defined.js'
-import { selected } from '../client/handle/durable-snapshot.js'
-import { EventQueue, resumedEvents } from '../client/handle/events.js'
-import { changesOf } from '../client/handle/states.js'
 import { waitingRunOf } from '../engine/verify/waiting-run.js'
 import { appliedIf } from '../features/batches/apply-if.js'
+import { selected } from '../handle/durable-snapshot.js'
+import { EventQueue, resumedEvents } from '../handle/events.js'
+import { changesOf } from '../handle/states.js'
 import { Retries } from '../shard/retry/retries.js'
 import type { ShardService } from '../shard/shard-service.js'
-import { FILES_NOT_CHECKED, findingsOf } from '../system/findings.js'
-import { storedSystem } from '../system/shard-system.js'
+import { historyPage, lastSeqOf, withStacks } from '../views/history-window.js'
+import { assertTakesAddress } from '../views/parameters.js'
+import { publishedPage } from '../views/published-page.js'
+import { actorView, letterView, typeView } from '../views/views.js'
 import {
   assertKnown,
   type CommandDeps,
@@ -23,11 +25,9 @@ import {
   sendingVerbs,
   workerVerbs,
 } from './changing-verbs.js'
-import { historyPage, lastSeqOf, withStacks } from './common/history-window.js'
-import { assertTakesAddress } from './common/parameters.js'
-import { publishedPage } from './common/published-page.js'
-import { actorView, letterView, typeView } from './common/views.js'
 import { journalVerbs } from './journal-verbs.js'
+import { FILES_NOT_CHECKED, findingsOf } from './system/findings.js'
+import { storedSystem } from './system/shard-system.js'
 
 export interface LiveDeps extends CommandDeps {
   readonly about: About

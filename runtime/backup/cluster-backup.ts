@@ -41,7 +41,6 @@ import {
   openJournal,
   readManifest,
 } from '../../journal/index.js'
-import type { ClusterAccess } from '../client/cluster/connect-cluster.js'
 import { MARKER_TYPE } from '../member/api/cluster-erasure.js'
 import { fetchJournal } from '../member/api/journal-transfer.js'
 import type { LocalShard } from '../member/api/member-views.js'
@@ -49,6 +48,7 @@ import { ColdStart } from '../member/repair/cold-start.js'
 import { assertNext } from '../member/shards/replicated-log.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
 import { ensureStoreId } from '../shard/store-id.js'
+import type { ClusterAccess } from '../transports/cluster/connect-cluster.js'
 import type { ClusterManifest, OnProgress, SavedCommand } from './backup-format.js'
 import { BlobFiles } from './blob-files.js'
 import { type FileSummary, readValues, writeValues } from './value-file.js'

@@ -14,10 +14,6 @@ import { filterFields, hasFields, isString } from '../../actors/options/field-ch
 import type { ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
-import type { AccessOptions } from '../api/http/access.js'
-import type { HttpHandler } from '../api/http/exchange.js'
-import { type FetchHandler, fetchHandler } from '../api/http/fetch.js'
-import { type HandlerDeps, httpHandler } from '../api/http/handler.js'
 import { type ConsoleHandler, consoleHandler } from '../console/console-handler.js'
 import type { BatchOperation, BatchQuery } from '../features/batches/batch-workflow.js'
 import { type BatchHandle, type BatchOperationFor, batchOf } from '../features/batches/client.js'
@@ -30,11 +26,15 @@ import {
   scheduleOf,
   schedulesOf,
 } from '../features/schedules/client.js'
+import { LocalActorHandle } from '../handle/actor-handle.js'
+import { callOptions } from '../handle/call-options.js'
+import type { ActorService } from '../handle/service.js'
+import type { ActorHandle, Listed, ListOptions, Query } from '../handle/types.js'
+import type { AccessOptions } from '../transports/http/access.js'
+import type { HttpHandler } from '../transports/http/exchange.js'
+import { type FetchHandler, fetchHandler } from '../transports/http/fetch.js'
+import { type HandlerDeps, httpHandler } from '../transports/http/handler.js'
 import { type HostLogger, quietLogger } from '../util/default-logger.js'
-import { LocalActorHandle } from './handle/actor-handle.js'
-import { callOptions } from './handle/call-options.js'
-import type { ActorService } from './handle/service.js'
-import type { ActorHandle, Listed, ListOptions, Query } from './handle/types.js'
 import {
   type AttemptHandle,
   attemptOf,

@@ -8,9 +8,9 @@ import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import { defined } from '../../actors/util/defined.js'
 import { BlobUpload } from '../engine/inbox/blobs.js'
-import { admitPayload } from './handle/admission.js'
-import type { ActorService } from './handle/service.js'
-import type { Receipt } from './handle/types.js'
+import { admitPayload } from '../handle/admission.js'
+import type { ActorService } from '../handle/service.js'
+import type { Receipt } from '../handle/types.js'
 
 /** A backup that was made. */
 export interface Backup {

@@ -8,7 +8,7 @@ import type { StopOptions } from '../engine/dispatch/grace.js'
 import type { BatchHandle, BatchOperationFor } from '../features/batches/client.js'
 import type { ConsumerGroup, ConsumerGroupOptions } from '../features/consumer-groups/types.js'
 import type { ListedSchedule, Schedule, ScheduleOptions } from '../features/schedules/client.js'
-import type { ActorHandle, Listed, Query, Receipt, Sendable } from './handle/types.js'
+import type { ActorHandle, Listed, Query, Receipt, Sendable } from '../handle/types.js'
 import type { AttemptHandle, Backup, DeadLetters } from './operations.js'
 
 export interface Client extends AsyncDisposable {

@@ -6,10 +6,10 @@
  * - any other path: the page, whose views are in the fragment of its URL
  */
 import { extname } from 'node:path'
-import type { HttpHandler, HttpRequest, HttpResponse } from '../api/http/exchange.js'
-import { type FetchHandler, fetchHandler } from '../api/http/fetch.js'
-import { targetIn } from '../api/http/handler.js'
-import { HttpRefusal, replyError } from '../api/http/replies.js'
+import type { HttpHandler, HttpRequest, HttpResponse } from '../transports/http/exchange.js'
+import { type FetchHandler, fetchHandler } from '../transports/http/fetch.js'
+import { targetIn } from '../transports/http/handler.js'
+import { HttpRefusal, replyError } from '../transports/http/replies.js'
 
 export type ConsoleHandler = HttpHandler & { readonly fetch: FetchHandler }
 

@@ -13,10 +13,10 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { Wakeup } from '../../actors/util/listeners.js'
 import { lockedError, tryLockElection } from '../../journal/index.js'
-import type { ControlApi } from '../api/control/control-api.js'
-import { isAway } from '../client/remote/reconnecting.js'
 import type { Runtime } from '../client/types.js'
 import type { RunOwner } from '../engine/verify/code-trial.js'
+import type { ControlApi } from '../transports/control/control-api.js'
+import { isAway } from '../transports/remote/reconnecting.js'
 import type { HostLogger } from '../util/default-logger.js'
 
 /** How often a starting runtime, and one that stands by, try the locks. */

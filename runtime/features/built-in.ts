@@ -5,10 +5,10 @@
 
 import { newerFilterIn } from '../../actors/contract/legacy.js'
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
-import { lazyBehavior, noRuntime } from '../client/handle/lazy-behavior.js'
-import type { ActorService } from '../client/handle/service.js'
 import type { ShardFeatures } from '../engine/ports/shard-options.js'
 import { Bindings } from '../engine/step/bindings.js'
+import { lazyBehavior, noRuntime } from '../handle/lazy-behavior.js'
+import type { ActorService } from '../handle/service.js'
 import type { OfflineFeatures } from '../shard/offline-operations.js'
 import { type BatchInput, batchActor } from './batches/batch-workflow.js'
 import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.js'

@@ -7,8 +7,8 @@
 import { toErrorValue, toJson } from '../../actors/codec/codec.js'
 import { type Address, Reference } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { redacted } from '../api/common/redaction.js'
 import type { HostLogger } from '../util/default-logger.js'
+import { redacted } from '../views/redaction.js'
 import type { Inspection } from './options.js'
 import { MESSAGE_BYTES_MAX, type Message } from './protocol.js'
 

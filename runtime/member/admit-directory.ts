@@ -24,8 +24,8 @@ import {
   verifyPosition,
 } from '../../cluster/index.js'
 import { commitForm } from '../../journal/index.js'
-import { waitForServers, waitForStreams } from '../client/cluster/connect-cluster.js'
 import { type MemberFile, readMemberFile, shardsIn } from '../shard/directory-mode.js'
+import { waitForServers, waitForStreams } from '../transports/cluster/connect-cluster.js'
 import { MemberDirectory } from './repair/member-directory.js'
 import { openToRead, readCopies, type ShardCopy, type ShardDirectoryDeps } from './shards/shard-directory.js'
 

@@ -2,7 +2,7 @@
  * A member's health, for `/healthz` and `/readyz`, and its counters of shard moves and reconnects.
  */
 import type { ClusterConnection, Membership } from '../../cluster/index.js'
-import type { Health } from '../api/http/handler.js'
+import type { Health } from '../transports/http/handler.js'
 import type { StorageHealth } from '../util/storage-health.js'
 import type { MemberShard } from './shards/member-shard.js'
 

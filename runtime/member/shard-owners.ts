@@ -2,9 +2,9 @@
 
 import type { Limits } from '../../actors/limits/limits.js'
 import type { ClusterClient, ClusterLayout } from '../../cluster/index.js'
-import { forwardingApi } from '../api/common/forwarding-api.js'
-import { ShardRequests } from '../client/cluster/shard-requests.js'
 import type { RunOwner } from '../engine/verify/code-trial.js'
+import { ShardRequests } from '../transports/cluster/shard-requests.js'
+import { forwardingApi } from '../views/forwarding-api.js'
 
 interface OwnersDeps {
   readonly client: ClusterClient

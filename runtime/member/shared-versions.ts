@@ -11,7 +11,6 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { Behavior } from '../../actors/model/definition.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import type { ClusterClient, ClusterLayout, ClusterNotes } from '../../cluster/index.js'
-import { waitForServers } from '../client/cluster/connect-cluster.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import {
   assertActorsContinue,
@@ -25,6 +24,7 @@ import {
 } from '../engine/verify/version-history.js'
 import { historyIn } from '../engine/verify/versions.js'
 import { shardsIn } from '../shard/directory-mode.js'
+import { waitForServers } from '../transports/cluster/connect-cluster.js'
 import { openToRead, type ShardDirectoryDeps } from './shards/shard-directory.js'
 
 interface SharedVersionsDeps extends ShardDirectoryDeps {

@@ -6,8 +6,8 @@ import { type Address, parentOf, rootOf, typeOf } from '../../actors/model/addre
 import { ERASED } from '../../actors/model/audit.js'
 import type { Caller } from '../../actors/model/caller.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import type { ActorService } from '../client/handle/service.js'
 import type { ShardHost } from '../engine/shard-host.js'
+import type { ActorService } from '../handle/service.js'
 
 const CHILDREN_PAGE = 100
 

@@ -23,15 +23,6 @@ import type {
 } from '../../actors/ports/journal.js'
 import { required } from '../../actors/util/invariant.js'
 import { isWorkflowMistake } from '../../machines/index.js'
-import {
-  assertHistoryAfter,
-  assertNotPruned,
-  heartbeatsIn,
-  quarantineIn,
-  waitingView,
-} from '../api/common/views.js'
-import { SendOrder, STORED, type SubmitUntil } from '../client/handle/send-order.js'
-import type { ActorService, CommittedState, StateListener, Watch } from '../client/handle/service.js'
 import type { FollowedStep } from '../engine/dispatch/followers.js'
 import { BlobGate } from '../engine/inbox/blobs.js'
 import type { ShardHost } from '../engine/shard-host.js'
@@ -41,8 +32,17 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { foldTowards, instanceAfter, instanceAt } from '../engine/step/history.js'
 import { awaitSchemas } from '../engine/step/parse-command.js'
 import { rememberedCommand } from '../engine/step/recent-commands.js'
+import { SendOrder, STORED, type SubmitUntil } from '../handle/send-order.js'
+import type { ActorService, CommittedState, StateListener, Watch } from '../handle/service.js'
 import type { Load } from '../observe/load.js'
 import type { Tracing } from '../observe/tracing.js'
+import {
+  assertHistoryAfter,
+  assertNotPruned,
+  heartbeatsIn,
+  quarantineIn,
+  waitingView,
+} from '../views/views.js'
 import { journalEvents } from './journal-events.js'
 import type { History } from './retry/last-steps.js'
 import { OwnerRevisions } from './revisions.js'

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import type { Api } from '../../actors/contract/contract.js'
 import type { Limits } from '../../actors/limits/limits.js'
-import { forwardingApi } from '../../runtime/api/common/forwarding-api.js'
-import { type Transport, throughVerbs } from '../../runtime/client/remote/transport.js'
+import { type Transport, throughVerbs } from '../../runtime/transports/remote/transport.js'
+import { forwardingApi } from '../../runtime/views/forwarding-api.js'
 import { noBlobs } from './no-blobs.js'
 
 export function verbTransport(verbs: Partial<Api>, limits: Limits): Transport {

@@ -7,12 +7,12 @@ import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import { forwardingApi } from '../../api/common/forwarding-api.js'
-import { currentOrLast } from '../../api/common/last-described.js'
-import { redactingApi } from '../../api/common/redaction.js'
-import { NotRunningError } from '../../api/control/connection.js'
-import { controlApi } from '../../api/control/control-api.js'
+import { NotRunningError } from '../../transports/control/connection.js'
+import { controlApi } from '../../transports/control/control-api.js'
 import { SystemClock } from '../../util/system-clock.js'
+import { forwardingApi } from '../../views/forwarding-api.js'
+import { currentOrLast } from '../../views/last-described.js'
+import { redactingApi } from '../../views/redaction.js'
 import { each, port } from '../input/arguments.js'
 import { formatServers } from '../input/cluster-flags.js'
 import { type AccessFlags, listeningOf, withAccessOptions } from '../input/tokens.js'
@@ -90,7 +90,7 @@ async function serve(
   stopped: Promise<unknown>,
 ): Promise<void> {
   const { consoleHandler } = await import('../../console/console-handler.js')
-  const { httpHandler } = await import('../../api/http/handler.js')
+  const { httpHandler } = await import('../../transports/http/handler.js')
   const { quietLogger } = await import('../../util/default-logger.js')
   const handler = httpHandler(redactedAsDescribed(api, new Set(flags.redact), clock), {
     access: { authorize: listening.authorize },

@@ -68,7 +68,7 @@ function goneFindings(error: unknown): readonly Finding[] {
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
   const { clusterOf } = await import('../sources/cluster.js')
   const { clusterFindings } = await import('../../member/doctor/cluster-findings.js')
-  const { expiryFindingsOf } = await import('../../system/findings.js')
+  const { expiryFindingsOf } = await import('../../api/system/findings.js')
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
     const findings = await clusterFindings(cluster, options)

@@ -11,14 +11,6 @@ import { PerdureError, SetupError, type SetupErrorCode } from '../../../actors/e
 import { limits } from '../../../actors/limits/limits.js'
 import type { Journal, ListFilter } from '../../../actors/ports/journal.js'
 import { checkIntegrity, type JournalIntegrity } from '../../../journal/index.js'
-import { typeView } from '../../api/common/views.js'
-import { ControlConnection } from '../../api/control/connection.js'
-import { runningHolder } from '../../api/control/socket-path.js'
-import { lettersExpireAt } from '../../engine/maintenance/dead-letter-ages.js'
-import type { Bindings } from '../../engine/step/bindings.js'
-import { checkDefinitions } from '../../engine/verify/versions.js'
-import { shardDirectory, shardsSetAside } from '../../member/shards/shard-directory.js'
-import { MEMBER_FILE, readMemberFile, shardsIn } from '../../shard/directory-mode.js'
 import {
   type ActorFigures,
   actorFindings,
@@ -26,8 +18,16 @@ import {
   NAMED_MAX,
   named,
   versionFindings,
-} from '../../system/findings.js'
+} from '../../api/system/findings.js'
+import { lettersExpireAt } from '../../engine/maintenance/dead-letter-ages.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import { checkDefinitions } from '../../engine/verify/versions.js'
+import { shardDirectory, shardsSetAside } from '../../member/shards/shard-directory.js'
+import { MEMBER_FILE, readMemberFile, shardsIn } from '../../shard/directory-mode.js'
+import { ControlConnection } from '../../transports/control/connection.js'
+import { runningHolder } from '../../transports/control/socket-path.js'
 import { SystemClock } from '../../util/system-clock.js'
+import { typeView } from '../../views/views.js'
 import { formatTime } from '../output/text.js'
 import { bindingsOf, openReadOnly } from '../sources/offline.js'
 import { findRuntime } from '../sources/source.js'

@@ -7,7 +7,7 @@ import type { Command } from 'commander'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { ROLES, type Role } from '../../../actors/contract/schema.js'
 import { SetupError } from '../../../actors/errors/errors.js'
-import type { AccessOptions } from '../../api/http/access.js'
+import type { AccessOptions } from '../../transports/http/access.js'
 import type { Listening } from '../output/local-server.js'
 import { nonEmpty } from './arguments.js'
 

@@ -2,8 +2,8 @@
 
 import { once } from 'node:events'
 import type { IncomingMessage, RequestListener } from 'node:http'
-import type { AccessOptions } from '../../api/http/access.js'
-import { HttpRefusal, replyError } from '../../api/http/replies.js'
+import type { AccessOptions } from '../../transports/http/access.js'
+import { HttpRefusal, replyError } from '../../transports/http/replies.js'
 import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '../../util/node-http.js'
 
 /** How a server of the command line listens. */

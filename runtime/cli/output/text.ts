@@ -13,7 +13,7 @@ import type {
 } from '../../../actors/contract/views.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import type { Caller } from '../../../actors/model/caller.js'
-import { stateLeaves } from '../../api/common/views.js'
+import { stateLeaves } from '../../views/views.js'
 import { formatFields, printJson, printLine } from './output.js'
 
 /** Maximum number of lines for each kind of pending work. */

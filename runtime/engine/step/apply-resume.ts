@@ -8,13 +8,14 @@
 import { decode } from '../../../actors/codec/codec.js'
 import { NotStartedError, PerdureError } from '../../../actors/errors/errors.js'
 import type { OperationOf } from '../../../actors/model/command.js'
+import { originOf } from '../../../actors/model/command-id.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { type ActorRecord, endOf, type PlainInvocation, type Task } from '../../../actors/model/record.js'
 import type { ResumePoint } from '../../../actors/model/revision.js'
+import { appended } from '../../../actors/util/appended.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import { applyEffects, applyStep, resumeChild, startLogic } from './apply-effects.js'
 import { Draft } from './draft.js'
-import { forgetIds } from './recent-commands.js'
 import { beginAgain, type Revised, type Revision, recordAt, restoredTimer } from './restored-work.js'
 
 export function prepareResume(revision: Revision<OperationOf<'prepareResume'>>): Revised {
@@ -68,6 +69,21 @@ function resumeAt(encoded: Uint8Array, ended: ActorRecord, { command, deps, perf
   else continueWork(draft, point, perform)
   draft.handled = true
   return { draft, recorded: command }
+}
+
+/** Lets callers use these ids again. In the index an expired row replaces that of the id. */
+function forgetIds(draft: Draft, ids: readonly string[]): void {
+  const { record } = draft
+  const older = new Set(ids)
+  // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
+  record.recent = record.recent.filter(({ commandId }) => !older.delete(commandId)).map(one => ({ ...one }))
+  if (record.hasOlderIds !== true) return
+  const { seq, position, at } = record
+  for (const commandId of older) {
+    if (originOf(commandId) !== 'caller') continue
+    const command = { commandId, payload: '', seq, position, at, handled: false }
+    draft.movedIds = appended(draft.movedIds, { command, leftMs: -1 })
+  }
 }
 
 function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perform']): void {

@@ -102,21 +102,6 @@ export function inheritIds(draft: Draft, { recent, hasOlderIds }: ActorRecord): 
   if (hasOlderIds) draft.record.hasOlderIds = true
 }
 
-/** Lets callers use these ids again. In the index an expired row replaces that of the id. */
-export function forgetIds(draft: Draft, ids: readonly string[]): void {
-  const { record } = draft
-  const older = new Set(ids)
-  // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
-  record.recent = record.recent.filter(({ commandId }) => !older.delete(commandId)).map(one => ({ ...one }))
-  if (record.hasOlderIds !== true) return
-  const { seq, position, at } = record
-  for (const commandId of older) {
-    if (originOf(commandId) !== 'caller') continue
-    const command = { commandId, payload: '', seq, position, at, handled: false }
-    draft.movedIds = appended(draft.movedIds, { command, leftMs: -1 })
-  }
-}
-
 /** The ids that a step has moved, as its commit holds them. @param now the time of the commit */
 export function indexedIdsOf({ entry: { address }, movedIds }: Applied, now: number): IndexedId[] {
   return movedIds.map(({ command, leftMs }) => ({

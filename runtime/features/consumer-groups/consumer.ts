@@ -9,7 +9,7 @@ import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/l
 import type { Address } from '../../../actors/model/address.js'
 import { within } from '../../../actors/ports/timers.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
-import type { CommittedState } from '../../client/handle/service.js'
+import type { CommittedState } from '../../handle/service.js'
 import { type DeliveryDeps, deliver, sendToGroup } from './delivery.js'
 import { EventBuffer } from './event-buffer.js'
 import {

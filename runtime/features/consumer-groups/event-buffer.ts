@@ -11,7 +11,7 @@ import {
   SKIPPED_MAX,
 } from '../../../actors/ports/event-log.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
-import type { ActorService } from '../../client/handle/service.js'
+import type { ActorService } from '../../handle/service.js'
 import {
   actorHashOf,
   type GroupSource,

@@ -9,10 +9,10 @@ import { LaterEntryError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import { NO_ACTOR_MESSAGE, stateMessage } from '../../client/cluster/feeds.js'
-import type { CommittedState, StateSource } from '../../client/handle/service.js'
-import { StateFollower } from '../../client/handle/states.js'
-import type { FeedRequest } from '../../client/remote/transport.js'
+import type { CommittedState, StateSource } from '../../handle/service.js'
+import { StateFollower } from '../../handle/states.js'
+import { NO_ACTOR_MESSAGE, stateMessage } from '../../transports/cluster/feeds.js'
+import type { FeedRequest } from '../../transports/remote/transport.js'
 
 export interface FeedDeps {
   readonly service: StateSource & { readSync(address: Address): CommittedState | undefined }

@@ -4,7 +4,7 @@
 import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
-import type { ClusterAccess } from '../../client/cluster/connect-cluster.js'
+import type { ClusterAccess } from '../../transports/cluster/connect-cluster.js'
 import type { Drained, LocalShard, MemberReply } from './member-views.js'
 
 type ConnectedCluster = Pick<ClusterAccess, 'client' | 'layout'>

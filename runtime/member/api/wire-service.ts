@@ -22,12 +22,12 @@ import {
   type RequestHandler,
   readRequest,
 } from '../../../cluster/index.js'
-import { assertBodyNames } from '../../api/common/parameters.js'
-import { MSGPACK } from '../../api/http/paths.js'
-import { requestStatuses, setupStatuses } from '../../api/http/replies.js'
-import { Reconnecting } from '../../client/remote/reconnecting.js'
 import { releaseAll } from '../../features/queues/worker-verbs.js'
+import { MSGPACK } from '../../transports/http/paths.js'
+import { requestStatuses, setupStatuses } from '../../transports/http/replies.js'
+import { Reconnecting } from '../../transports/remote/reconnecting.js'
 import type { HostLogger } from '../../util/default-logger.js'
+import { assertBodyNames } from '../../views/parameters.js'
 
 export interface WireServiceDeps {
   readonly api: Api

@@ -7,7 +7,7 @@ import type { Finding } from '../../../actors/contract/system.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { type CheckpointRow, type MemberRow, readCheckpoints } from '../../../cluster/index.js'
-import type { ClusterAccess } from '../../client/cluster/connect-cluster.js'
+import type { ClusterAccess } from '../../transports/cluster/connect-cluster.js'
 import { type MemberCopies, requestMember } from '../api/member-replies.js'
 import type { CopyDigest, DigestRequest } from '../shards/copy-digest.js'
 

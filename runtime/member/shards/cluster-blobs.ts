@@ -27,8 +27,8 @@ import type { CommitLog, Journal } from '../../../actors/ports/journal.js'
 import { repeat, sleep } from '../../../actors/ports/timers.js'
 import { required } from '../../../actors/util/invariant.js'
 import { BLOBS_VERB, type BlobBucket, type BlobObject, type ClusterClient } from '../../../cluster/index.js'
-import { errorIn } from '../../api/control/wire-reply.js'
 import { assertSize, blobsIn } from '../../engine/inbox/blobs.js'
+import { errorIn } from '../../transports/control/wire-reply.js'
 import type { HostLogger } from '../../util/default-logger.js'
 
 const BLOBS_AT_ONCE = 1_000

@@ -14,7 +14,7 @@ import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { type ActorRecord, endOf } from '../../../actors/model/record.js'
 import type { ResumePoint, Waiter } from '../../../actors/model/revision.js'
 import { defined } from '../../../actors/util/defined.js'
-import type { ActorService } from '../../client/handle/service.js'
+import type { ActorService } from '../../handle/service.js'
 import { type History, NotResumable } from './last-steps.js'
 import { planOf } from './plan.js'
 

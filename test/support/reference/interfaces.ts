@@ -3,10 +3,10 @@ import type { Command, Option } from 'commander'
 import { publicName, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import type { Schema } from '../../../actors/contract/schema.js'
 import { components, STATE_FIELD } from '../../../actors/contract/views.js'
-import { queryFields } from '../../../runtime/api/common/parameters.js'
 import { MODULE_OPTIONS } from '../../../runtime/cli/commands/start.js'
 import { perdureProgram } from '../../../runtime/cli/program.js'
 import { withSourceOptions } from '../../../runtime/cli/sources/source.js'
+import { queryFields } from '../../../runtime/views/parameters.js'
 import { code, item, paragraphs, sentence, table } from './markdown.js'
 
 const sharedOptions = () => withSourceOptions(perdureProgram().createCommand()).options

@@ -7,10 +7,10 @@ import {
   type SetupErrorCode,
 } from '../../../actors/errors/errors.js'
 import { documentedLimits, NO_LIMIT } from '../../../actors/limits/limits.js'
-import { requestStatuses, setupStatuses } from '../../../runtime/api/http/replies.js'
 import { exitCodeOf } from '../../../runtime/cli/output/exit-codes.js'
 import { ClusterMetrics } from '../../../runtime/observe/cluster-metrics.js'
 import { EngineMetrics } from '../../../runtime/observe/engine-metrics.js'
+import { requestStatuses, setupStatuses } from '../../../runtime/transports/http/replies.js'
 import { root } from '../manual.js'
 import { child, children, nameOf, readSources, type Source, type SyntaxNode, walk } from '../syntax.js'
 import { commentBefore } from './api.js'

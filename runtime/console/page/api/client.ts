@@ -1,7 +1,7 @@
 /** Calls the verbs of the contract over HTTP. Special values in responses stay in their JSON form, such as `{ $date }`. */
 import type { CallerView } from '../../../../actors/contract/audit.js'
 import { type Api, type Input, type VerbName, verbOf } from '../../../../actors/contract/contract.js'
-import { writeRequest } from '../../../api/http/write-request.js'
+import { writeRequest } from '../../../transports/http/write-request.js'
 import { apiUrl } from '../urls.js'
 import { token } from './session.js'
 

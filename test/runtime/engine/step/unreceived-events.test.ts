@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
-import { timelineOf } from '../../../../runtime/api/common/timeline.js'
 import { entryLine, historyLine } from '../../../../runtime/cli/output/history.js'
 import { workflow } from '../../../../runtime/index.js'
+import { timelineOf } from '../../../../runtime/views/timeline.js'
 import {
   assertRefolds,
   engineFixture,

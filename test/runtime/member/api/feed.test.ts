@@ -1,11 +1,11 @@
 /** The states that an owner pushes to the followers of an actor, live and from its history. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { readFeedMessage } from '../../../../runtime/client/cluster/feeds.js'
-import type { FeedRequest } from '../../../../runtime/client/remote/transport.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { Feed } from '../../../../runtime/member/api/feed.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
+import { readFeedMessage } from '../../../../runtime/transports/cluster/feeds.js'
+import type { FeedRequest } from '../../../../runtime/transports/remote/transport.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture } from '../../../support/engine-fixture.js'
 

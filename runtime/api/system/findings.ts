@@ -1,0 +1,164 @@
+/** The checks of `doctor` that concern actors and versions. They read counts and indexes, so they are cheap on a running system. */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { Finding } from '../../../actors/contract/system.js'
+import type { TypeView } from '../../../actors/contract/views.js'
+import type { ActorCount } from '../../../actors/ports/journal.js'
+
+/** How many actors a finding names. */
+export const NAMED_MAX = 3
+const BUILT_IN = 'perdure:'
+
+/** The number of actors of some kind, and the first of them. */
+export interface Found {
+  readonly count: number
+  readonly first: readonly string[]
+}
+
+export interface ActorFigures {
+  readonly deadLetters: { readonly count: number; readonly oldest: string } | undefined
+  /** When the next of them is dropped for its age, if that is soon. */
+  readonly lettersExpireAt: number | undefined
+  readonly quarantined: Found
+  readonly retrying: Found
+  readonly failed: Found
+}
+
+export const FILES_NOT_CHECKED: Finding = {
+  about: 'journal',
+  verdict: 'note',
+  found: 'its files and the free disk space were not checked',
+  advice: "'perdure doctor --path DIR' reads all files, also while the runtime is running",
+}
+
+/** Never rejects: a cluster with a shard that does not respond gives a finding. */
+export async function findingsOf(
+  api: Pick<Api, 'describe' | 'stats' | 'list' | 'count' | 'deadLetters'>,
+  hasDefinitions = true,
+): Promise<Finding[]> {
+  const found = async (filter: Input<'count'>): Promise<Found> => {
+    const count = await api.count(filter)
+    const first = count === 0 ? [] : await api.list({ ...filter, limit: NAMED_MAX })
+    return { count, first: first.map(({ id }) => id) }
+  }
+  try {
+    const [{ types }, stats, [letter], quarantined, retrying, failed] = await Promise.all([
+      api.describe(),
+      api.stats(),
+      api.deadLetters({ limit: 1 }),
+      found({ quarantined: true }),
+      found({ retrying: true }),
+      found({ status: 'error' }),
+    ])
+    const deadLetters = letter && { count: stats.deadLetters, oldest: new Date(letter.at).toISOString() }
+    return [
+      ...actorFindings({
+        deadLetters,
+        lettersExpireAt: stats.deadLettersExpireAt,
+        quarantined,
+        retrying,
+        failed,
+      }),
+      ...versionFindings(stats.actors, hasDefinitions ? types : undefined),
+    ]
+  } catch (error) {
+    return [{ about: 'actors', verdict: 'poor', found: `not checked: ${toErrorValue(error).message}` }]
+  }
+}
+
+export function actorFindings(figures: ActorFigures): Finding[] {
+  const { deadLetters, lettersExpireAt, quarantined, retrying, failed } = figures
+  const actors = (
+    about: string,
+    { count, first }: Found,
+    verdict: Finding['verdict'],
+    advice: string,
+  ): Finding =>
+    count === 0
+      ? { about, verdict: 'good', found: 'none' }
+      : { about, verdict, found: named(count, first), advice }
+  return [
+    deadLetters === undefined
+      ? { about: 'dead letters', verdict: 'good', found: 'none' }
+      : {
+          about: 'dead letters',
+          verdict: 'poor',
+          found: `${deadLetters.count}, the oldest from ${deadLetters.oldest}`,
+          advice:
+            "'perdure dead count' groups them by error; then 'perdure dead retry' or 'perdure dead drop'",
+        },
+    ...(lettersExpireAt === undefined ? [] : [expiryFinding(lettersExpireAt)]),
+    actors(
+      'quarantined actors',
+      quarantined,
+      'poor',
+      "'perdure list --quarantined' lists them; each waits for 'perdure release'",
+    ),
+    actors(
+      'retrying activities',
+      retrying,
+      'poor',
+      "'perdure list --retrying' lists their actors; 'perdure get' shows the last error",
+    ),
+    actors(
+      'failed actors',
+      failed,
+      'note',
+      "'perdure list --status error' lists them; 'perdure history' shows the error",
+    ),
+  ]
+}
+
+/** Empty unless dead letters are about to be dropped. Never rejects. */
+export async function expiryFindingsOf(api: Pick<Api, 'stats'>): Promise<Finding[]> {
+  try {
+    const { deadLettersExpireAt } = await api.stats()
+    return deadLettersExpireAt === undefined ? [] : [expiryFinding(deadLettersExpireAt)]
+  } catch (error) {
+    const found = `not checked: ${toErrorValue(error).message}`
+    return [{ about: 'old dead letters', verdict: 'poor', found }]
+  }
+}
+
+function expiryFinding(at: number): Finding {
+  return {
+    about: 'old dead letters',
+    verdict: 'poor',
+    found: `will be dropped for their age, the first at ${new Date(at).toISOString()}`,
+    advice: "retry those that you need with 'perdure dead retry', or raise the limit 'deadLetterAgeMsMax'",
+  }
+}
+
+/** @param types undefined when no definitions are available. */
+export function versionFindings(
+  counts: readonly ActorCount[],
+  types: readonly TypeView[] | undefined,
+): Finding[] {
+  const about = 'versions'
+  const active = counts.filter(
+    one => one.status === 'active' && one.count > 0 && !one.type.startsWith(BUILT_IN),
+  )
+  const formatCounts = (some: readonly ActorCount[]) =>
+    some.map(({ type, version, count }) => `${type}@${version} (${count} active)`).join(', ')
+  if (active.length === 0) return [{ about, verdict: 'good', found: 'no active actors' }]
+  if (types === undefined) {
+    const advice = 'pass the definitions with --actors, or run this command while the runtime is running'
+    return [
+      { about, verdict: 'note', found: `not compared with definitions: ${formatCounts(active)}`, advice },
+    ]
+  }
+  const missing = active.filter(
+    ({ type, version }) =>
+      !types.some(one => one.type === type && [one.version, ...one.previous].includes(version)),
+  )
+  if (missing.length === 0)
+    return [{ about, verdict: 'good', found: 'all active actors have their definition' }]
+  const advice =
+    "these actors are paused until their definition is available: list the older version under 'previous'"
+  return [{ about, verdict: 'bad', found: `no definition of ${formatCounts(missing)}`, advice }]
+}
+
+export function named(count: number, addresses: readonly string[]): string {
+  return `${count} (${addresses.slice(0, NAMED_MAX).join(', ')}${count > NAMED_MAX ? ', …' : ''})`
+}

@@ -1,0 +1,178 @@
+/**
+ * Streams of an actor's events: queues the live ones for a reader, gives the published ones ids, and continues after an id. The id `12.2`
+ * means the second event of entry 12; `12` alone stands for all events of that entry. Events of running activities are not stored and have no id.
+ */
+
+import { ownCopy } from '../../actors/codec/codec.js'
+import type { Api, Input } from '../../actors/contract/contract.js'
+import {
+  InvalidEventError,
+  LaterEntryError,
+  OverloadedError,
+  PerdureError,
+} from '../../actors/errors/errors.js'
+import type { Address } from '../../actors/model/address.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { onAbort, Wakeup } from '../../actors/util/listeners.js'
+import { Queue } from '../util/queue.js'
+import type { ActorService } from './service.js'
+
+interface EmittedEvent {
+  readonly event: ActorEvent
+  /** Of the entry that published it. */
+  readonly seq?: number | undefined
+}
+
+/** @throws InvalidEventError */
+export function parseEventId(address: string, id: string): { readonly seq: number; readonly index: number } {
+  const [, seq, index = Number.POSITIVE_INFINITY] = /^(\d{1,15})(?:\.(\d{1,15}))?$/.exec(id) ?? []
+  if (seq === undefined)
+    throw new InvalidEventError(address, "the id of an event, such as '12.1', or a seq", `'${id}'`)
+  return { seq: Number(seq), index: Number(index) }
+}
+
+/** Keeps live events until its one reader asks for them. A reader that falls too far behind gets an error instead of a silent gap. */
+export class EventQueue {
+  readonly #request: Input<'events'>
+  readonly #waitingMax: number
+  readonly #waiting = new Queue<EmittedEvent>()
+  readonly #changed = new Wakeup()
+  readonly #stops: (() => void)[] = []
+  #failure: Error | undefined
+
+  constructor(request: Input<'events'>, waitingMax: number) {
+    this.#request = request
+    this.#waitingMax = waitingMax
+  }
+
+  /** Takes the functions that end its subscriptions. They are called when it fails, its reader leaves, or the request's signal aborts. */
+  onClose(...stops: (() => void)[]): void {
+    const { signal } = this.#request
+    this.#stops.push(...stops)
+    if (signal?.aborted === true) this.#close()
+    else if (signal !== undefined) this.#stops.push(onAbort(signal, () => this.#close()))
+  }
+
+  readonly push = (event: ActorEvent, seq?: number): void => {
+    if (this.#failure !== undefined) return
+    if (this.#waiting.size < this.#waitingMax) this.#waiting.push({ event, seq })
+    else
+      this.fail(
+        new OverloadedError('the queue of events for a reader', this.#waitingMax, this.#request.address),
+      )
+    this.#changed.notify()
+  }
+
+  readonly fail = (error: Error): void => {
+    this.#failure ??= error
+    this.#close()
+  }
+
+  #close(): void {
+    for (const stop of this.#stops.splice(0)) stop()
+    this.#changed.notify()
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<EmittedEvent> {
+    try {
+      while (this.#request.signal?.aborted !== true) {
+        const next = this.#waiting.shift()
+        if (next !== undefined) yield next
+        else if (this.#failure !== undefined) throw this.#failure
+        else await this.#changed.wait()
+      }
+    } finally {
+      this.#close()
+    }
+  }
+}
+
+/** @param live subscribed to before this call, so that it has everything that the history does not have yet. */
+export async function* resumedEvents(
+  request: Input<'events'>,
+  live: AsyncIterable<EmittedEvent>,
+  published: Api['published'],
+): AsyncGenerator<ActorEvent> {
+  const { address, after, signal, onId } = request
+  const start = parseEventId(address, after ?? '0')
+  const firstSeq = Number.isFinite(start.index) ? start.seq : start.seq + 1
+  const all = after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), live, published)
+  let last = { seq: 0, index: 0 }
+  for await (const { event, seq } of all) {
+    if (signal?.aborted === true) return
+    if (seq !== undefined) {
+      last = { seq, index: seq === last.seq ? last.index + 1 : 1 }
+      if (seq === start.seq && last.index <= start.index) continue
+      onId?.(`${seq}.${last.index}`)
+    }
+    yield event
+  }
+}
+
+async function* withHistory(
+  address: string,
+  afterSeq: number,
+  live: AsyncIterable<EmittedEvent>,
+  published: Api['published'],
+): AsyncGenerator<EmittedEvent> {
+  let readSeq = afterSeq
+  for (let after: number | undefined = afterSeq; after !== undefined; ) {
+    const page: Awaited<ReturnType<Api['published']>> = await published({ address, after })
+    yield* page.events
+    readSeq = page.events.at(-1)?.seq ?? readSeq
+    after = page.next
+  }
+  for await (const emitted of live) if (emitted.seq === undefined || emitted.seq > readSeq) yield emitted
+}
+
+type Published = { readonly id: string; readonly event: ActorEvent }
+
+/**
+ * The events that an actor publishes after an id, without gaps. A reader that falls behind continues from the history.
+ * @throws InvalidEventError at once for a malformed id
+ */
+export function eventsOf(
+  address: Address,
+  service: ActorService,
+  { after, signal }: { readonly after?: string; readonly signal?: AbortSignal },
+): AsyncIterable<Published> {
+  const { seq } = parseEventId(address, after ?? '0')
+  // The starting point is the state at the call, even if the first item is requested later.
+  const start = service.getState(address).then(committed => {
+    const lastSeq = committed?.seq ?? 0
+    if (seq > lastSeq) throw new LaterEntryError(address, seq, lastSeq)
+    return after ?? `${lastSeq}`
+  })
+  start.catch(() => {})
+  return readFrom(address, service, start, signal)
+}
+
+async function* readFrom(
+  address: Address,
+  service: ActorService,
+  start: Promise<string>,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Published> {
+  for (let after = await start; signal?.aborted !== true; ) {
+    const closing = new AbortController()
+    const removeAbortListener = signal && onAbort(signal, () => closing.abort())
+    let id = after
+    const onId = (next: string) => {
+      id = next
+    }
+    try {
+      for await (const event of service.api.events({ address, after, onId, signal: closing.signal })) {
+        if (id === after) continue
+        after = id
+        yield { id, event: ownCopy(event) }
+      }
+    } catch (error) {
+      const isBehind =
+        error instanceof PerdureError && error.code === 'Overloaded' && error.actorId === address
+      if (!isBehind) throw error
+    } finally {
+      removeAbortListener?.()
+      closing.abort()
+    }
+  }
+}

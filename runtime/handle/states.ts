@@ -1,0 +1,168 @@
+/**
+ * Follows an actor's states from a given entry: first from its history, then as they are committed. `changes` of handles, event streams
+ * over HTTP and the feeds of a cluster all read through it.
+ *
+ * Invariant: states are delivered in order, each once; only those that the history no longer has are left out. A slow listener
+ * continues from the history, so at most one state is buffered for it.
+ */
+
+import { LaterEntryError } from '../../actors/errors/errors.js'
+import type { Address } from '../../actors/model/address.js'
+import { onAbort, Wakeup } from '../../actors/util/listeners.js'
+import type { ActorService, CommittedState, StateSource } from './service.js'
+
+interface Reader {
+  /** If it returns a promise, the next state is not read until that resolves. */
+  next(committed: CommittedState): Promise<void> | undefined
+  /** The runtime has ended, or the history could not be read. */
+  failed(error: unknown): void
+}
+
+/** Subscribes when it is created, and delivers from `start` until `stop`. */
+export class StateFollower {
+  readonly #address: Address
+  readonly #service: StateSource
+  readonly #listener: Reader
+  readonly #stops: readonly (() => void)[]
+  /** `seq` of the last state delivered, and of the newest entry known to exist. */
+  #cursor = 0
+  #newest = 0
+  /** The state after the cursor, if the subscription brought it. */
+  #buffered: CommittedState | undefined
+  #isIdle = false
+  #isStopped = false
+
+  constructor(address: Address, service: StateSource, listener: Reader) {
+    this.#address = address
+    this.#service = service
+    this.#listener = listener
+    const watch = service.watch(address, {
+      next: committed => this.#receive(committed),
+      lost: error => error && listener.failed(error),
+    })
+    this.#stops = [watch.stop, service.onEnd(listener.failed)]
+  }
+
+  /** @param lastSeq the actor's last entry, if known: saves reading a history that has nothing new. */
+  start(afterSeq: number, lastSeq?: number): void {
+    this.#cursor = afterSeq
+    this.#newest = Math.max(this.#newest, lastSeq ?? 0)
+    void this.#deliver(lastSeq === undefined)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    for (const stop of this.#stops) stop()
+  }
+
+  #receive(committed: CommittedState): void {
+    this.#newest = Math.max(this.#newest, committed.seq)
+    if (committed.seq === this.#cursor + 1) this.#buffered = committed
+    if (this.#isIdle) void this.#deliver(false)
+  }
+
+  /** Runs synchronously as long as neither the history nor the listener has to be waited for. */
+  async #deliver(isHistoryFirst: boolean): Promise<void> {
+    this.#isIdle = false
+    try {
+      if (isHistoryFirst) await this.#readHistory()
+      while (!this.#isStopped && this.#cursor < this.#newest) {
+        const committed = this.#buffered
+        this.#buffered = undefined
+        const pending = committed?.seq === this.#cursor + 1 ? this.#next(committed) : this.#readHistory()
+        if (pending !== undefined) await pending
+      }
+      this.#isIdle = true
+    } catch (error) {
+      this.#listener.failed(error)
+    }
+  }
+
+  async #readHistory(): Promise<void> {
+    const known = this.#newest
+    for await (const committed of this.#service.states(this.#address, this.#cursor)) {
+      if (!this.#isStopped) await this.#next(committed)
+      if (this.#isStopped) return
+    }
+    // Heartbeats and removed entries yield no state.
+    this.#cursor = Math.max(this.#cursor, known)
+  }
+
+  #next(committed: CommittedState): Promise<void> | undefined {
+    this.#cursor = committed.seq
+    return this.#listener.next(committed)
+  }
+}
+
+interface ChangesOptions {
+  /** Absent: the state at the time of the call. */
+  readonly afterSeq?: number
+  readonly signal?: AbortSignal
+}
+
+/**
+ * The states after `afterSeq`, until the signal aborts. Each is converted when it is requested.
+ * @throws PerdureError once the runtime has ended; LaterEntryError for an entry that does not exist yet.
+ */
+export function changesOf<Item>(
+  address: Address,
+  service: ActorService,
+  { afterSeq, signal }: ChangesOptions,
+  convert: (committed: CommittedState) => Item,
+): AsyncGenerator<Item> {
+  // The starting point is the state at the call, even if the first item is requested later.
+  const after =
+    afterSeq === 0
+      ? 0
+      : service.getState(address).then(committed => reached(address, afterSeq, committed?.seq ?? 0))
+  // A caller that never requests an item must not cause an unhandled rejection.
+  if (typeof after !== 'number') after.catch(() => {})
+  return read(address, service, after, signal, convert)
+}
+
+/** @throws LaterEntryError */
+function reached(address: Address, afterSeq: number | undefined, lastSeq: number): number {
+  if (afterSeq !== undefined && afterSeq > lastSeq) throw new LaterEntryError(address, afterSeq, lastSeq)
+  return afterSeq ?? lastSeq
+}
+
+async function* read<Item>(
+  address: Address,
+  service: ActorService,
+  after: number | Promise<number>,
+  signal: AbortSignal | undefined,
+  convert: (committed: CommittedState) => Item,
+): AsyncGenerator<Item> {
+  const arrived = new Wakeup()
+  const consumed = new Wakeup()
+  let next: CommittedState | undefined
+  let failure: { readonly error: unknown } | undefined
+  const follower = new StateFollower(address, service, {
+    next: committed => {
+      next = committed
+      arrived.notify()
+      return consumed.wait()
+    },
+    failed: error => {
+      failure ??= { error }
+      arrived.notify()
+    },
+  })
+  const removeAbortListener = signal && onAbort(signal, arrived.notify)
+  try {
+    follower.start(await after)
+    while (signal?.aborted !== true) {
+      if (next !== undefined) {
+        yield convert(next)
+        next = undefined
+        consumed.notify()
+      } else if (failure !== undefined) throw failure.error
+      else await arrived.wait()
+    }
+  } finally {
+    removeAbortListener?.()
+    follower.stop()
+    // Lets a read of the history end.
+    consumed.notify()
+  }
+}

@@ -1,0 +1,154 @@
+/** Asks the hook `authorize` about each HTTP request, and turns its answers into a caller or a refusal. */
+
+import type { IncomingMessage } from 'node:http'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { CallerView } from '../../../actors/contract/audit.js'
+import type { Api, VerbName } from '../../../actors/contract/contract.js'
+import { refuseOption } from '../../../actors/contract/queues.js'
+import { ROLES, type Role } from '../../../actors/contract/schema.js'
+import type { TypeView } from '../../../actors/contract/views.js'
+import { AccessError } from '../../../actors/errors/wire-error.js'
+import { CALLER_CHARS_MAX } from '../../../actors/model/caller.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { currentOrLast } from '../../views/last-described.js'
+import type { HttpRequest } from './exchange.js'
+import { type Permission, permissionsFor } from './permissions.js'
+
+type Decision = string | false | null | undefined
+
+/** Who may use `handler`, `fetch` and `console`, and what they see. */
+export interface AccessOptions {
+  /**
+   * Called for each permission that a request needs, with the request as your server passed it. Return the caller's name to allow it,
+   * `undefined` for an unknown caller (401), or `false` for one who lacks the permission (403). Throwing refuses too. Default: all
+   * requests are allowed.
+   */
+  authorize?(request: IncomingMessage | Request, permission: Permission): Decision | Promise<Decision>
+  /** Names of fields whose values are replaced by `[redacted]` in the console, the HTTP API, the inspector and exports. */
+  readonly redact?: readonly string[]
+}
+
+export const ACCESS_NAMES = { authorize: true, redact: true } as const
+
+/** @throws SetupError `InvalidDefinition` */
+export function accessOf({ authorize, redact }: AccessOptions): AccessOptions {
+  if (authorize !== undefined && typeof authorize !== 'function')
+    refuseOption('authorize', 'a function', authorize)
+  if (redact !== undefined && !(Array.isArray(redact) && redact.every(name => typeof name === 'string')))
+    refuseOption('redact', 'an array of field names', redact)
+  return { authorize, redact }
+}
+
+interface GuardDeps {
+  readonly clock: Clock
+  readonly logger: { error(fields: object, message: string): void }
+}
+
+/** The types change only with a deploy. */
+const TYPES_CACHED_MS = 1_000
+
+export class Guard {
+  readonly #authorize: NonNullable<AccessOptions['authorize']>
+  readonly #api: Api
+  readonly #deps: GuardDeps
+  #types: { readonly at: number; readonly types: Promise<readonly TypeView[]> } | undefined
+  #lastTypes: readonly TypeView[] | undefined
+
+  constructor(authorize: NonNullable<AccessOptions['authorize']>, api: Api, deps: GuardDeps) {
+    this.#authorize = authorize
+    this.#api = api
+    this.#deps = deps
+  }
+
+  /** Returns the caller's name if it has every permission that the verb needs. @throws AccessError */
+  async verb(
+    request: HttpRequest,
+    name: VerbName,
+    input: Readonly<Record<string, unknown>>,
+  ): Promise<string> {
+    let caller = ''
+    for await (const permission of permissionsFor(name, input, {
+      api: this.#api,
+      types: () => currentOrLast(name, this.#knownTypes(), this.#lastTypes, this.#deps.clock),
+    }))
+      caller = await this.any(request, permission)
+    return caller
+  }
+
+  /** Returns the caller's name if it has the permission, with its role or another of these. @throws AccessError */
+  async any(request: HttpRequest, permission: Permission, others: readonly Role[] = []): Promise<string> {
+    const first = await this.#ask(request, permission)
+    if (typeof first === 'string') return first
+    for (const role of others) {
+      const next = await this.#ask(request, { ...permission, role })
+      if (typeof next === 'string') return next
+    }
+    throw first
+  }
+
+  /** @throws AccessError for a caller without any role */
+  async caller(request: HttpRequest, scope: Pick<Permission, 'type' | 'key'>): Promise<CallerView> {
+    const answers = await Promise.all(
+      ROLES.map(role => this.#ask(request, { verb: 'caller', role, ...scope })),
+    )
+    const caller = answers.find(one => typeof one === 'string')
+    if (caller === undefined) throw answers[0]
+    return { caller, roles: ROLES.filter((_, index) => typeof answers[index] === 'string') }
+  }
+
+  async #ask(request: HttpRequest, permission: Permission): Promise<string | Error> {
+    const authorize = this.#authorize
+    const { verb, role } = permission
+    // Which actor a dead letter belongs to is part of what the caller may not see.
+    const shown = /deadLetter$/i.test(verb) ? { verb, role } : permission
+    let decision: unknown
+    try {
+      decision = await authorize(request.original ?? (request as IncomingMessage), { ...permission })
+    } catch (error) {
+      const { status, message } = Object(error)
+      if (status === 401) return new AccessError('Unauthorized', String(message))
+      if (status === 403) return new AccessError('Forbidden', String(message), { ...shown })
+      return this.#failed({ verb, role }, "'authorize' threw an error", { error: toErrorValue(error) })
+    }
+    if (typeof decision === 'string' && decision !== '')
+      return decision.slice(0, CALLER_CHARS_MAX).toWellFormed()
+    if (decision === false)
+      return new AccessError('Forbidden', `${needs(shown)}, which this caller lacks`, { ...shown })
+    if (decision === undefined || decision === null || decision === '')
+      return new AccessError(
+        'Unauthorized',
+        `${needs({ verb, role })}, but the caller is unknown: sign in, or send a valid token as 'Authorization: Bearer TOKEN'`,
+      )
+    return this.#failed(
+      { verb, role },
+      `'authorize' must return the caller's name, false or undefined, but returned a value of type ${typeof decision}`,
+      {},
+    )
+  }
+
+  /** The error of a hook may hold secrets, so only the log has it. */
+  #failed(permission: Permission, problem: string, fields: object): AccessError {
+    this.#deps.logger.error({ ...fields, ...permission }, `an HTTP request was refused: ${problem}`)
+    return new AccessError('Forbidden', `${needs(permission)}, and ${problem}: see the log of the server`, {
+      ...permission,
+    })
+  }
+
+  #knownTypes(): Promise<readonly TypeView[]> {
+    const at = this.#deps.clock.elapsed()
+    if (this.#types === undefined || at - this.#types.at > TYPES_CACHED_MS)
+      this.#types = { at, types: this.#describedTypes() }
+    return this.#types.types
+  }
+
+  async #describedTypes(): Promise<readonly TypeView[]> {
+    this.#lastTypes = (await this.#api.describe()).types
+    return this.#lastTypes
+  }
+}
+
+function needs({ verb, role, type, key }: Permission): string {
+  const on =
+    type === undefined ? '' : key === undefined ? ` on all actors of '${type}'` : ` on ${type}/${key}`
+  return `'${verb}'${on} needs the role '${role}'`
+}
