@@ -7,6 +7,7 @@
 import { hash } from 'node:crypto'
 import { UnserialisableError } from '../errors/errors.js'
 import { prototypeHere } from '../util/objects.js'
+import { itemsOf, SharedList } from '../util/shared-list.js'
 import { codeAt } from './plain-writer.js'
 import { dismantle } from './special.js'
 
@@ -67,6 +68,7 @@ function putObject(value: object): void {
   const prototype = prototypeHere(value)
   if (prototype === Array.prototype) return putItems(value as unknown[])
   if (prototype === Object.prototype || prototype === null) return putFields(value)
+  if (value instanceof SharedList) return putItems(itemsOf(value))
   const special = dismantle(value)
   if (special === undefined && Array.isArray(value)) return putItems(value)
   if (special === undefined) throw new UnserialisableError('', 'an instance of a class')

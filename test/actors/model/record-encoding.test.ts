@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { copyKnown, decode, encode, toJson } from '../../../actors/codec/codec.js'
+import { digest } from '../../../actors/codec/digest.js'
 import { NO_HEAD, SplitBytes } from '../../../actors/codec/split-bytes.js'
 import {
   type ActorRecord,
@@ -36,7 +37,7 @@ function sharedRecord(output: unknown): ActorRecord {
 }
 
 for (const [kind, output] of Object.entries({ plain: 'text', special: new Date(5) }))
-  test(`a shared record with a ${kind} output has the bytes, the copy and the JSON of the plain record`, () => {
+  test(`a shared record with a ${kind} output has the bytes, copy, JSON and digest of the plain record`, () => {
     const record = sharedRecord(output)
     const plain = plainRecord(record)
     assert.ok(!Array.isArray(record.invocations) && !Array.isArray(record.children))
@@ -45,4 +46,5 @@ for (const [kind, output] of Object.entries({ plain: 'text', special: new Date(5
     assert.deepEqual(decode(encode(record)), plain)
     assert.deepEqual(copyKnown(record), plain)
     assert.equal(toJson(record), toJson(plain))
+    assert.equal(digest(record), digest(plain))
   })
