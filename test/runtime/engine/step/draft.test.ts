@@ -1,8 +1,17 @@
-/** The limit on all that one step sends and emits. Exceeding it fails only that step. */
+/** What a draft takes over from the record before it, and its limit on all that one step sends and emits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { recordFields } from '../../../../journal/segment/fields.js'
+import { Draft } from '../../../../runtime/engine/step/draft.js'
 import { assertRefolds, engineFixture } from '../../../support/engine-fixture.js'
 import { talker } from '../../../support/talker.js'
+
+test('a draft begins with every field that a record can have', () => {
+  const record = { ...Object.fromEntries(recordFields.map(name => [name, true])), seq: 1 }
+  const before = { record, binding: { generation: true } }
+  const draft = new Draft(before as never, {} as never, { position: 7 } as never, 9)
+  assert.deepEqual(draft.record, { ...record, seq: 2, position: 7, at: 9 })
+})
 
 test('a step that sends or emits more than stepSendsBytesMax fails and has no effect', async () => {
   const fixture = await engineFixture([talker], { stepSendsBytesMax: 100_000 })
