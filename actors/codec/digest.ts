@@ -39,11 +39,6 @@ export function digest(value: unknown): string {
   return hex.toString('latin1', 0, DIGEST_CHARS)
 }
 
-/** Hash of a command's payload, to detect a second command with the same id and a different payload. */
-export function payloadHash(payload: unknown): string {
-  return digest(payload)
-}
-
 /** Writes the canonical form, which is unambiguous: each part is typed and delimited. */
 function putValue(value: unknown): void {
   switch (typeof value) {

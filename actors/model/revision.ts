@@ -10,7 +10,7 @@
 
 import { PerdureError } from '../errors/errors.js'
 import type { Address } from './address.js'
-import type { Command, Operation, OperatorCommand, RevisionOperation } from './command.js'
+import type { Command, Operation } from './command.js'
 import type { ActorRecord, Child, PlainRecord, Timer } from './record.js'
 
 /** The input that an actor was started with. A wrapper, since the input itself may be undefined. */
@@ -39,14 +39,6 @@ export interface RestorePoint
   readonly children: readonly (Child & { readonly start?: StartInput & { readonly syncSnapshot: boolean } })[]
   /** For a later `migrate` of a fork. Absent in a reset, and if the first entry is not kept. */
   readonly start?: StartInput
-}
-
-export type RevisionCommand = OperatorCommand & { readonly order: RevisionOperation }
-
-export function isRevision(command: Command): command is RevisionCommand {
-  if (command.kind !== 'operator') return false
-  const { type } = command.order
-  return type === 'reset' || type === 'fork' || type === 'upgrade'
 }
 
 /** An operation as it was requested, without the state that a revision carries. Equal for each repetition of the request. */
@@ -111,18 +103,6 @@ export interface Waiter {
   readonly address: Address
   readonly incarnation: number
   readonly seq: number
-}
-
-export type ResumptionCommand = OperatorCommand & {
-  readonly order: Extract<Operation, { type: 'reset' | 'prepareResume' | 'resume' }>
-}
-
-export function isResumption(command: Command): command is ResumptionCommand {
-  if (command.kind !== 'operator') return false
-  const operation = command.order
-  return operation.type === 'reset'
-    ? operation.end !== undefined
-    : operation.type === 'prepareResume' || operation.type === 'resume'
 }
 
 /** Whether the actor was stopped by the one that waits for it. If that one has failed, its retry resumes both. */

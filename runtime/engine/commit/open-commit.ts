@@ -19,7 +19,6 @@ import type {
 } from '../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { type ActorRecord, areLong } from '../../../actors/model/record.js'
-import { isResumption, isRevision } from '../../../actors/model/revision.js'
 import type { CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { Journal, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { Queue } from '../../util/queue.js'
@@ -28,6 +27,7 @@ import type { CommitObserver } from '../ports/observer.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, addedBytes, isSnapshotDue } from '../step/actor-instance.js'
 import type { Act, Applied, OlderIds, StepDeps } from '../step/application.js'
+import { rulesOf } from '../step/apply-operation.js'
 import { callerVersionFor } from '../step/create-actor.js'
 import { indexedIdsOf, olderIdsIn } from '../step/recent-commands.js'
 import { auditRecordOf, isSameRetry } from './audit-records.js'
@@ -215,7 +215,8 @@ export class OpenCommit {
 
   /** Such an entry gets a snapshot, from which later states can be folded without the code of the version before. */
   #changesCode({ instance: { record }, entry }: Applied): boolean {
-    if (isRevision(entry.command) || isResumption(entry.command) || entry.upgrade !== undefined) return true
+    const { command, upgrade } = entry
+    if ((command.kind === 'operator' && rulesOf(command.order).revise) || upgrade !== undefined) return true
     const isSuccessor = record.incarnation === entry.position && entry.seq > 1
     const replaced = isSuccessor ? this.tryActor(entry.address)?.record : record
     return replaced?.version !== record.version || replaced.generation !== record.generation

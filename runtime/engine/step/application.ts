@@ -42,7 +42,7 @@ export interface StepDeps {
 /** A custom action or a log line of a workflow, to be run or written once after the commit. */
 export type Act = CustomAction | { readonly address: Address; readonly line: LogLine }
 
-/** With the fields of its step that the events need which it sends. */
+/** The events that it sends take their ids, time and trace from these fields of its step. */
 export interface CustomAction extends Pick<ActorRecord, 'address' | 'incarnation' | 'seq' | 'at'> {
   readonly trace: string | undefined
   readonly name: string

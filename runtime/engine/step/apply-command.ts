@@ -22,7 +22,6 @@ import type { Command, MessageCommand, OperatorCommand } from '../../../actors/m
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { EventStimulus } from '../../../actors/model/logic.js'
 import { isInstance } from '../../../actors/model/record.js'
-import { isResumption } from '../../../actors/model/revision.js'
 import { required } from '../../../actors/util/invariant.js'
 import { isReservedType, runDeterministically } from '../../../machines/index.js'
 import { type ActorInstance, copiedSnapshot, DELAYED } from './actor-instance.js'
@@ -325,7 +324,8 @@ function isNested(value: unknown): value is Readonly<Record<string, unknown>> {
 
 /** An actor may fail again in the step that resumes it. */
 function isRetryOf(command: Command): boolean {
-  return isResumption(command) && command.order.type !== 'prepareResume'
+  const operation = command.kind === 'operator' ? command.order : undefined
+  return operation?.type === 'resume' || (operation?.type === 'reset' && operation.end !== undefined)
 }
 
 /** The error in which the step ended the actor. If an activity threw it, it has the activity's stack. */

@@ -6,7 +6,7 @@
  * The record holds the newest ones. Older ones move to the journal's index, in the same commit, for as long as they may be repeated.
  */
 
-import { payloadHash } from '../../../actors/codec/digest.js'
+import { digest } from '../../../actors/codec/digest.js'
 import { type ErrorValue, IdConflictError } from '../../../actors/errors/errors.js'
 import { type Limits, limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
@@ -159,21 +159,21 @@ function isFromOutside(command: Command): boolean {
 /** Hash of the command's content, to detect that an id is reused for another command. */
 export function commandHash(command: Command): string {
   if ('sentHash' in command && command.sentHash !== undefined) return command.sentHash
-  if (command.kind === 'start') return payloadHash(['start', command.input])
+  if (command.kind === 'start') return digest(['start', command.input])
   if (command.kind === 'message') return messageHash(command)
-  if (command.kind === 'result') return payloadHash(['result', command.outcome])
-  return payloadHash(command.kind === 'operator' ? ['operator', requestOf(command.order)] : [command.kind])
+  if (command.kind === 'result') return digest(['result', command.outcome])
+  return digest(command.kind === 'operator' ? ['operator', requestOf(command.order)] : [command.kind])
 }
 
 /** Hashes of messages that have only a type. These are frequent and few, so they are cached. */
 const typeHashes = new BoundedMap<string, string>(CACHED_HASHES_MAX)
 
 function messageHash({ event, delayMs, isCall }: MessageCommand): string {
-  if (isCall === true) return payloadHash(['call', event])
+  if (isCall === true) return digest(['call', event])
   const { type } = event
   if (delayMs !== undefined || type.length > CACHED_TYPE_CHARS_MAX || !isOnlyType(event))
-    return payloadHash(['message', event, delayMs])
-  return typeHashes.get(type) ?? typeHashes.keep(type, payloadHash(['message', event, undefined]))
+    return digest(['message', event, delayMs])
+  return typeHashes.get(type) ?? typeHashes.keep(type, digest(['message', event, undefined]))
 }
 
 function isOnlyType(event: ActorEvent): boolean {

@@ -12,7 +12,7 @@ import { addInvocation, applyEffects, beginTask, startState } from './apply-effe
 import type { Draft } from './draft.js'
 import { taskSource } from './policies.js'
 
-/** What an operation gets that replaces the state of an actor. */
+/** The arguments of `revise`, for an operation that replaces the state of an actor. */
 export interface Revision<Of = Operation> {
   readonly before: ActorInstance | undefined
   readonly command: OperatorCommand & { readonly order: Of }

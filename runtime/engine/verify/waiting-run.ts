@@ -1,7 +1,4 @@
-/**
- * What the trial of changed code (code-trial.ts) needs of one active actor. The verb
- * `waitingRun` serves it.
- */
+/** What the trial of changed code (code-trial.ts) needs of one active actor. The verb `waitingRun` serves it. */
 
 import { joined } from '../../../actors/codec/split-bytes.js'
 import type { Input } from '../../../actors/contract/contract.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { payloadHash } from '../../../../actors/codec/digest.js'
+import { digest } from '../../../../actors/codec/digest.js'
 import { IdConflictError, StepFailedError } from '../../../../actors/errors/errors.js'
 import type { ActorEvent } from '../../../../actors/model/command.js'
 import { commandHash } from '../../../../runtime/engine/step/recent-commands.js'
@@ -154,9 +154,9 @@ test('the hash of a message matches the stored format, on first and repeated use
   const types = ['GO', 'g'.repeat(500), '__proto__', '']
   for (let round = 0; round < 2; round++)
     for (const type of types) {
-      assert.equal(of({ type }), payloadHash(['message', { type }, undefined]))
-      assert.equal(of({ type }, 5), payloadHash(['message', { type }, 5]))
-      assert.equal(of({ type, n: undefined }), payloadHash(['message', { type, n: undefined }, undefined]))
+      assert.equal(of({ type }), digest(['message', { type }, undefined]))
+      assert.equal(of({ type }, 5), digest(['message', { type }, 5]))
+      assert.equal(of({ type, n: undefined }), digest(['message', { type, n: undefined }, undefined]))
     }
   assert.equal(of({ type: 'GO' }), '9943da79b2c46be28d9da08312a97122')
 })
