@@ -58,7 +58,7 @@ export function controlApi({ path, clock, limits, isWorker }: ControlApiOptions)
   const order = new CommandOrder(connection)
   const connectionFor = (name: VerbName, { address, id }: Input) =>
     verbOf(name).isCommand && typeof address === 'string' && typeof id === 'string'
-      ? order.of(address, id)
+      ? order.of(address)
       : connection
   const forward = (name: VerbName, input: Input) =>
     verbOf(name).stream === undefined

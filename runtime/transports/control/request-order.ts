@@ -1,79 +1,113 @@
 /**
  * Keeps the order of a client's commands to one root actor, which travel on several connections. A request names itself and the one
  * before it that has no response yet, and the runtime begins it once it has read that one. An earlier release ignores the header.
+ *
+ * Only the client knows whether the request before is late or will never come. So the runtime never begins a request because time has
+ * passed: it refuses it, and those behind it, and the client sends them again.
  */
 
-import { hash } from 'node:crypto'
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { ControlConnection } from './connection.js'
+import { mintCommandId } from '../../util/command-id.js'
+import type { ControlConnection, WireReply, WireRequest } from './connection.js'
 
 const ORDER_HEADER = 'perdure-order'
-const NAME_CHARS = 20
-/** The request before may never arrive. */
+const HEADER_CHARS_MAX = 128
+/** The status of a request that was not begun. */
+const TOO_EARLY = 425
+/** How long a request waits in the runtime for the one before it. */
 const WAIT_MS_MAX = 2_000
-/** Requests that are remembered after they were read. */
-const READ_MAX = 10_000
+/** Requests that are remembered after their responses. */
+const CLOSED_MAX = 10_000
 
 type Requester = Pick<ControlConnection, 'request'>
 
 /** The client's end. */
 export class CommandOrder {
   readonly #connection: Requester
-  /** By root, the name of the last request that has no response. */
-  readonly #last = new Map<Address, string>()
+  /** By root, the commands that the runtime may not have read yet, oldest first. Each has the name of its latest request. */
+  readonly #unread = new Map<Address, Array<{ name: string }>>()
 
   constructor(connection: Requester) {
     this.#connection = connection
   }
 
-  /** The connection for one command. */
-  of(address: Address, commandId: string): Requester {
-    const root = rootOf(address)
-    const name = hash('sha1', `${address} ${commandId}`).slice(0, NAME_CHARS)
-    return {
-      request: wire => {
-        const before = this.#last.get(root)
-        const order = before === undefined || before === name ? name : `${name} ${before}`
-        this.#last.set(root, name)
-        return this.#connection
-          .request({ ...wire, headers: { ...wire.headers, [ORDER_HEADER]: order } })
-          .finally(() => this.#last.get(root) === name && this.#last.delete(root))
-      },
+  /** The connection for the commands to an actor. */
+  of(address: Address): Requester {
+    return { request: wire => this.#request(rootOf(address), wire) }
+  }
+
+  async #request(root: Address, wire: WireRequest): Promise<WireReply> {
+    const unread = this.#unread.get(root) ?? []
+    const command = { name: '' }
+    unread.push(command)
+    this.#unread.set(root, unread)
+    try {
+      for (;;) {
+        command.name = mintCommandId()
+        const before = unread[unread.indexOf(command) - 1]
+        const order = before === undefined ? command.name : `${command.name} ${before.name}`
+        const headers = { ...wire.headers, [ORDER_HEADER]: order }
+        const reply = await this.#connection.request({ ...wire, headers })
+        if (reply.status === TOO_EARLY) continue
+        // The earlier ones were read too, though their responses may take long.
+        unread.splice(0, unread.indexOf(command))
+        return reply
+      }
+    } finally {
+      if (unread.includes(command)) unread.splice(unread.indexOf(command), 1)
+      if (unread.length === 0 && this.#unread.get(root) === unread) this.#unread.delete(root)
     }
   }
 }
 
-/** The runtime's end. The number of connections bounds the requests that wait. */
+type Outcome = 'read' | 'refused'
+
+/** The runtime's end. The number of connections bounds the requests that wait, and those that are open. */
 export function inRequestOrder(handler: RequestListener, clock: Clock): RequestListener {
-  const read = new Set<string>()
-  const waiting = new Map<string, Set<() => void>>()
-  const markRead = (name: string) => {
-    read.add(name)
-    if (read.size > READ_MAX) read.delete(read.values().next().value!)
+  /** Read, and not yet responded to. */
+  const open = new Set<string>()
+  const closed = new Map<string, Outcome>()
+  const waiting = new Map<string, Set<(outcome: Outcome) => void>>()
+  const notify = (name: string, outcome: Outcome) => {
     // By the next turn the handler has sent the command.
-    for (const begin of waiting.get(name) ?? []) clock.soon(begin)
+    for (const decide of waiting.get(name) ?? []) clock.soon(() => decide(outcome))
   }
-  const serve = (name: string, request: IncomingMessage, response: ServerResponse) => {
-    if (request.destroyed) return markRead(name)
-    request.once('end', () => markRead(name))
-    response.once('close', () => markRead(name))
+  const close = (name: string, outcome: Outcome) => {
+    if (!open.delete(name)) notify(name, outcome)
+    closed.set(name, outcome)
+    if (closed.size > CLOSED_MAX) closed.delete(closed.keys().next().value!)
+  }
+  const follow = (before: Outcome, name: string, request: IncomingMessage, response: ServerResponse) => {
+    if (request.destroyed) return close(name, before)
+    if (before === 'refused') {
+      request.resume().once('end', () => response.writeHead(TOO_EARLY).end())
+      return close(name, 'refused')
+    }
+    request.once('end', () => {
+      if (closed.has(name)) return
+      open.add(name)
+      notify(name, 'read')
+    })
+    response.once('close', () => close(name, 'read'))
     handler(request, response)
   }
   return (request, response) => {
     const order = request.headers[ORDER_HEADER]
     if (typeof order !== 'string') return handler(request, response)
-    const [name = '', before] = order.slice(0, 2 * NAME_CHARS + 1).split(' ')
-    if (before === undefined || read.has(before)) return serve(name, request, response)
+    const [name = '', before] = order.slice(0, HEADER_CHARS_MAX).split(' ')
+    if (before === undefined) return follow('read', name, request, response)
+    const known = open.has(before) ? 'read' : closed.get(before)
+    if (known !== undefined) return follow(known, name, request, response)
     const others = waiting.get(before) ?? new Set()
-    const begin = () => {
-      if (!others.delete(begin)) return
+    const decide = (outcome: Outcome) => {
+      if (!others.delete(decide)) return
       if (others.size === 0) waiting.delete(before)
       cancel()
-      serve(name, request, response)
+      follow(outcome, name, request, response)
     }
-    const cancel = clock.after(WAIT_MS_MAX, begin)
-    waiting.set(before, others.add(begin))
+    const cancel = clock.after(WAIT_MS_MAX, () => decide('refused'))
+    waiting.set(before, others.add(decide))
   }
 }
