@@ -7,15 +7,18 @@
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
+import { UnavailableError } from '../../../actors/errors/errors.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { mintCommandId } from '../../util/command-id.js'
+import { isAway } from '../remote/reconnecting.js'
 import type { ControlConnection, WireReply, WireRequest } from './connection.js'
 
 const ORDER_HEADER = 'perdure-order'
 const HEADER_CHARS_MAX = 128
 /** The status of a request that was not begun. */
 const TOO_EARLY = 425
+const UNAVAILABLE = 503
 /** How long a request waits in the runtime for the one before it. */
 const WAIT_MS_MAX = 2_000
 /** Requests that are remembered after their responses. */
@@ -23,11 +26,18 @@ const CLOSED_MAX = 10_000
 
 type Requester = Pick<ControlConnection, 'request'>
 
+interface Unread {
+  /** Of its latest request. */
+  name: string
+  /** Whether an earlier command has not reached the runtime. The caller repeats that one, and so must repeat this one after it. */
+  followsLoss: boolean
+}
+
 /** The client's end. */
 export class CommandOrder {
   readonly #connection: Requester
-  /** By root, the commands that the runtime may not have read yet, oldest first. Each has the name of its latest request. */
-  readonly #unread = new Map<Address, Array<{ name: string }>>()
+  /** By root, the commands that the runtime may not have read yet, oldest first. */
+  readonly #unread = new Map<Address, Unread[]>()
 
   constructor(connection: Requester) {
     this.#connection = connection
@@ -40,9 +50,12 @@ export class CommandOrder {
 
   async #request(root: Address, wire: WireRequest): Promise<WireReply> {
     const unread = this.#unread.get(root) ?? []
-    const command = { name: '' }
+    const command: Unread = { name: '', followsLoss: false }
     unread.push(command)
     this.#unread.set(root, unread)
+    const lost = () => {
+      for (const later of unread.slice(unread.indexOf(command) + 1)) later.followsLoss = true
+    }
     try {
       for (;;) {
         command.name = mintCommandId()
@@ -50,11 +63,19 @@ export class CommandOrder {
         const order = before === undefined ? command.name : `${command.name} ${before.name}`
         const headers = { ...wire.headers, [ORDER_HEADER]: order }
         const reply = await this.#connection.request({ ...wire, headers })
-        if (reply.status === TOO_EARLY) continue
+        if (reply.status === TOO_EARLY) {
+          if (command.followsLoss)
+            throw new UnavailableError('an earlier command has not reached the runtime')
+          continue
+        }
+        if (reply.status === UNAVAILABLE) lost()
         // The earlier ones were read too, though their responses may take long.
         unread.splice(0, unread.indexOf(command))
         return reply
       }
+    } catch (error) {
+      if (isAway(error)) lost()
+      throw error
     } finally {
       if (unread.includes(command)) unread.splice(unread.indexOf(command), 1)
       if (unread.length === 0 && this.#unread.get(root) === unread) this.#unread.delete(root)

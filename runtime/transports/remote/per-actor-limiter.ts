@@ -17,6 +17,10 @@ interface ActorQueue {
   readonly inFlight: Set<Slot>
   inDoubt: number
   readonly waiting: Array<() => void>
+  /** For the commands that wait for their turn to be sent again. */
+  turns: Wakeup | undefined
+  /** The error with which the last command was given up, since the runtime was away. */
+  away: unknown
 }
 
 /** A command's place among those in flight, until its reply arrives. */
@@ -28,6 +32,7 @@ export class Slot {
   readonly #queue: ActorQueue
   readonly #onLeave: (queue: ActorQueue) => void
   #isInDoubt = false
+  #isReceived = false
   #left: Wakeup | undefined
 
   constructor(queue: ActorQueue, onLeave: (queue: ActorQueue) => void) {
@@ -37,10 +42,24 @@ export class Slot {
     queue.inFlight.add(this)
   }
 
-  /** The response was lost, so the command will be sent again. */
-  doubt(): void {
+  /** The command will be sent again. @param isReceived whether the runtime has it, so that later ones cannot overtake it */
+  doubt(isReceived = false): void {
     if (!this.#isInDoubt) this.#queue.inDoubt++
     this.#isInDoubt = true
+    this.#isReceived = isReceived
+    if (isReceived) this.#queue.turns?.notify()
+  }
+
+  /** Resolves once the command can overtake no earlier one: with the error of the last of them, if that was given up meanwhile. */
+  async turn(): Promise<unknown> {
+    const queue = this.#queue
+    let away: unknown
+    while ([...queue.inFlight].find(slot => slot === this || !slot.#isReceived) !== this) {
+      queue.turns ??= new Wakeup()
+      await queue.turns.wait()
+      away = queue.away
+    }
+    return away
   }
 
   whenLeft(): Promise<unknown> {
@@ -48,8 +67,11 @@ export class Slot {
     return this.#left.wait()
   }
 
-  leave(): void {
+  /** @param away the error, if the command is given up since the runtime is away */
+  leave(away?: unknown): void {
     this.#queue.inFlight.delete(this)
+    this.#queue.away = away
+    this.#queue.turns?.notify()
     this.#left?.notify()
     if (this.#isInDoubt) this.#queue.inDoubt--
     this.#onLeave(this.#queue)
@@ -95,7 +117,14 @@ export class PerActorLimiter {
   }
 
   #begun(address: Address): ActorQueue {
-    const queue: ActorQueue = { address, inFlight: new Set(), inDoubt: 0, waiting: [] }
+    const queue: ActorQueue = {
+      address,
+      inFlight: new Set(),
+      inDoubt: 0,
+      waiting: [],
+      turns: undefined,
+      away: undefined,
+    }
     this.#queues.set(address, queue)
     return queue
   }

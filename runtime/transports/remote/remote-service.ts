@@ -200,13 +200,24 @@ export class RemoteService implements ActorService {
     const outage = reconnecting.outage()
     /** The runtime's own statement that the command may have been applied. A later failure to reach it does not change that. */
     let unknown: PerdureError | undefined
-    const recover = async (error: unknown) => {
-      slot.doubt()
+    let away: unknown
+    const giveUp = (why: unknown) => {
+      if (isAway(why)) away = why
+      throw isAway(why) ? (unknown ?? why) : why
+    }
+    const recover = async (error: unknown): Promise<void> => {
       // After a timeout the runtime is there, but has not stepped the command. Requests are short, so that one that hangs is noticed.
       if (error instanceof PerdureError && error.code === 'Timeout' && transport.isCluster !== true) {
         if (error.details?.outcome === 'unknown') unknown = error
+        slot.doubt(true)
         outage.answered()
-      } else await outage.waitOut(error).catch(why => Promise.reject(isAway(why) ? (unknown ?? why) : why))
+      } else {
+        slot.doubt()
+        await outage.waitOut(error).catch(giveUp)
+        // Each command has pauses of its own, so a later one could be the first to find the runtime back.
+        const stillAway = transport.isCluster === true ? undefined : await slot.turn()
+        if (stillAway !== undefined) return recover(stillAway)
+      }
       assertMayResend(command.target, command.commandId, this.clock.elapsed() - sentAt)
     }
     try {
@@ -214,7 +225,7 @@ export class RemoteService implements ActorService {
       const result = await reconnecting.retry(() => transport.submit(command, until), recover)
       return new EncodedApplied(command.target, result, this.bindings)
     } finally {
-      slot.leave()
+      slot.leave(away)
     }
   }
 

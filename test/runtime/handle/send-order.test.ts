@@ -33,6 +33,23 @@ test('embedded, and through the control socket', async t => {
   assert.deepEqual((await handle.output()).slice(1).map(Number), items.map(Number))
 })
 
+test('through the control socket, while the runtime is restarted', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-order-'))
+  t.after(() => rmSync(path, { recursive: true, force: true }))
+  await using first = await createRuntime({ actors: [basket], path })
+  await using client = await connect({ actors: [basket], path, limits: { remoteAwayMsMax: 600_000 } })
+  const handle = client.actor(basket, 'a')
+  await handle.start({ first: 'first' })
+  const items = Array.from({ length: 40 }, (_, index) => `${index}`)
+  const sent = [...items.map(item => handle.send({ type: 'PLAIN', item })), handle.send({ type: 'END' })]
+
+  await sent[3]
+  await first.close()
+  await using _second = await createRuntime({ actors: [basket], path })
+  await Promise.all(sent)
+  assert.deepEqual(await handle.output(), ['first', ...items])
+})
+
 test('a check that never ends times out, and the next command is sent', async () => {
   await using runtime = await createTestRuntime({ actors: [basket] })
   const handle = runtime.actor(basket, 'a')

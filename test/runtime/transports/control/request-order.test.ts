@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
 import type { WireRequest } from '../../../../runtime/transports/control/connection.js'
 import { CommandOrder, inRequestOrder } from '../../../../runtime/transports/control/request-order.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
@@ -61,6 +62,13 @@ test('the requests around one that never arrives keep their order', async t => {
   delay('b', Promise.reject(new Error('aborted')))
   await Promise.all([send('a'), assert.rejects(send('b'), /aborted/), send('c')])
   assert.deepEqual(begun, ['a', 'c'])
+})
+
+test('behind a request that was lost, the caller must repeat the others too', async t => {
+  const { begun, delay, send } = await setUp(t)
+  delay('a', Promise.reject(new UnavailableError('lost')))
+  await Promise.all(['a', 'b', 'c'].map(name => assert.rejects(send(name), { code: 'Unavailable' })))
+  assert.deepEqual(begun, [])
 })
 
 test('a late request does not delay those to another root', async t => {
