@@ -37,14 +37,19 @@ export class StreamErasure {
     const { maxPayload } = this.#connection
     const { js, jsm } = this.#connection.slow
     const padding = new Uint8Array(Math.min(PADDING_BYTES_MAX, Math.floor(maxPayload / 2)))
-    let [journal, images] = [0, 0]
+    let [journal, checkpoints] = [0, 0]
     for (let bytes = 0; bytes <= BLOCK_BYTES; bytes += padding.length) {
       await sendCommand(padding.length)
       journal = (await js.publish(this.#padding('j'), padding)).seq
-      images = (await js.publish(this.#padding('image'), padding)).seq
+      checkpoints = (await js.publish(this.#padding('image'), padding)).seq
     }
     const commands = (await jsm.streams.info(this.#names.commandsStream)).state.last_seq
-    return { commands, journal, images, event: await lastEventToCopy(this.#connection.slow, this.#names) }
+    return {
+      commands,
+      journal,
+      images: checkpoints,
+      event: await lastEventToCopy(this.#connection.slow, this.#names),
+    }
   }
 
   async hasCopiedEvents({ event }: Pick<StreamMarks, 'event'>): Promise<boolean> {
@@ -54,9 +59,9 @@ export class StreamErasure {
   }
 
   /** Requires that every shard has read past the marks and has a checkpoint after them, and that events are copied. */
-  async purge({ commands, journal, images }: StreamMarks): Promise<void> {
+  async purge({ commands, journal, images: checkpoints }: StreamMarks): Promise<void> {
     const { streams } = this.#connection.slow.jsm
-    await streams.purge(this.#names.checkpointsStream, { seq: images + 1 })
+    await streams.purge(this.#names.checkpointsStream, { seq: checkpoints + 1 })
     await streams.purge(this.#names.journalStream, { seq: journal + 1 })
     await streams.purge(this.#names.commandsStream, { seq: commands + 1 })
   }

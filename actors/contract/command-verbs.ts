@@ -58,12 +58,12 @@ export function toEndCommand(
   type: 'terminate' | 'cancel',
   { address, id, reason, trace, caller }: Identified<'terminate'>,
 ): OperatorCommand {
-  const order = { type, reason } as Operation
+  const operation = { type, reason } as Operation
   return {
     kind: 'operator',
     commandId: id,
     target: address,
-    order,
+    order: operation,
     ...(trace !== undefined && { trace }),
     ...(caller && { caller }),
   }
@@ -74,8 +74,10 @@ export function endRequestIn(
   command: Command,
 ): { readonly type: 'terminate' | 'cancel'; readonly reason: string } | undefined {
   if (command.kind !== 'operator') return undefined
-  const { order } = command
-  return (order.type === 'terminate' || order.type === 'cancel') && 'reason' in order ? order : undefined
+  const { order: operation } = command
+  return (operation.type === 'terminate' || operation.type === 'cancel') && 'reason' in operation
+    ? operation
+    : undefined
 }
 
 /**

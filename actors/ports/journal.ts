@@ -112,10 +112,10 @@ export interface Journal extends CommitLog {
   /** How far the idle actors of a version have been added to the attribute index; undefined: none has been. */
   attributeIndexProgress(type: string, version: string): AttributeIndexProgress | undefined
   /**
-   * Adds idle actors to the attribute index, now or soon after. Skips actors whose last entry is not `seq` any more, and the whole batch if the
+   * Adds idle actors to the attribute index, now or soon after. Skips actors whose last entry is not `seq` any more, and the whole page if the
    * index has not reached `from`.
    */
-  indexAttributes(batch: AttributeIndexPage): void
+  indexAttributes(page: AttributeIndexPage): void
   /** Dead letters after the one with that id, oldest first. @param only the letters that are needed; others may be left out */
   deadLetters(after: string | undefined, limit: number, only?: LetterFilter): readonly StoredDeadLetter[]
   /** Undefined when the dead letter does not exist. */

@@ -38,7 +38,7 @@ function pack(value: unknown): unknown {
   return prefix !== '' && value.isWellFormed() ? { $packed: 'string', value: new Blob([value]) } : value
 }
 
-/** Makes a large value of a provider's metadata that is large, such as log probabilities or the signature of an image. */
+/** Packs a large value of a provider's metadata into a blob, such as log probabilities or the signature of an image. */
 export function packJson<Value>(value: Value): Value {
   const json = JSON.stringify(value) ?? ''
   return json.length > INLINE_BYTES_MAX ? ({ $packed: 'json', value: new Blob([json]) } as Value) : value

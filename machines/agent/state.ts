@@ -45,7 +45,7 @@ export interface Answer {
   phase: 'model' | 'tool' | 'stopping'
   /** Tool calls of the last step that have no result yet. */
   calls: readonly OpenCall[]
-  /** Consecutive model results that did not match the `output` schema. */
+  /** Consecutive model results that did not match the `output` schema. The name is stored. */
   misfits: number
   prepared?: Prepared
   /** The call options. */
@@ -130,7 +130,7 @@ export interface ModelResult {
   readonly end?: FinishReason
   /** Structured output. */
   readonly output?: unknown
-  /** Why the text does not match the `output` schema. */
+  /** Why the text does not match the `output` schema. The name is stored. */
   readonly misfit?: string
   readonly error?: ErrorValue
   readonly window?: Window

@@ -201,7 +201,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     if (this.#ended !== undefined) return
     if (queue.busy || this.#pendingRoots.has(queue.root)) return
     const family = this.#family(queue.root)
-    if (this.#owesWork(family)) return
+    if (this.#hasPendingWork(family)) return
     if (queue.settled.length > 0) for (const settled of queue.settled.splice(0)) settled.resolve()
     queue.next ??= queue.items.shift()
     const until = queue.next?.command.at ?? (this.#finishing ? Number.MAX_VALUE : Number.NEGATIVE_INFINITY)
@@ -243,7 +243,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   }
 
   /** Also looks at actors that were started: their own events and timers do not count, as these may come much later. */
-  #owesWork(family: readonly ActorInstance[]): boolean {
+  #hasPendingWork(family: readonly ActorInstance[]): boolean {
     for (const { record } of family)
       for (const { tasks } of record.invocations)
         for (const task of tasks) {
@@ -251,7 +251,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
           const isPending =
             started === undefined
               ? task.state !== 'parked' && record.quarantine === undefined
-              : this.#owesWork(this.#family(started))
+              : this.#hasPendingWork(this.#family(started))
           if (isPending) return true
         }
     return false

@@ -124,7 +124,7 @@ export class Loop {
     if (poisonDetector?.isActive === true) return this.#turnAfterKill(poisonDetector)
     const now = this.#options.clock.now()
     this.#findWork(now)
-    const open = this.#resume(now)
+    const open = this.#commitToFill(now)
     const stepper = new Stepper(open, extensions)
     const from = open.entries.length
     // While the disk is idle, half of a burst may be committed first. A member needs no such overlap: its shards overlap with each other.
@@ -135,7 +135,7 @@ export class Loop {
     if (open.size === 0 && open.isEmpty && !this.#wantsCommit && !this.#isJournalFull) this.#open = undefined
     let expectsMore = false
     for (const extension of extensions) if (extension.afterSteps?.(open, from)) expectsMore = true
-    // A commit waits only once, or a steady stream of commands could delay it until it is full.
+    // A commit waits only in the turn that adds its first entries, or a steady stream of commands could delay it until it is full.
     if (!expectsMore || from > 0) this.#sendIfReady()
   }
 
@@ -145,7 +145,7 @@ export class Loop {
     const now = this.#options.clock.now()
     this.#findWork(now)
     if (this.#isBlocked) return
-    const open = this.#resume(now)
+    const open = this.#commitToFill(now)
     detector.fill(new Stepper(open, this.#parts.extensions), this.#parts.sources)
     open.observer?.paused()
     this.#send(open)
@@ -161,7 +161,7 @@ export class Loop {
   }
 
   /** The open commit, or a new one, ready for steps at that time. */
-  #resume(now: number): OpenCommit {
+  #commitToFill(now: number): OpenCommit {
     const { clock, observer } = this.#options
     if (this.#open === undefined) {
       const writing = this.#writing
@@ -176,7 +176,7 @@ export class Loop {
     return this.#open
   }
 
-  /** Sends the open commit, unless another is being written, or it should step more first, or wait for those of other shards. */
+  /** Sends the open commit, unless another is being written, its pending commands should be stepped first, or it waits for other shards. */
   #sendIfReady(): void {
     const open = this.#open
     if (open === undefined || this.#writing !== undefined) return

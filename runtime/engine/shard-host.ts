@@ -179,8 +179,8 @@ export class ShardHost implements Host {
   }
 
   /** Queued internal commands, messages between actors, and commands that wait for their code. */
-  get waiting(): { readonly inside: number; readonly pending: readonly Command[]; readonly held: number } {
-    return { inside: this.#sources.internalSize, pending: this.#loop.pending, held: this.heldForCode.total }
+  get waiting(): { readonly internal: number; readonly pending: readonly Command[]; readonly held: number } {
+    return { internal: this.#sources.internalSize, pending: this.#loop.pending, held: this.heldForCode.total }
   }
 
   /** Rescans pending work, because a member that ran detached attempts may have been lost. */

@@ -31,10 +31,10 @@ export async function eraseActor(
   assertErasable(address)
   host.retention.assertCanErase(address)
   // Through the inbox, so that it follows the commands sent before. It stops activities and notifies the actors that wait for this one.
-  const order = { type: 'terminate', reason: ERASED } as const
+  const operation = { type: 'terminate', reason: ERASED } as const
   const terminate = (target: Address) =>
     service
-      .submit({ kind: 'operator', commandId: service.mintId(), target, order })
+      .submit({ kind: 'operator', commandId: service.mintId(), target, order: operation })
       .catch((error: unknown) => {
         // An actor that cannot be loaded, because its version is missing or its record is damaged, runs nothing.
         if (host.isOver || host.read(target)?.record.status === 'active') throw error

@@ -72,9 +72,9 @@ export class OwnerRevisions {
     let cancelledAt: number | undefined
     for await (const { seq, position, command, outcome } of this.#service.entries(address, toSeq)) {
       if (position < now.incarnation || command.kind !== 'operator' || outcome !== 'applied') continue
-      const { order } = command
-      if (order.type === 'cancel' && 'token' in order) cancelledAt = seq
-      else if (order.type === 'reset' && order.toSeq < (cancelledAt ?? 0)) cancelledAt = undefined
+      const { order: operation } = command
+      if (operation.type === 'cancel' && 'token' in operation) cancelledAt = seq
+      else if (operation.type === 'reset' && operation.toSeq < (cancelledAt ?? 0)) cancelledAt = undefined
     }
     if (cancelledAt !== undefined) throw cancellationInProgress(now, toSeq)
   }
@@ -216,7 +216,7 @@ export class OwnerRevisions {
 
   #submit(
     target: Address,
-    order: RevisionOperation,
+    operation: RevisionOperation,
     { id, trace, ...request }: Pick<Input<'upgrade'>, 'id' | 'trace' | 'caller' | 'reason'>,
     onlyIf?: ListFilter,
   ): Promise<AppliedCommand> {
@@ -226,8 +226,8 @@ export class OwnerRevisions {
       kind: 'operator',
       commandId,
       target,
-      order,
-      ...defined({ trace, onlyIf, caller: order.type === 'reset' ? request.caller : callerOf(request) }),
+      order: operation,
+      ...defined({ trace, onlyIf, caller: operation.type === 'reset' ? request.caller : callerOf(request) }),
     })
   }
 }

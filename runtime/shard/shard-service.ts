@@ -162,16 +162,16 @@ export class ShardService implements ActorService {
    * @throws DeadLetterNotFoundError when there is no such letter any more; StepFailedError when the command failed again, which made a new
    * letter; any other PerdureError when the operation was refused and the letter is still there.
    */
-  async resolveDeadLetter(order: DeadLetterOperation, caller?: Caller): Promise<LetterReceipt> {
-    const letter = this.journal.deadLetter(order.letter)
+  async resolveDeadLetter(operation: DeadLetterOperation, caller?: Caller): Promise<LetterReceipt> {
+    const letter = this.journal.deadLetter(operation.letter)
     if (letter === undefined || this.#open().host.heldForCode.isHeld(letter.id))
-      throw new DeadLetterNotFoundError(order.letter)
-    if (order.type === 'redrive') await awaitSchemas(letter.command, this.bindings, true)
+      throw new DeadLetterNotFoundError(operation.letter)
+    if (operation.type === 'redrive') await awaitSchemas(letter.command, this.bindings, true)
     const command = {
       kind: 'operator',
       commandId: this.mintId(),
       target: letter.command.target,
-      order,
+      order: operation,
     } as const
     return this.#offer({ ...command, ...(caller && { caller }) }, 'letter', false)
   }
@@ -384,12 +384,12 @@ export class ShardService implements ActorService {
   /** Numbers for metrics. */
   load(): Load {
     const { host, inbox, journal } = this.#open()
-    const { inside, pending, held } = host.waiting
+    const { internal, pending, held } = host.waiting
     const unmaterialized = journal.backlog()
     return {
       inboxCommands: inbox.size,
       inboxRefused: inbox.refused,
-      internalCommands: inside,
+      internalCommands: internal,
       pendingCommands: pending.length,
       heldCommands: held,
       deadLetters: journal.countDeadLetters() - host.heldForCode.count,

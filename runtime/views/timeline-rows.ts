@@ -136,31 +136,31 @@ export class TimelineRows {
 
   /** An event, an operation, or any command whose step has failed. */
   #arrival({ seq, command, outcome, error }: JournalEntry): void {
-    const order = command.kind === 'operator' ? command.order : undefined
-    const { type, ...fields } = order?.type === 'attempt' ? { type: '$retry' } : commandAsEvent(command)
-    const start = command.kind === 'start' ? command : order?.type === 'spawn' ? order : undefined
-    const isEvent = order === undefined || start !== undefined
+    const operation = command.kind === 'operator' ? command.order : undefined
+    const { type, ...fields } = operation?.type === 'attempt' ? { type: '$retry' } : commandAsEvent(command)
+    const start = command.kind === 'start' ? command : operation?.type === 'spawn' ? operation : undefined
+    const isEvent = operation === undefined || start !== undefined
     const name = command.kind === 'message' ? type : start === undefined ? type.slice(1) : 'start'
     const input = command.kind === 'message' ? command.event : start === undefined ? fields : start.input
     const row = this.#row(`entry.${seq}`, isEvent ? 'event' : 'operation', name, input)
-    const actor = order?.type === 'fork' ? order.of : command.sender
+    const actor = operation?.type === 'fork' ? operation.of : command.sender
     if (actor !== undefined && actor !== this.#address) row.actor = actor
     if (command.caller !== undefined) row.caller = command.caller
     if (outcome === 'failed' && error !== undefined) row.error = error
     this.#end(row, outcome === 'applied' ? 'done' : outcome)
   }
 
-  #operation(order: Operation, isReplayed: boolean): void {
-    if (order.type === 'claim' || (order.type === 'attempt' && !isReplayed)) {
-      const row = this.#rowOf(order.token)
-      const attempt = this.#begin(row, order.token.attempt)
-      if (order.type === 'claim' && order.worker !== undefined) attempt.worker = order.worker
+  #operation(operation: Operation, isReplayed: boolean): void {
+    if (operation.type === 'claim' || (operation.type === 'attempt' && !isReplayed)) {
+      const row = this.#rowOf(operation.token)
+      const attempt = this.#begin(row, operation.token.attempt)
+      if (operation.type === 'claim' && operation.worker !== undefined) attempt.worker = operation.worker
       // Without a replay, the operation `attempt` of a queued activity was taken for its start.
       Object.assign(attempt, this.#start)
     }
     if (isReplayed) return
-    if (order.type === 'unclaim') this.#endAttempt(this.#rowOf(order.token), 'stopped')
-    if (order.type === 'terminate') this.#endActor('stopped', {}, order.reason)
+    if (operation.type === 'unclaim') this.#endAttempt(this.#rowOf(operation.token), 'stopped')
+    if (operation.type === 'terminate') this.#endActor('stopped', {}, operation.reason)
   }
 
   #result({ token, outcome, sender }: ResultCommand, isReplayed: boolean): void {

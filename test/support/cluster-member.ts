@@ -44,7 +44,7 @@ export interface OwnSample {
 export class ShardOwner {
   readonly membership: Membership
   readonly samples: OwnSample[] = []
-  readonly troubles: string[] = []
+  readonly warnings: string[] = []
   /** The number of shards handed over to other members. */
   released = 0
   readonly #setting: OwnerSetting
@@ -73,7 +73,7 @@ export class ShardOwner {
         ...(format === undefined ? {} : { format }),
       },
       ...(foundedMs === undefined ? {} : { foundedMs }),
-      onWarning: message => this.troubles.push(message),
+      onWarning: message => this.warnings.push(message),
     })
     this.#timer = setInterval(() => this.sample(), 4)
     this.#timer.unref()
@@ -130,7 +130,7 @@ export class ShardOwner {
     if (this.#busy.has(shard)) return
     this.#busy.add(shard)
     act()
-      .catch((error: unknown) => this.troubles.push(String(error)))
+      .catch((error: unknown) => this.warnings.push(String(error)))
       .finally(() => this.#busy.delete(shard))
   }
 }
@@ -172,8 +172,8 @@ export class OwnersFixture {
     return this.owners.flatMap(owner => owner.samples)
   }
 
-  get troubles(): string[] {
-    return this.owners.flatMap(owner => owner.troubles)
+  get warnings(): string[] {
+    return this.owners.flatMap(owner => owner.warnings)
   }
 }
 

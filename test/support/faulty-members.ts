@@ -33,7 +33,7 @@ export interface Fleet {
 type Env = Readonly<Record<string, string>>
 
 export class FaultyMembers {
-  readonly directory = mkdtempSync(join(tmpdir(), 'perdure-trouble-'))
+  readonly directory = mkdtempSync(join(tmpdir(), 'perdure-faulty-'))
   /** The members that died unexpectedly, in order. */
   readonly deaths: string[] = []
   readonly server: NatsServer

@@ -13,14 +13,14 @@ interface Sent {
   readonly at: number
 }
 
-export interface FlightClock {
+export interface TimeSource {
   /** Milliseconds of a monotonic clock. */
   now(): number
 }
 
 export class CommandsInFlight {
   readonly #max: number
-  readonly #clock: FlightClock
+  readonly #clock: TimeSource
   readonly #unapplied = new Map<string, Sent>()
   readonly #unsettled = new Map<string, Sent>()
   readonly #sendToApplied = microseconds()
@@ -28,7 +28,7 @@ export class CommandsInFlight {
   #waiting: (() => void)[] = []
   #applied = 0
 
-  constructor(max: number, clock: FlightClock) {
+  constructor(max: number, clock: TimeSource) {
     this.#max = max
     this.#clock = clock
   }

@@ -4,7 +4,7 @@
 import type { CircuitName } from './gateway/circuit-breaker.js'
 import type { OrderCommand } from './order-record.js'
 
-/** Maximum number of commands in flight: enough to fill batches, and few enough to be sent again at once. */
+/** Maximum number of commands in flight: enough to fill commits, and few enough to be sent again at once. */
 export const inFlightMax = 128
 
 export type ToRuntime =

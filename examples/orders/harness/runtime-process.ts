@@ -33,7 +33,7 @@ const runtime = await createRuntime({
   actors: [orders, riskProfileActor],
   path: journalDirectory(directory),
   limits: {
-    // After a kill, the commands of a batch are stepped one by one. This limits them to those that can be in flight.
+    // After a kill, the commands of a commit are stepped one by one. This limits them to those that can be in flight.
     commitCommandsMax: inFlightMax,
   },
   onFailed: fail,

@@ -23,7 +23,7 @@ export interface VerdictTime {
   readonly perSecond: number
   readonly p50: number
   readonly p99: number
-  /** The parts of the mean time. `steps` and `commit` are those of a mean batch; `waiting` is the rest. */
+  /** The parts of the mean time. `steps` and `commit` are those of a mean commit; `waiting` is the rest. */
   readonly mean: { readonly waiting: number; readonly steps: number; readonly commit: number }
 }
 

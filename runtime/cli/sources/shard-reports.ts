@@ -19,11 +19,12 @@ export interface ShardReport extends ShardRow {
   /** Incarnation of the log with the shard's last commit or claim. */
   readonly incarnation?: number
   readonly sequence?: number
-  /** Position of the newest checkpoint, up to which the log may be deleted. */
+  /** Position of the newest checkpoint, up to which the log may be deleted. The name is that of the released `--json` output. */
   readonly image?: number
   readonly floor?: number
   /** Position from which the owner has the history; absent when it is complete. */
   readonly historyFrom?: number
+  /** Why the shard or its standby does not work. The name is that of the released output. */
   readonly trouble?: string
 }
 
@@ -57,7 +58,7 @@ function reportOf(row: ShardRow, copies: ReadonlyMap<string, LocalShard>, tail: 
   const standby = at(row.standby)
   const position = own?.position
   const lag = position === undefined || standby === undefined ? undefined : position - standby.position
-  const trouble =
+  const problem =
     own?.error ??
     own?.noSpace ??
     standby?.error ??
@@ -75,6 +76,6 @@ function reportOf(row: ShardRow, copies: ReadonlyMap<string, LocalShard>, tail: 
     waiting: own?.waiting,
     incarnation: tail?.incarnation,
     sequence: tail?.sequence,
-    trouble,
+    trouble: problem,
   }
 }

@@ -38,8 +38,10 @@ export function isSameRetry(one: AuditRecord | undefined, next: AuditRecord): bo
 
 function isIntervention(command: Command): boolean {
   if (command.kind !== 'operator' || command.sender !== undefined) return false
-  const { order } = command
-  return rulesOf(order).isAudited === true && !(order.type === 'terminate' && order.reason === ERASED)
+  const { order: operation } = command
+  return (
+    rulesOf(operation).isAudited === true && !(operation.type === 'terminate' && operation.reason === ERASED)
+  )
 }
 
 function recordOf(address: Address, action: Action, caller: Caller, at: number): AuditRecord {
@@ -65,21 +67,21 @@ function actionOf(command: Command): Action {
   return command.kind === 'operator' ? operationOf(command.order) : { operation: command.kind }
 }
 
-function operationOf(order: Operation): Action {
-  const reason = 'reason' in order ? order.reason : undefined
-  switch (order.type) {
+function operationOf(operation: Operation): Action {
+  const reason = 'reason' in operation ? operation.reason : undefined
+  switch (operation.type) {
     case 'attempt':
       return { operation: 'retry' }
     case 'redrive':
-      return { operation: 'retryDeadLetter', detail: `dead letter ${order.letter}` }
+      return { operation: 'retryDeadLetter', detail: `dead letter ${operation.letter}` }
     case 'drop':
-      return { operation: 'dropDeadLetter', reason, detail: `dead letter ${order.letter}` }
+      return { operation: 'dropDeadLetter', reason, detail: `dead letter ${operation.letter}` }
     case 'reset':
-      return { operation: 'reset', reason, detail: `to entry ${order.toSeq}` }
+      return { operation: 'reset', reason, detail: `to entry ${operation.toSeq}` }
     case 'upgrade':
-      return { operation: 'upgrade', detail: `to version ${order.version}` }
+      return { operation: 'upgrade', detail: `to version ${operation.version}` }
     default:
-      return { operation: order.type, reason }
+      return { operation: operation.type, reason }
   }
 }
 

@@ -39,12 +39,12 @@ export function isDeadLetterCommand(command: Command): command is DeadLetterComm
 /** Drops or redrives a dead letter, and returns the reply. If the redriven command is refused, the letter stays. */
 export function resolveDeadLetter(request: DeadLetterCommand, stepper: Redriver): CommandOutcome {
   const { open } = stepper
-  const { order, target, commandId } = request
-  const { letter: id } = order
+  const { order: operation, target, commandId } = request
+  const { letter: id } = operation
   const letter = open.resolvedLetters.has(id) ? undefined : open.base.state.letter(id)
   if (letter?.command.target !== target) return { ok: false, error: new DeadLetterNotFoundError(id) }
-  if (order.type === 'drop') {
-    open.resolvedLetters.set(id, { id, how: 'dropped', ...defined({ reason: order.reason }) })
+  if (operation.type === 'drop') {
+    open.resolvedLetters.set(id, { id, how: 'dropped', ...defined({ reason: operation.reason }) })
     open.addToAuditLog(request)
     return { ok: true, letter: { commandId, position: open.position, handled: true } }
   }

@@ -53,6 +53,6 @@ export interface Host {
   wake(): void
   /** The actor as last committed; undefined if it does not exist or cannot be loaded. */
   read(address: Address): ActorInstance | undefined
-  /** `inside`: the number of internal commands that wait. */
-  readonly waiting: { readonly inside: number }
+  /** The number of internal commands that wait. */
+  readonly waiting: { readonly internal: number }
 }

@@ -33,7 +33,7 @@ const PENDING_AT_ONCE_MAX = 8
 export class Stepper {
   readonly open: OpenCommit
   readonly #extensions: readonly Extension[]
-  /** If set, collects the commands that a step releases from quarantine, instead of stepping them at once. */
+  /** If set, collects the commands that an actor has held and a step releases, instead of stepping them at once. */
   released: Command[] | undefined
 
   constructor(open: OpenCommit, extensions: readonly Extension[]) {
@@ -87,8 +87,8 @@ export class Stepper {
   }
 
   /**
-   * Sends the event of a custom action on like one of a step: it must follow those, and its target may be in any shard. Returns false for
-   * any other command.
+   * Routes an event that a custom action has sent like the messages of a step, since it must arrive after those and its target may be in
+   * another shard. Returns false for any other command.
    */
   forward({ command, delivery }: Taken): boolean {
     if (delivery !== undefined || !isOfAction(command)) return false
@@ -100,7 +100,7 @@ export class Stepper {
     return true
   }
 
-  /** Steps one command, unless it is held or refused. */
+  /** Steps one command, unless an extension holds it or a check refuses it. */
   take(sent: Command, delivery?: Delivery): void {
     const { open } = this
     const command = this.#inFormat(sent)
@@ -109,7 +109,7 @@ export class Stepper {
       open.bytes += delivery.bytes
       open.consume(delivery)
     }
-    if (this.hold(command, delivery) || !this.#release(command)) return
+    if (this.hold(command, delivery) || !this.#releaseIfHeld(command)) return
     this.#checkAndStep(withoutDeployFields(command), delivery, open.options.deploy?.startVersionOf(command))
   }
 
@@ -179,7 +179,7 @@ export class Stepper {
       if (before === undefined)
         for (const extension of this.#extensions) {
           const error = extension.refuseStart?.(command)
-          if (error !== undefined) return { kind: 'refused', error, isKept: true }
+          if (error !== undefined) return { kind: 'refused', error, needsNoLetter: true }
         }
       return applyCommand(before, command, deps)
     } catch (error) {
@@ -214,12 +214,12 @@ export class Stepper {
     return false
   }
 
-  /** False for a command that was held and must not be stepped. */
-  #release({ heldAs }: Command): boolean {
+  /** Asks the extension that has held this command to release it. False if none does: then it must not be stepped. */
+  #releaseIfHeld({ heldAs }: Command): boolean {
     return heldAs === undefined || this.#extensions.some(one => one.release?.(heldAs, this.open))
   }
 
-  /** Steps what the target must get before that command. */
+  /** Steps the commands that extensions need the target to get before this one. */
   prepare(command: Command): void {
     for (const extension of this.#extensions) {
       const given = extension.beforeStep?.(command, this.open)
@@ -239,7 +239,7 @@ export class Stepper {
 
   /** Refuses a command that failed validation, without stepping it. */
   reject(delivery: Delivery, error: PerdureError): void {
-    if (this.#release(delivery.command))
+    if (this.#releaseIfHeld(delivery.command))
       this.#refuseUnlessRepeated(withoutDeployFields(this.#inFormat(delivery.command)), delivery, error)
   }
 
@@ -255,7 +255,7 @@ export class Stepper {
   abandon(given: Command, error: ErrorValue): void {
     const { open } = this
     // The dead letter that the operation refers to stays unchanged.
-    if (isDeadLetterCommand(given) || !this.#release(given)) return
+    if (isDeadLetterCommand(given) || !this.#releaseIfHeld(given)) return
     this.prepare(given)
     const command = this.observe(withoutDeployFields(given))
     let application: Application

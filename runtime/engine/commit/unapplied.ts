@@ -55,11 +55,11 @@ export function recordUnapplied(
       for (const send of application.sends) open.send(send)
       return refuse(open, command, delivery, stepFailed(target, 1, application.error), false)
     case 'refused': {
-      const { error, isKept } = application
+      const { error, needsNoLetter } = application
       // The sender of an ask to a quarantined actor gets the error and continues.
       const isAnswered =
         error instanceof QuarantinedError && command.kind === 'message' && command.ask !== undefined
-      return refuse(open, command, delivery, error, isKept !== true && !isAnswered)
+      return refuse(open, command, delivery, error, needsNoLetter !== true && !isAnswered)
     }
   }
 }

@@ -164,7 +164,7 @@ export class ActivityRunner {
   hasSpace(kind: PoolKind): boolean {
     return (
       this.#pools.hasSpace(kind, this.#suspects.size) &&
-      this.#host.waiting.inside < this.#options.limits.dispatchQueueMax
+      this.#host.waiting.internal < this.#options.limits.dispatchQueueMax
     )
   }
 

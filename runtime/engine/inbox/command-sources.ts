@@ -1,7 +1,7 @@
 /**
- * The queues in which commands wait, and the order in which they are taken: first due timers and retries, then internal commands (results, started attempts),
- * then the inbox. So a full inbox never delays internal commands. Commands of an inbox that delivers only once are taken
- * again from here if their commit fails.
+ * The queues in which commands wait, including the inbox of an embedded runtime (`MemoryInbox`), and the order in which they are taken: first due
+ * timers and retries, then internal commands (results, started attempts), then the inbox. So a full inbox never delays internal commands.
+ * Commands of an inbox that delivers only once are taken again from here if their commit fails.
  *
  * Invariant: due commands are requested again only after all earlier ones are committed.
  */

@@ -180,7 +180,7 @@ export class DeadLetterLimiter implements Extension {
       if (letter.heldFor === undefined) {
         const expiresAt = this.#ages.expiresAt(letter)
         if (expiresAt > now) return expiresAt
-        if (this.#host.waiting.inside >= BUSY_COMMANDS) return now + BUSY_MS
+        if (this.#host.waiting.internal >= BUSY_COMMANDS) return now + BUSY_MS
         this.#untrack(letter.id)
         if (!this.#ages.isAwaited(letter.command)) this.#drop(letter, 'deadLetterAgeMsMax')
         else
@@ -201,8 +201,8 @@ export class DeadLetterLimiter implements Extension {
 
   #drop({ id, command, error }: StoredDeadLetter, limit: string): void {
     this.#count(this.#dropped, error.name)
-    const order = { type: 'drop', letter: id, reason: `over the limit ${limit}` } as const
-    this.#host.submit({ kind: 'operator', commandId: `${id}.drop`, target: command.target, order })
+    const operation = { type: 'drop', letter: id, reason: `over the limit ${limit}` } as const
+    this.#host.submit({ kind: 'operator', commandId: `${id}.drop`, target: command.target, order: operation })
   }
 
   #count(counts: Map<string, number>, cause: string): void {

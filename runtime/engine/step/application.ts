@@ -98,8 +98,8 @@ export type Application =
     }
   /** A start command for an existing actor. */
   | { readonly kind: 'existing' }
-  /** `isKept`: the command is already stored in a dead letter. */
-  | { readonly kind: 'refused'; readonly error: PerdureError; readonly isKept?: true }
+  /** `needsNoLetter`: the command becomes no dead letter, because it has one already or its sender gets the error as a result. */
+  | { readonly kind: 'refused'; readonly error: PerdureError; readonly needsNoLetter?: true }
   /** The command is obsolete, such as the result of an old attempt or a cancelled timer. */
   | { readonly kind: 'dropped' }
 

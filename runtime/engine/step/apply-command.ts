@@ -85,7 +85,7 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
   return applied(actor.isNew ? undefined : actor, draft, command, withState)
 }
 
-/** As `addressee`, unless a quarantine keeps the command from the actor. */
+/** The actor to step, or what becomes of the command instead: the result of `addressee`, unless that actor is quarantined. */
 function subject(
   before: ActorInstance | undefined,
   command: Command,
@@ -147,7 +147,7 @@ function refusalOf(draft: Draft, command: Command): PerdureError | undefined {
     return new InvalidEventError(self, "a workflow for 'call'", "another kind of actor: use 'ask'")
   if (command.isCall && command.delayMs !== undefined)
     return new InvalidEventError(self, 'no delay with a call', `${command.delayMs} ms`)
-  // A replay does not ask, so the context has no formats: these would leave a mark on the entry.
+  // A replay skips this check, so it must not affect the entry. Hence the context has no `formats`, whose use is recorded.
   return logic.refusal?.(draft.state, stimulusOf(command), {
     self,
     parent: parentOf(self),

@@ -1,4 +1,4 @@
-/** The rules of each kind of operation, in one table, and the operations that end or quarantine an actor. */
+/** The rules of each kind of operation, in one table, and the steps of those that spawn, watch, quarantine or end an actor. */
 
 import { NotStartedError, QuarantinedError } from '../../../actors/errors/errors.js'
 import { childAddress } from '../../../actors/model/address.js'
@@ -30,11 +30,14 @@ interface Rules<Of = Operation> {
   /** Its step. If it throws, the step fails and the command becomes a dead letter. */
   readonly apply?: (draft: Draft, operation: Of) => void
   /**
-   * In place of both, for an operation that replaces the state. It gets any actor or none, and returns undefined if there is nothing
+   * In place of `affects` and `apply`, for an operation that replaces the state. It gets any actor or none, and returns undefined if there is nothing
    * to change. If it throws, the operation is refused and leaves no entry.
    */
   readonly revise?: (revision: Revision<Of>) => Revised | undefined
-  /** `dropped` is for one that is issued again after the release. Default: it is refused, or held if nobody waits for it. */
+  /**
+   * What becomes of it while its actor is quarantined. `dropped` is for one that has no effect then, or is issued again after the release.
+   * Default: it is refused, or held if nobody waits for it.
+   */
   readonly inQuarantine?: 'applied' | 'dropped'
   /** Clients request it: the actor remembers its id, and it is refused if there is no actor. */
   readonly isExternal?: true
@@ -136,7 +139,8 @@ export function operationSubject(
   if (operation.type === 'spawn') return newChild(before, target, operation, deps)
   if (before?.record.status === 'active')
     return rulesOf(operation).affects?.(before.record, operation) === false ? { kind: 'dropped' } : before
-  if (operation.type === 'watch') return { kind: 'refused', error: new NotStartedError(target), isKept: true }
+  if (operation.type === 'watch')
+    return { kind: 'refused', error: new NotStartedError(target), needsNoLetter: true }
   return before === undefined && isExternalOperation(operation) ? new NotStarted(target) : { kind: 'dropped' }
 }
 

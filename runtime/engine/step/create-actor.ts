@@ -53,7 +53,7 @@ export function startSubject(
   if (before !== undefined && !deps.isReplay && !mayReopen(before.record, deps)) {
     const { address, status } = before.record
     if (link === undefined) return { kind: 'existing' }
-    return { kind: 'refused', error: new AlreadyStartedError(address, status), isKept: true }
+    return { kind: 'refused', error: new AlreadyStartedError(address, status), needsNoLetter: true }
   }
   const { type, key } = idOf(target)
   const version = command.version ?? deps.bindings.current(type).version

@@ -52,7 +52,7 @@ export class Retries {
     const tree = await this.#checked(address, undefined)
     const [{ record, point }, ...children] = tree.actors as [Tree['actors'][number], ...Tree['actors']]
     await this.#prepare({ ...tree, actors: children })
-    const order: Operation = {
+    const operation: Operation = {
       type: 'reset',
       toSeq: point.seq,
       reason: `retried by ${id}`,
@@ -63,7 +63,13 @@ export class Retries {
       end: endOf(record),
     }
     const { service } = this.#deps
-    await service.submit({ kind: 'operator', commandId: id, target: address, order, ...defined({ caller }) })
+    await service.submit({
+      kind: 'operator',
+      commandId: id,
+      target: address,
+      order: operation,
+      ...defined({ caller }),
+    })
   }
 
   /** For an actor that was started by one that is being retried, possibly in another shard. */
@@ -88,7 +94,7 @@ export class Retries {
     for (let from = 0; from < tree.actors.length; from += PREPARED_AT_ONCE)
       await Promise.all(
         tree.actors.slice(from, from + PREPARED_AT_ONCE).map(({ record, point }) => {
-          const order = {
+          const operation = {
             type: 'prepareResume',
             toSeq: point.seq,
             end: endOf(record),
@@ -98,7 +104,7 @@ export class Retries {
             kind: 'operator',
             commandId: service.mintId(),
             target: record.address,
-            order,
+            order: operation,
           })
         }),
       )

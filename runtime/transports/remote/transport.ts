@@ -32,7 +32,7 @@ export interface FeedRequest {
   readonly address: Address
   /** The last state that the subscriber has. Absent: the current state is sent first, or that there is no actor. */
   readonly after?: number
-  /** Whether value, tags and status are enough besides the encoded state. */
+  /** Whether value, tags and status are enough besides the encoded state. Such a feed also continues after its actor was removed. */
   readonly isBare?: boolean
   /** Whether the subscriber only waits for the actor's end, so that states before it may be left out. */
   readonly isForEnd?: boolean

@@ -11,7 +11,7 @@ test('null and undefined attributes are dropped; invalid ones are refused by nam
     d: 0,
     on,
   })
-  for (const [said, message] of [
+  for (const [given, message] of [
     [undefined, /expected an object, found undefined/],
     [{ total: Number.NaN }, /attribute 'total': .* found NaN/],
     [{ on: new Date(Number.NaN) }, /attribute 'on'/],
@@ -19,7 +19,7 @@ test('null and undefined attributes are dropped; invalid ones are refused by nam
     [{ who: 'joanna' }, /attribute 'who' has more than 5 characters/],
     [{ a: 1, b: 2, c: 3, d: 4 }, /too many attributes \(4\): at most 3/],
   ] as const)
-    assert.throws(() => storedAttributes(said, bounds), message)
+    assert.throws(() => storedAttributes(given, bounds), message)
 })
 
 test('whereProblem accepts valid conditions and describes invalid ones', () => {

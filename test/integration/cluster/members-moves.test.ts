@@ -78,7 +78,7 @@ test('one member, three, two: only reassigned shards move, and none waits for a 
   t.diagnostic(
     `${gaps.length} hand-overs: without an owner for ${middle.toFixed(1)} ms in the middle, ${most.toFixed(1)} ms at most`,
   )
-  assert.deepEqual(fixture.troubles, [])
+  assert.deepEqual(fixture.warnings, [])
 })
 
 test('moves are rate-limited on both sides', async t => {

@@ -26,8 +26,8 @@ test('a step that sends or emits more than 64 MiB fails', async t => {
     })
   // Messages that just fit are delivered, also to other shards.
   const times = 15
-  const said = await one.ask({ type: 'SEND', times, bytes: BYTES }, { timeoutMs: TIMEOUT_MS })
-  assert.equal(said.snapshot.context.said, 1)
+  const reply = await one.ask({ type: 'SEND', times, bytes: BYTES }, { timeoutMs: TIMEOUT_MS })
+  assert.equal(reply.snapshot.context.said, 1)
   for (let to = 0; to < times; to++)
     await member
       .actor(talker, `t-${to}`)

@@ -92,8 +92,8 @@ suite('one server', () => {
 
   test('exits when its parent process is killed', async () => {
     const owner = spawn(process.execPath, [OWNER], { stdio: ['ignore', 'pipe', 'inherit'] })
-    const [said] = (await once(owner.stdout, 'data')) as [Buffer]
-    const { pid, storeDir } = JSON.parse(said.toString()) as { pid: number; storeDir: string }
+    const [printed] = (await once(owner.stdout, 'data')) as [Buffer]
+    const { pid, storeDir } = JSON.parse(printed.toString()) as { pid: number; storeDir: string }
     assert.ok(isAlive(pid))
     owner.kill('SIGKILL')
     await once(owner, 'exit')

@@ -94,7 +94,7 @@ suite('event time', () => {
     await without.replay(other, 'z', { type: 'GO' }, { id: '1', at: 9000 })
     await without.finish()
     assert.equal((await without.actor(other, 'z').getSnapshot())?.value, 'awake')
-    assert.ok(warnings.length > 0, 'that it is not here is said')
+    assert.ok(warnings.length > 0, 'its absence is logged')
     await without.stop()
     const again = nap('1')
     const after = await begin(again)

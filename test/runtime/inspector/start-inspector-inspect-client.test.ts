@@ -36,7 +36,7 @@ test("an order's history reaches viewers through Stately's relay, even if it sta
       one => one.type === '@xstate.event' && one.event.type === 'PAYMENT_APPROVED',
       'what happened next',
     )
-    assert.equal(orders.warnings.length, 1, 'said once, however often it is tried')
+    assert.equal(orders.warnings.length, 1, 'logged once, however often it is tried')
   } finally {
     relay.stop()
   }

@@ -153,7 +153,7 @@ export class TillFixture {
         `${load.acknowledged.length} commands acknowledged, ${load.shown.length} states shown, ` +
           `${history.entries.length} entries, ${history.heard.length} events, ` +
           `${this.runs.filter(({ what }) => what === 'begun').length} works, ` +
-          `${load.troubles.length} errors to clients (${[...new Set(load.troubles)].join(', ') || 'none'})`,
+          `${load.errorCodes.length} errors to clients (${[...new Set(load.errorCodes)].join(', ') || 'none'})`,
       )
       return history
     } finally {

@@ -36,7 +36,7 @@ export class TillLoad {
   readonly acknowledged: Acknowledged[] = []
   readonly shown: ObservedSnapshot[] = []
   /** The error codes that clients received. A failed command is retried under the same id. */
-  readonly troubles: string[] = []
+  readonly errorCodes: string[] = []
   readonly #client: Client
   readonly #tallies: number
   /** For each till, when its last acknowledged command was sent. */
@@ -67,12 +67,12 @@ export class TillLoad {
   async served(seen: () => string = () => ''): Promise<number> {
     const since = performance.now()
     const unserved = () => [...this.#served].filter(([, sentAt]) => sentAt < since).map(([key]) => key)
-    const troubles = this.troubles.length
+    const errorsBefore = this.errorCodes.length
     await until(
       () => unserved().length === 0 || undefined,
       () =>
         `not served: ${unserved().join(', ')}; clients were told ` +
-        `${JSON.stringify(this.troubles.slice(troubles).slice(-20))}\n${seen()}`,
+        `${JSON.stringify(this.errorCodes.slice(errorsBefore).slice(-20))}\n${seen()}`,
     )
     return Math.round(performance.now() - since)
   }
@@ -102,7 +102,7 @@ export class TillLoad {
           ? ({ type: 'PAY' } as const)
           : ({ type: 'ADD', tally: `y${(round + n) % this.#tallies}` } as const)
       await this.#told(key, () => one.ask(event, { id: `${key}.${round}` }), `${key}.${round}`)
-      const seen = await one.getSnapshot().catch((error: unknown) => this.#trouble(error))
+      const seen = await one.getSnapshot().catch((error: unknown) => this.#noteError(error))
       if (seen !== undefined) this.shown.push({ address: one.id, seq: seen.seq, added: seen.context.added })
       await delay(PAUSE_MS)
     }
@@ -123,14 +123,14 @@ export class TillLoad {
         this.#served.set(key, sentAt)
         return
       } catch (error) {
-        this.#trouble(error)
+        this.#noteError(error)
         await delay(AGAIN_MS)
       }
     }
   }
 
-  #trouble(error: unknown): undefined {
+  #noteError(error: unknown): undefined {
     if (!(error instanceof PerdureError)) throw error
-    this.troubles.push(error.code)
+    this.errorCodes.push(error.code)
   }
 }

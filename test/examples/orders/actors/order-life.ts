@@ -153,7 +153,7 @@ export class OrderLife {
 
 /** An order that needs a review: its customer's third expensive order within an hour. */
 export async function doubtful(
-  trouble: { hold?: keyof OrderServices; fail?: keyof OrderServices } = {},
+  faults: { hold?: keyof OrderServices; fail?: keyof OrderServices } = {},
 ): Promise<OrderLife> {
   let profile = emptyProfile()
   for (const nth of [1, 2]) {
@@ -161,8 +161,8 @@ export async function doubtful(
     profile = riskProfileStore.transition(profile, event)[0]
   }
   const life = new OrderLife('o-1', new Map([['c-1', profile]]))
-  if (trouble.hold !== undefined) life.hold(trouble.hold)
-  if (trouble.fail !== undefined) life.fail(trouble.fail)
+  if (faults.hold !== undefined) life.hold(faults.hold)
+  if (faults.fail !== undefined) life.fail(faults.fail)
   return life.send(purchased({ amount: 900 }))
 }
 

@@ -173,7 +173,7 @@ suite('poison detection', () => {
         const open = commits.next(detector, sources)
         commits.take(open)
         for (const { sequence } of open.toCommit().taken ?? []) {
-          assert.ok(sequence >= read, `read up to ${read}, then ${sequence} is said`)
+          assert.ok(sequence >= read, `read up to ${read}, then ${sequence} is reported`)
           read = sequence
         }
         const stepped = commits.applied.filter(id => !id.endsWith('.start')).length

@@ -40,7 +40,7 @@ const order = workflow({
   type: 'order',
   version: '1',
   actors: { ship: starts(shipment) },
-  types: { events: {} as { type: 'STOP' }, context: {} as { trouble?: string } },
+  types: { events: {} as { type: 'STOP' }, context: {} as { failure?: string } },
   *run({ ship, race, receive, context, key }, cancel: Cancel) {
     try {
       const { first } = yield* race({
@@ -50,7 +50,7 @@ const order = workflow({
       return first
     } catch (error) {
       const { name, code, message } = error as Error & { code?: string }
-      context.trouble = `${name} ${code}: ${message}`
+      context.failure = `${name} ${code}: ${message}`
       return 'failed'
     }
   },
@@ -140,7 +140,7 @@ suite('an actor that another starts', () => {
     await child.send({ type: 'BREAK' })
     await runtime.advance(60_000)
     assert.equal(await parent.output(), 'failed')
-    assert.equal((await parent.getSnapshot())?.context.trouble, 'Broken lorry: lorry broke')
+    assert.equal((await parent.getSnapshot())?.context.failure, 'Broken lorry: lorry broke')
     await runtime.stop()
   })
 
@@ -151,13 +151,13 @@ suite('an actor that another starts', () => {
     await other.start('wait')
     await runtime.advance(0)
     assert.match(
-      (await other.getSnapshot())?.context.trouble ?? '',
+      (await other.getSnapshot())?.context.failure ?? '',
       /AlreadyExists: shipment\/other-s already exists/,
     )
     assert.equal((await runtime.actor(shipment, 'other-s').getSnapshot())?.status, 'active')
     await child.terminate('no lorries')
     await runtime.advance(0)
-    assert.match((await parent.getSnapshot())?.context.trouble ?? '', /Terminated: no lorries/)
+    assert.match((await parent.getSnapshot())?.context.failure ?? '', /Terminated: no lorries/)
     assert.deepEqual(deadLetters(runtime), [])
     await runtime.stop()
   })
