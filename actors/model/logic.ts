@@ -177,8 +177,12 @@ export interface CallState {
 export interface RecordedCalls<State> {
   /** Whether the present state still has the recorded steps with which the other one begins. */
   isSameRun(rebuilt: State, present: State): boolean
-  /** The id of the first call in the rebuilt state that was made with another input, or not at all. */
-  changed(rebuilt: State, present: State, which: 'finished' | 'all'): string | undefined
+  /** The id of the first call in the rebuilt state that was made with another input, or not at all. `continueAsNew` stands for the run's input. */
+  changed(
+    rebuilt: State,
+    present: State,
+    counts: (id: string, isFinished: boolean) => boolean,
+  ): string | undefined
 }
 
 /** A state as users see it. Machines add `matches`, `hasTag` and `can`. */

@@ -113,14 +113,15 @@ function replay(
 export const recordedCalls: RecordedCalls<WorkflowState> = {
   isSameRun: (rebuilt, present) => isSameEntry(rebuilt.recorded.read()[0], present.recorded.read()[0]),
 
-  changed(rebuilt, present, which) {
+  changed(rebuilt, present, counts) {
     const rows = rebuilt.recorded.read()
     const presentRows = present.recorded.read()
     const isShared = (index: number) => isSameEntry(presentRows[index], rows[index])
     const recorded = new RecordedInputs(
       presentRows.flatMap((row, index) => (isShared(index) && row.inputs) || []),
     )
-    if (isShared(0) && inputHash(inputIn(rows)) !== inputHash(inputIn(presentRows))) return 'continueAsNew'
+    const hasOtherInput = isShared(0) && inputHash(inputIn(rows)) !== inputHash(inputIn(presentRows))
+    if (hasOtherInput && counts('continueAsNew', true)) return 'continueAsNew'
     const finished = new Set(rows.flatMap(({ outcomes }) => outcomes.map(({ id }) => id)))
     for (const [rowIndex, { inputs = [] }] of rows.entries()) {
       // Such a row has a hash for every call, so one without a hash was not made.
@@ -130,7 +131,7 @@ export const recordedCalls: RecordedCalls<WorkflowState> = {
           const id = stepId(name, firstUse + index)
           const was = recorded.hashOf(name, firstUse + index)
           const differs = was === undefined ? hasHashes : was !== hash
-          if (differs && (which === 'all' || finished.has(id))) return id
+          if (differs && counts(id, finished.has(id))) return id
         }
     }
     return undefined

@@ -65,10 +65,9 @@ export async function planOf(
     whyNotUndone(undone, record) ??
     missedEvent(record, undone, waiter, history)
   if (why !== undefined) throw leave(why)
-  const repeated =
-    index === failure ? commandToRepeat([...steps.slice(0, index), ...undone], index, history) : []
+  const repeated = index === failure ? commandToRepeat([...steps.slice(0, index), ...undone], index) : []
   const commands = [...repeated, ...acceptedIn(undone.slice(1), waiter, now)].filter(one => !isCall(one))
-  const again = publishedAgain(undone, commands)
+  const again = publishedAgain(undone, commands) ?? failsAgain(undone[0]!, commands, history)
   if (again !== undefined) throw leave(again)
   const plan = await planBefore(undone, commands, history)
   const point = withoutUnreceivedCalls(plan.point, undone)
@@ -78,7 +77,9 @@ export async function planOf(
 /** Consumers would get such an event twice, under different ids. */
 function publishedAgain(undone: readonly ReplayedStep[], again: readonly Command[]): string | undefined {
   const ids = new Set(again.map(({ commandId }) => commandId))
-  const step = undone.find(({ entry, published }) => published.length > 0 && ids.has(entry.command.commandId))
+  const isRepeated = ({ entry: { command }, before }: ReplayedStep) =>
+    before === undefined || command.kind === 'timer' || ids.has(command.commandId)
+  const step = undone.find(one => one.published.length > 0 && isRepeated(one))
   return step && `it would publish '${step.published[0]}' of entry ${step.entry.seq} a second time`
 }
 
@@ -127,6 +128,7 @@ function whyNoPoint({ entry, before }: ReplayedStep, waiter: Waiter | undefined)
   const { command, seq } = entry
   if (replacesState(entry) && command.kind === 'operator')
     return `it failed in its ${command.order.type}, entry ${seq}`
+  if (entry.upgrade !== undefined) return `it failed in its upgrade, entry ${seq}`
   return before === undefined && waiter === undefined ? `it failed in its start, entry ${seq}` : undefined
 }
 
@@ -185,30 +187,49 @@ function resumedTimers({ record, binding, state }: ActorInstance, failedAt: numb
   )
 }
 
-/**
- * The event or result on which the actor's own code has failed. It is applied again; the work that produced it is not repeated.
- * @throws NotResumable if the code still fails on it
- */
-function commandToRepeat(steps: readonly ReplayedStep[], index: number, history: History): Command[] {
+/** The event or result on which the actor's own code has failed. It is applied again; the work that produced it is not repeated. */
+function commandToRepeat(steps: readonly ReplayedStep[], index: number): Command[] {
   const step = steps[index]!
-  const { before } = step
-  const entry = thrownOn(steps, index) ?? step.entry
-  const { command, seq } = entry
-  if (before === undefined || command.kind === 'timer') return []
+  const { command } = thrownOn(steps, index) ?? step.entry
+  if (step.before === undefined || command.kind === 'timer') return []
   if (command.kind === 'result' && (command.outcome.status === 'error' || hasFailedItems(step))) return []
-  const { bindings, limits } = history
+  return [withoutAsk(command)]
+}
+
+/** Tries the commands that the retry will apply. If the actor failed on one, those behind it would be lost. */
+function failsAgain(
+  { before, entry }: ReplayedStep,
+  commands: readonly Command[],
+  { bindings, limits }: History,
+): string | undefined {
   const unlimited = { sendsMax: Number.POSITIVE_INFINITY, sendsBytesMax: Number.POSITIVE_INFINITY }
-  const deps = { position: step.entry.position, now: step.entry.at, format: CURRENT_FORMAT, bindings, limits }
-  // With a sender it is no repetition of an id.
-  const again = { ...withoutAsk(command), sender: entry.address }
-  const tried = applyCommand(before, again, { ...deps, ...unlimited, isReplay: true })
-  const after = tried.kind === 'applied' ? tried.instance : undefined
-  if (after?.record.status !== 'error' && tried.kind === 'applied' && tried.thrown === undefined)
-    return [withoutAsk(command)]
-  const error = (tried.kind === 'applied' && tried.thrown) || after?.binding.logic.snapshot(after.state).error
-  const when = command.kind === 'result' ? ` after '${command.token.id}' had succeeded` : ''
-  const why = `it failed in entry ${seq}${when}, and its code still fails there with ${toErrorValue(error).name}`
-  throw new NotResumable(entry.address, why)
+  const deps = {
+    now: entry.at,
+    format: CURRENT_FORMAT,
+    bindings,
+    limits,
+    ...unlimited,
+    isReplay: true,
+  } as const
+  let instance = before
+  for (const [index, command] of commands.entries()) {
+    if (instance?.record.status !== 'active' || command.kind === 'operator') break
+    // With a sender it is no repetition of an id.
+    const tried = applyCommand(
+      instance,
+      { ...command, sender: entry.address },
+      { ...deps, position: entry.position + index },
+    )
+    instance = tried.kind === 'applied' ? tried.instance : undefined
+    const thrown = tried.kind === 'applied' ? tried.thrown : undefined
+    if (instance !== undefined && instance.record.status !== 'error' && thrown === undefined) continue
+    const { name } = toErrorValue(thrown ?? instance?.binding.logic.snapshot(instance.state).error)
+    if (command.kind === 'message' && command.commandId !== entry.command.commandId)
+      return `its code fails with ${name} on '${command.event.type}', which came after the failure`
+    const when = command.kind === 'result' ? ` after '${command.token.id}' had succeeded` : ''
+    return `it failed in entry ${entry.seq}${when}, and its code still fails there with ${name}`
+  }
+  return undefined
 }
 
 /** For the error that follows when an actor's code throws on a result: the entry of that result. */

@@ -54,16 +54,22 @@ export async function undoneSteps(
 }
 
 function otherCall(rebuilt: ActorInstance, ended: ActorInstance, calls: ChangedCalls): string | undefined {
-  const step = rebuilt.binding.logic.calls?.changed(rebuilt.state, ended.state, 'all')
+  const step = rebuilt.binding.logic.calls?.changed(rebuilt.state, ended.state, () => true)
   if (step !== undefined)
     return `now gives the step '${step}' another input than its history has, or that step is new`
   if (calls.misdirected !== undefined) return `now gives the result of '${calls.misdirected}' to another call`
-  const running = new Set(itemsOf(rebuilt.record.invocations).map(({ epoch }) => epoch))
-  const other = calls.others.find(({ epoch }) => running.has(epoch))
-  return (
-    other &&
-    `now makes the call '${other.id}' in entry ${other.seq}, where its history has another call or input`
+  const { invocations, timers } = rebuilt.record
+  const running = new Set(itemsOf(invocations).map(({ epoch }) => epoch))
+  // A workflow has compared the inputs of all its calls.
+  const suspects =
+    rebuilt.binding.logic.reader === undefined ? [...calls.others, ...calls.unkeyed] : calls.others
+  const other = suspects.find(({ epoch }) => running.has(epoch))
+  if (other !== undefined)
+    return `now makes the call '${other.id}' in entry ${other.seq}, where its history has another call or input`
+  const timer = timers.find(
+    ({ position, event }) => calls.positions.has(position ?? 0) && Object.keys(event).length > 1,
   )
+  return timer && `may now give the delayed event '${timer.event.type}' other data than it had`
 }
 
 /**

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineActor, each, ref, workflow } from '../../../../runtime/index.js'
+import { defineActor, each, ref, starts, workflow } from '../../../../runtime/index.js'
 import { Outside, retryAll, runtimeFor } from '../../../support/retry-fixture.js'
 import { until } from '../../../support/until.js'
 
@@ -172,4 +172,59 @@ test('a failed actor keeps the entries that its retry needs', async t => {
   outside.repair()
   assert.equal((await retryAll(runtime, order)).applied, 1)
   assert.equal(await handle.output(), 'NOTE')
+})
+
+test('neither a retry nor a reset gives the answers of an each to a changed list', async t => {
+  let partners = ['ann', 'bob']
+  const outside = new Outside()
+  const payee = workflow({
+    type: 'payee',
+    version: '1',
+    actors: { act: outside.activity() },
+    *run({ act, key }) {
+      yield* act(key)
+    },
+  })
+  const machine = setup({ actors: { payAll: each(starts(payee), { concurrency: 1 }) } }).createMachine({
+    id: 'payout',
+    invoke: {
+      src: 'payAll',
+      input: () => partners.map(key => ({ key })),
+      onDone: {
+        actions: assign(({ event }) => {
+          for (const item of event.output) if (item.status === 'rejected') throw item.reason
+          return {}
+        }),
+      },
+    },
+  })
+  const payout = defineActor({ machine, version: '1' })
+  const runtime = runtimeFor(t, [payout, payee], CHANGED)
+  outside.down.add('bob')
+  await runtime.actor(payout, 'may').start(undefined, { until: 'done' })
+  outside.repair()
+  partners = ['bob', 'ann']
+  await runtime.crash()
+  assert.match((await retryAll(runtime, payout)).reason!, /where its history has another call or input/)
+  await assert.rejects(
+    runtime.actor(payout, 'may').reset({ toSeq: 2, reason: 'a test', rerun: true }),
+    /another input/,
+  )
+})
+
+test('an event that was published after a timer is not published again', async t => {
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    types: { emitted: {} as { type: 'DUE' } },
+    *run({ emit, sleep }) {
+      yield* sleep('1h')
+      emit({ type: 'DUE' })
+      throw new Error('a bug')
+    },
+  })
+  const runtime = runtimeFor(t, [order])
+  await runtime.actor(order, 'o').start()
+  await runtime.advance('1h')
+  assert.match((await retryAll(runtime, order)).reason!, /would publish 'DUE' of entry 2 a second time/)
 })
