@@ -16,6 +16,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { type ActorInstance, revive } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { effectsDiffer, outsideEffectsOf } from '../engine/step/entry.js'
 import { isStartEntry, replay } from '../engine/step/history.js'
 import { assertHistoryAfter } from './views.js'
 
@@ -43,6 +44,7 @@ export async function publishedPage(
   let instance = base && revive(base, deps.bindings.of(base))
   const events: PublishedView[] = []
   let bytes = 0
+  let hasLeft = false
   for (let last = base?.seq ?? 0; ; ) {
     const entries = deps.journal().entries(address, last, readShareEntriesMax, readAheadBytesMax)
     for (const entry of entries) {
@@ -52,8 +54,15 @@ export async function publishedPage(
       if (instance === undefined && !isStartEntry(entry)) continue
       const applied = appliedAgain(instance, entry, deps)
       instance = applied.instance
+      // Corrected code leaves the recorded way at a failure. The retry has stored the record from which the actor went on.
+      hasLeft ||= effectsDiffer(entry, applied.entry)
+      const stored = hasLeft ? deps.journal().recordAt(address, last) : undefined
+      if (stored?.seq === last) {
+        instance = revive(stored, deps.bindings.of(stored))
+        hasLeft = false
+      }
       if (last <= after) continue
-      for (const { seq, at, event } of applied.published) {
+      for (const { seq, at, event } of outsideEffectsOf(entry) === 'none' ? [] : applied.published) {
         events.push({ seq, at, event })
         bytes += encode(event).length
       }

@@ -25,14 +25,28 @@ export function failingStep(steps: readonly ReplayedStep[], ended: ActorInstance
     causes.some(cause => cause.name === name && cause.message === message)
   const matching = [...steps.keys()].filter(index => errorsGiven(steps, index).some(isCause))
   const undoable = matching.find(index => whyNotUndone(steps.slice(index), ended.record) === undefined)
-  return (
-    undoable ??
-    matching.at(-1) ??
-    Math.max(
-      0,
-      steps.findLastIndex(step => !endsStoppedWork(step)),
-    )
+  const last = steps.findLastIndex(step => !endsStoppedWork(step))
+  return undoable ?? matching.at(-1) ?? correctedStep(steps, ended.record) ?? Math.max(0, last)
+}
+
+/**
+ * Corrected code no longer stops the work that the recorded code stopped when it threw. That step is the first that differs among
+ * those after which the actor began nothing, and only got results.
+ */
+function correctedStep(steps: readonly ReplayedStep[], { epoch }: ActorRecord): number | undefined {
+  const from = Math.max(
+    0,
+    steps.findLastIndex(({ entry }) => entry.command.kind !== 'result' && isOfLogic(entry)),
   )
+  const index = steps.findIndex(
+    (step, at) => at >= from && step.hasOtherEffects && step.before?.record.epoch === epoch,
+  )
+  return index === -1 ? undefined : index
+}
+
+/** False for operations that only update the record, such as the claim of an attempt. */
+function isOfLogic({ command }: ReplayedStep['entry']): boolean {
+  return command.kind !== 'operator' || ['spawn', 'cancel', 'stop'].includes(command.order.type)
 }
 
 function causesOf(error: ErrorValue): ErrorValue[] {

@@ -77,10 +77,19 @@ export async function planOf(
 /** Consumers would get such an event twice, under different ids. */
 function publishedAgain(undone: readonly ReplayedStep[], again: readonly Command[]): string | undefined {
   const ids = new Set(again.map(({ commandId }) => commandId))
-  const isRepeated = ({ entry: { command }, before }: ReplayedStep) =>
-    before === undefined || command.kind === 'timer' || ids.has(command.commandId)
+  const timers = new Set(undone[0]!.before?.record.timers.map(({ number }) => number))
+  const isRepeated = (step: ReplayedStep) => {
+    const { command } = step.entry
+    if (command.kind === 'timer') return timers.has(command.timer)
+    // The code gets the results of the other items again.
+    return step.before === undefined || ids.has(command.commandId) || endsEach(step)
+  }
   const step = undone.find(one => one.published.length > 0 && isRepeated(one))
   return step && `it would publish '${step.published[0]}' of entry ${step.entry.seq} a second time`
+}
+
+function endsEach(step: ReplayedStep): boolean {
+  return (invocationOf(step)?.tasks.length ?? 0) > 1 || failedItemsOf(step).length > 0
 }
 
 function isCall(command: Command): boolean {

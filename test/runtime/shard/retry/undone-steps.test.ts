@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { defineActor, each, ref, starts, workflow } from '../../../../runtime/index.js'
-import { Outside, retryAll, runtimeFor } from '../../../support/retry-fixture.js'
+import { getJson, Outside, retryAll, runtimeFor } from '../../../support/retry-fixture.js'
 import { until } from '../../../support/until.js'
 
 const CHANGED = { isCodeChanged: true }
@@ -227,4 +227,67 @@ test('an event that was published after a timer is not published again', async t
   await runtime.actor(order, 'o').start()
   await runtime.advance('1h')
   assert.match((await retryAll(runtime, order)).reason!, /would publish 'DUE' of entry 2 a second time/)
+})
+
+test('what corrected code does in place of its throw is done, also beside a child that the throw has stopped', async t => {
+  const outside = new Outside()
+  let isWrong = true
+  const packing = workflow({
+    type: 'packing',
+    actors: { act: outside.activity() },
+    *run({ act }) {
+      yield* act('pack')
+    },
+  })
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    types: { emitted: {} as { type: 'PAID' } },
+    actors: { act: outside.activity(), packing },
+    *run({ act, all, emit, packing }) {
+      function* pay() {
+        yield* act('charge')
+        if (isWrong) throw new Error('a bug')
+        emit({ type: 'PAID' })
+        yield* act('mail')
+      }
+      yield* all([packing(), pay()])
+    },
+  })
+  const runtime = runtimeFor(t, [order], CHANGED)
+  const handle = runtime.actor(order, 'o')
+  outside.silent.add('pack')
+  await handle.start(undefined, { until: 'done' })
+  outside.repair()
+  isWrong = false
+  await runtime.crash()
+  assert.equal((await retryAll(runtime, order)).applied, 1)
+  await handle.output()
+  const { events } = await getJson(runtime, '/actors/order/o/published')
+  assert.deepEqual(outside.done, ['charge', 'mail', 'pack'])
+  assert.deepEqual(
+    events.map(({ event }: { event: unknown }) => event),
+    [{ type: 'PAID' }],
+  )
+})
+
+test('events for the items of an each that succeeded are not published again', async t => {
+  const outside = new Outside()
+  const payout = workflow({
+    type: 'payout',
+    version: '1',
+    types: { emitted: {} as { type: 'PAID' } },
+    actors: { payAll: each(outside.activity()) },
+    *run({ payAll, emit }) {
+      for (const item of yield* payAll(['ann', 'bob'])) {
+        if (item.status === 'rejected') throw item.reason
+        emit({ type: 'PAID' })
+      }
+    },
+  })
+  const runtime = runtimeFor(t, [payout])
+  outside.down.add('bob')
+  await runtime.actor(payout, 'may').start(undefined, { until: 'done' })
+  outside.repair()
+  assert.match((await retryAll(runtime, payout)).reason!, /would publish 'PAID'/)
 })
