@@ -52,7 +52,13 @@ export async function publishedPage(
       instance ??= before(entry, deps)
       // The state before this entry is unknown, because earlier entries were removed.
       if (instance === undefined && !isStartEntry(entry)) continue
-      const applied = appliedAgain(instance, entry, deps)
+      const isSilent = outsideEffectsOf(entry) === 'none'
+      const applied = replay(instance, entry, deps.bindings, deps.limits, deps.journal())
+      if (applied.kind !== 'applied') {
+        if (hasLeft && isSilent) continue
+        const why = `entry ${last} was ${entry.outcome}, but is ${applied.kind} when replayed`
+        throw new UnavailableError(`${why}: load the code that it was applied with`, address, false)
+      }
       instance = applied.instance
       // Corrected code leaves the recorded way at a failure. The retry has stored the record from which the actor went on.
       hasLeft ||= effectsDiffer(entry, applied.entry)
@@ -62,8 +68,8 @@ export async function publishedPage(
         hasLeft = false
       }
       if (last <= after) continue
-      for (const { seq, at, event } of outsideEffectsOf(entry) === 'none' ? [] : applied.published) {
-        events.push({ seq, at, event })
+      for (const { at, event } of isSilent ? [] : applied.published) {
+        events.push({ seq: last, at, event })
         bytes += encode(event).length
       }
       if (events.length >= eventsMax || bytes >= pageBytesMax || last - after >= pageRowsMax)
@@ -79,15 +85,4 @@ function before(entry: JournalEntry, { journal, bindings }: PublishedDeps): Acto
   if (isStartEntry(entry)) return undefined
   const base = journal().recordAt(entry.address, entry.seq - 1)
   return base && revive(base, bindings.of(base))
-}
-
-function appliedAgain(instance: ActorInstance | undefined, entry: JournalEntry, deps: PublishedDeps) {
-  const { bindings, limits } = deps
-  const application = replay(instance, entry, bindings, limits, deps.journal())
-  if (application.kind === 'applied') return application
-  throw new UnavailableError(
-    `entry ${entry.seq} was ${entry.outcome}, but is ${application.kind} when replayed: load the code that it was applied with`,
-    entry.address,
-    false,
-  )
 }

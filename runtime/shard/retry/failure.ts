@@ -25,28 +25,34 @@ export function failingStep(steps: readonly ReplayedStep[], ended: ActorInstance
     causes.some(cause => cause.name === name && cause.message === message)
   const matching = [...steps.keys()].filter(index => errorsGiven(steps, index).some(isCause))
   const undoable = matching.find(index => whyNotUndone(steps.slice(index), ended.record) === undefined)
-  const last = steps.findLastIndex(step => !endsStoppedWork(step))
-  return undoable ?? matching.at(-1) ?? correctedStep(steps, ended.record) ?? Math.max(0, last)
+  return undoable ?? matching.at(-1) ?? throwingStep(steps, ended.record)
 }
 
 /**
- * Corrected code no longer stops the work that the recorded code stopped when it threw. That step is the first that differs among
- * those after which the actor began nothing, and only got results.
+ * The step in which the actor's own code threw. Corrected code does something else there, so an earlier step counts too if it differs:
+ * one that reaches the outside now, or one after which the actor began nothing and only got results.
  */
-function correctedStep(steps: readonly ReplayedStep[], { epoch }: ActorRecord): number | undefined {
-  const from = Math.max(
-    0,
-    steps.findLastIndex(({ entry }) => entry.command.kind !== 'result' && isOfLogic(entry)),
+function throwingStep(steps: readonly ReplayedStep[], { epoch }: ActorRecord): number {
+  const last = steps.findLastIndex(step => !endsStoppedWork(step) && !onlyBuffers(step))
+  const from = steps.findLastIndex(step => isOwnStep(step.entry) && !onlyBuffers(step))
+  const corrected = steps.findIndex(
+    (step, at) =>
+      step.gainsOutsideEffects || (at >= from && step.hasOtherEffects && step.before?.record.epoch === epoch),
   )
-  const index = steps.findIndex(
-    (step, at) => at >= from && step.hasOtherEffects && step.before?.record.epoch === epoch,
-  )
-  return index === -1 ? undefined : index
+  return Math.max(0, corrected === -1 ? last : Math.min(corrected, last))
 }
 
-/** False for operations that only update the record, such as the claim of an attempt. */
-function isOfLogic({ command }: ReplayedStep['entry']): boolean {
-  return command.kind !== 'operator' || ['spawn', 'cancel', 'stop'].includes(command.order.type)
+/** False for results, and for operations that only update the record, such as the claim of an attempt. */
+function isOwnStep({ command }: ReplayedStep['entry']): boolean {
+  if (command.kind !== 'operator') return command.kind !== 'result'
+  return ['spawn', 'cancel', 'stop'].includes(command.order.type)
+}
+
+/** Whether the step has only put an event into a workflow's mailbox. */
+function onlyBuffers({ entry, before, after }: ReplayedStep): boolean {
+  const count = (one: ActorInstance | undefined) =>
+    one?.binding.logic.reader?.mailbox(one.record.state)?.length ?? 0
+  return entry.command.kind === 'message' && after?.record.status === 'active' && count(after) > count(before)
 }
 
 function causesOf(error: ErrorValue): ErrorValue[] {
@@ -83,7 +89,7 @@ export function failedItemsOf(step: ReplayedStep): readonly ErrorValue[] {
   return items.flatMap(item => (item.status === 'rejected' ? [toErrorValue(item.reason)] : []))
 }
 
-function endsStoppedWork(step: ReplayedStep): boolean {
+export function endsStoppedWork(step: ReplayedStep): boolean {
   const result = resultIn(step)
   if (result === undefined || step.before === undefined) return false
   if (result.outcome.status === 'error' && result.outcome.isOfCleanUp === true) return false

@@ -36,6 +36,8 @@ export interface ReplayedStep {
   readonly differs: boolean
   /** False if the entry does not show its effects. */
   readonly hasOtherEffects: boolean
+  /** Whether today's code sends or publishes here, and the recorded one did not. */
+  readonly gainsOutsideEffects: boolean
 }
 
 /** The actor is left as it is. */
@@ -97,8 +99,21 @@ export async function* stepsBetween(
     instance = applied?.instance ?? instance
     const differs = applied === undefined || entry.outcome !== applied.entry.outcome
     const hasOtherEffects = applied !== undefined && effectsDiffer(entry, applied.entry)
-    yield { entry, before, after: instance, differs, hasOtherEffects, ...outsideOf(entry, applied) }
+    const gainsOutsideEffects = hasOtherEffects && reachOf(applied.entry) > reachOf(entry)
+    yield {
+      entry,
+      before,
+      after: instance,
+      differs,
+      hasOtherEffects,
+      gainsOutsideEffects,
+      ...outsideOf(entry, applied),
+    }
   }
+}
+
+function reachOf(entry: JournalEntry): number {
+  return ['none', 'published', 'sent'].indexOf(outsideEffectsOf(entry) ?? 'none')
 }
 
 /** The entry says whether the step has reached the outside. The replay says how, unless the code was changed. */

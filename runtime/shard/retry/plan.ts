@@ -16,7 +16,15 @@ import { readerOf } from '../../../machines/index.js'
 import { type ActorInstance, DELAYED } from '../../engine/step/actor-instance.js'
 import { applyCommand } from '../../engine/step/apply-command.js'
 import { holdsTermination } from '../../engine/step/held-commands.js'
-import { failedItemsOf, failingStep, invocationOf, isUndoneStop, resultIn, whyNotUndone } from './failure.js'
+import {
+  endsStoppedWork,
+  failedItemsOf,
+  failingStep,
+  invocationOf,
+  isUndoneStop,
+  resultIn,
+  whyNotUndone,
+} from './failure.js'
 import {
   entriesBackward,
   type History,
@@ -81,15 +89,16 @@ function publishedAgain(undone: readonly ReplayedStep[], again: readonly Command
   const isRepeated = (step: ReplayedStep) => {
     const { command } = step.entry
     if (command.kind === 'timer') return timers.has(command.timer)
-    // The code gets the results of the other items again.
-    return step.before === undefined || ids.has(command.commandId) || endsEach(step)
+    return step.before === undefined || ids.has(command.commandId) || bringsSuccesses(step)
   }
   const step = undone.find(one => one.published.length > 0 && isRepeated(one))
   return step && `it would publish '${step.published[0]}' of entry ${step.entry.seq} a second time`
 }
 
-function endsEach(step: ReplayedStep): boolean {
-  return (invocationOf(step)?.tasks.length ?? 0) > 1 || failedItemsOf(step).length > 0
+/** Whether the step has given the code results that it will get again: that of a child, or those of an `each`. */
+function bringsSuccesses(step: ReplayedStep): boolean {
+  if (endsStoppedWork(step)) return false
+  return resultIn(step)?.outcome.status === 'done' || (invocationOf(step)?.tasks.length ?? 0) > 1
 }
 
 function isCall(command: Command): boolean {

@@ -291,3 +291,39 @@ test('events for the items of an each that succeeded are not published again', a
   outside.repair()
   assert.match((await retryAll(runtime, payout)).reason!, /would publish 'PAID'/)
 })
+
+for (const [cleanUp, reason, published] of [
+  ['sleep', /^$/, ['PAID']],
+  ['unlock', /'act.2' had succeeded after the failure/, []],
+] as const)
+  test(`what corrected code publishes is not skipped if a finally block followed the throw: ${cleanUp}`, async t => {
+    const outside = new Outside()
+    let isWrong = true
+    const order = workflow({
+      type: 'order',
+      version: '1',
+      types: { emitted: {} as { type: 'PAID' } },
+      actors: { act: outside.activity() },
+      *run({ act, emit, sleep }) {
+        try {
+          yield* act('charge')
+          if (isWrong) throw new Error('a bug')
+          emit({ type: 'PAID' })
+        } finally {
+          yield* cleanUp === 'sleep' ? sleep('1s') : act('unlock')
+        }
+      },
+    })
+    const runtime = runtimeFor(t, [order], CHANGED)
+    const handle = runtime.actor(order, 'o')
+    await handle.start(undefined, { until: cleanUp === 'sleep' ? 'sleep' : 'done' })
+    await runtime.advance('1s')
+    isWrong = false
+    await runtime.crash()
+    assert.match((await retryAll(runtime, order)).reason ?? '', reason)
+    const { events } = await getJson(runtime, '/actors/order/o/published')
+    assert.deepEqual(
+      events.map(({ event }: { event: { type: string } }) => event.type),
+      published,
+    )
+  })
