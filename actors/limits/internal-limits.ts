@@ -109,6 +109,8 @@ export const internalLimits = {
   leaseMarginMs: 200,
   /** Timeout for connecting to a server. */
   clusterConnectMs: 5_000,
+  /** Time for the owner of a shard to write its open commit before it hands the shard over. After that its attempts are aborted. */
+  handOverMsMax: 1_000,
   /** Timeout for a message or request to the log, and the pause before it is retried. */
   clusterAckMs: 1_000,
   clusterRetryMs: 50,
@@ -197,7 +199,6 @@ export const fixedLimitNames = [
   'errorDetailsBytesMax',
   'errorPartsMax',
   'errorStackCharsMax',
-  'handOverMsMax',
   'imageBytesMin',
   'imageLoadsMax',
   'imageReadAheadBytes',

@@ -43,8 +43,6 @@ import { purgeCommands } from './stream-maintenance.js'
 
 /** How long a stopping member waits for unreachable servers. After that its lease expires. */
 const STOP_DISCONNECTED_MS_MAX = 2_000
-/** Time for the owner of a shard to write its open commit before it hands the shard over. */
-const HANDOVER_MS_MAX = 1_000
 
 export interface ClusterMemberDeps
   extends Omit<
@@ -366,9 +364,9 @@ export class ClusterMember extends RemoteClient implements Runtime {
   }
 
   async #handOver(number: number, to: string | undefined): Promise<void> {
-    const { membership } = this.#deps
+    const { membership, limits } = this.#deps
     this.#shardEndpoints.shut(number)
-    const isInOrder = await this.#shards.get(number)?.release(HANDOVER_MS_MAX)
+    const isInOrder = await this.#shards.get(number)?.release(limits.handOverMsMax)
     this.#shardEndpoints.leave(number)
     await membership.release(number, {
       to,

@@ -16,6 +16,7 @@ export const testLimits = {
   askTimeoutMs: TIMEOUT_MS,
   remoteAwayMsMax: TIMEOUT_MS,
   clusterConnectMs: REQUEST_TIMEOUT_MS,
+  handOverMsMax: REQUEST_TIMEOUT_MS,
 }
 
 /** Like `testLimits`, for tests that cut servers off. It keeps the default connect timeout, so that the next server is tried soon. */
