@@ -13,7 +13,7 @@ import { itemIn, itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { taskSource } from '../../engine/step/policies.js'
-import type { ReplayedStep } from './last-steps.js'
+import { NotResumable, type ReplayedStep } from './last-steps.js'
 
 /**
  * The index of the step that began the failure of an actor. That is where it got the error that it ended with, the earliest
@@ -29,17 +29,23 @@ export function failingStep(steps: readonly ReplayedStep[], ended: ActorInstance
 }
 
 /**
- * The step in which the actor's own code threw. Corrected code does something else there, so an earlier step counts too if it differs:
- * one that reaches the outside now, or one after which the actor began nothing and only got results.
+ * The step in which the actor's own code threw. Corrected code no longer stops other work there, so a step that differs counts too, if
+ * after it the actor began nothing and only got results.
+ * @throws NotResumable if an earlier step reaches the outside in another way now: the throw may have been there, and a clean-up followed
  */
-function throwingStep(steps: readonly ReplayedStep[], { epoch }: ActorRecord): number {
+function throwingStep(steps: readonly ReplayedStep[], { address, epoch }: ActorRecord): number {
   const last = steps.findLastIndex(step => !endsStoppedWork(step) && !onlyBuffers(step))
   const from = steps.findLastIndex(step => isOwnStep(step.entry) && !onlyBuffers(step))
   const corrected = steps.findIndex(
-    (step, at) =>
-      step.gainsOutsideEffects || (at >= from && step.hasOtherEffects && step.before?.record.epoch === epoch),
+    (step, at) => at >= from && step.hasOtherEffects && step.before?.record.epoch === epoch,
   )
-  return Math.max(0, corrected === -1 ? last : Math.min(corrected, last))
+  const index = Math.max(0, corrected === -1 ? last : Math.min(corrected, last))
+  const changed = steps.slice(0, index).find(step => step.mayDifferOutside)
+  if (changed === undefined) return index
+  throw new NotResumable(
+    address,
+    `its code may now send or publish something else in entry ${changed.entry.seq}`,
+  )
 }
 
 /** False for results, and for operations that only update the record, such as the claim of an attempt. */

@@ -36,8 +36,8 @@ export interface ReplayedStep {
   readonly differs: boolean
   /** False if the entry does not show its effects. */
   readonly hasOtherEffects: boolean
-  /** Whether today's code sends or publishes here, and the recorded one did not. */
-  readonly gainsOutsideEffects: boolean
+  /** Whether it has other effects, and sends or publishes in the recorded code or in today's. */
+  readonly mayDifferOutside: boolean
 }
 
 /** The actor is left as it is. */
@@ -99,21 +99,18 @@ export async function* stepsBetween(
     instance = applied?.instance ?? instance
     const differs = applied === undefined || entry.outcome !== applied.entry.outcome
     const hasOtherEffects = applied !== undefined && effectsDiffer(entry, applied.entry)
-    const gainsOutsideEffects = hasOtherEffects && reachOf(applied.entry) > reachOf(entry)
+    const mayDifferOutside =
+      hasOtherEffects && [entry, applied.entry].some(one => outsideEffectsOf(one) !== 'none')
     yield {
       entry,
       before,
       after: instance,
       differs,
       hasOtherEffects,
-      gainsOutsideEffects,
+      mayDifferOutside,
       ...outsideOf(entry, applied),
     }
   }
-}
-
-function reachOf(entry: JournalEntry): number {
-  return ['none', 'published', 'sent'].indexOf(outsideEffectsOf(entry) ?? 'none')
 }
 
 /** The entry says whether the step has reached the outside. The replay says how, unless the code was changed. */

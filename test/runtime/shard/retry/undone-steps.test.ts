@@ -292,11 +292,8 @@ test('events for the items of an each that succeeded are not published again', a
   assert.match((await retryAll(runtime, payout)).reason!, /would publish 'PAID'/)
 })
 
-for (const [cleanUp, reason, published] of [
-  ['sleep', /^$/, ['PAID']],
-  ['unlock', /'act.2' had succeeded after the failure/, []],
-] as const)
-  test(`what corrected code publishes is not skipped if a finally block followed the throw: ${cleanUp}`, async t => {
+for (const cleanUp of ['sleep', 'unlock'] as const)
+  test(`an actor is left if a finally block followed the throw, and corrected code publishes there: ${cleanUp}`, async t => {
     const outside = new Outside()
     let isWrong = true
     const order = workflow({
@@ -320,10 +317,8 @@ for (const [cleanUp, reason, published] of [
     await runtime.advance('1s')
     isWrong = false
     await runtime.crash()
-    assert.match((await retryAll(runtime, order)).reason ?? '', reason)
-    const { events } = await getJson(runtime, '/actors/order/o/published')
-    assert.deepEqual(
-      events.map(({ event }: { event: { type: string } }) => event.type),
-      published,
+    assert.match(
+      (await retryAll(runtime, order)).reason!,
+      /may now send or publish something else in entry 2/,
     )
   })
