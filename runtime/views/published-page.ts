@@ -3,7 +3,8 @@
  * so the entries are folded again with the actor's code, as `verify` does.
  *
  * Invariants: in order and complete, from the actor's start or from the oldest state that is kept; a page takes a bounded number of steps
- * and lets other work run in between. If the replay detectably differs from what was committed, the request is refused.
+ * and lets other work run in between. The request is refused if an entry that may have published cannot be applied again.
+ * The data of an event is what today's code computes: it is not compared with what was published.
  */
 
 import { encode } from '../../actors/codec/codec.js'
@@ -44,7 +45,7 @@ export async function publishedPage(
   let instance = base && revive(base, deps.bindings.of(base))
   const events: PublishedView[] = []
   let bytes = 0
-  let hasLeft = false
+  let hasDiverged = false
   for (let last = base?.seq ?? 0; ; ) {
     const entries = deps.journal().entries(address, last, readShareEntriesMax, readAheadBytesMax)
     for (const entry of entries) {
@@ -52,23 +53,23 @@ export async function publishedPage(
       instance ??= before(entry, deps)
       // The state before this entry is unknown, because earlier entries were removed.
       if (instance === undefined && !isStartEntry(entry)) continue
-      const isSilent = outsideEffectsOf(entry) === 'none'
+      const publishedNothing = outsideEffectsOf(entry) === 'none'
       const applied = replay(instance, entry, deps.bindings, deps.limits, deps.journal())
       if (applied.kind !== 'applied') {
-        if (hasLeft && isSilent) continue
+        if (hasDiverged && publishedNothing) continue
         const why = `entry ${last} was ${entry.outcome}, but is ${applied.kind} when replayed`
         throw new UnavailableError(`${why}: load the code that it was applied with`, address, false)
       }
       instance = applied.instance
-      // Corrected code leaves the recorded way at a failure. The retry has stored the record from which the actor went on.
-      hasLeft ||= effectsDiffer(entry, applied.entry)
-      const stored = hasLeft ? deps.journal().recordAt(address, last) : undefined
+      // Corrected code diverges from the history at a failure. The retry has stored the record from which the actor continued.
+      hasDiverged ||= effectsDiffer(entry, applied.entry)
+      const stored = hasDiverged ? deps.journal().recordAt(address, last) : undefined
       if (stored?.seq === last) {
         instance = revive(stored, deps.bindings.of(stored))
-        hasLeft = false
+        hasDiverged = false
       }
       if (last <= after) continue
-      for (const { at, event } of isSilent ? [] : applied.published) {
+      for (const { at, event } of publishedNothing ? [] : applied.published) {
         events.push({ seq: last, at, event })
         bytes += encode(event).length
       }
