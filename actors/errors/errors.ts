@@ -254,6 +254,17 @@ export class NoReplyError extends PerdureError {
   }
 }
 
+/** The workflow has received a call, and passed it to `reject`. */
+export class CallRejectedError extends PerdureError {
+  constructor(actorId: string, commandId: string, cause: { readonly message: string }) {
+    super('NotHandled', `${actorId} has rejected call '${commandId}': ${cause.message}`, {
+      actorId,
+      details: { commandId, rejected: true, reason: cause.message },
+      cause,
+    })
+  }
+}
+
 /** The command id was already used with a different payload. */
 export class IdConflictError extends PerdureError {
   constructor(actorId: string, commandId: string) {

@@ -38,7 +38,7 @@ export interface WireError {
   readonly retryable: boolean
   readonly actorId?: string
   readonly details?: Readonly<Record<string, unknown>>
-  /** What the actor's code has thrown, for `StepFailed`, without the stack, which is only in the actor's history. */
+  /** What the actor's code has thrown or rejected a call with, without the stack, which is only in the actor's history. */
   readonly cause?: ErrorValue
 }
 
@@ -51,7 +51,9 @@ export function toWireError(error: PublicError): WireError {
     message,
     retryable,
     ...defined({ actorId, details }),
-    ...(code === 'StepFailed' && error.cause !== undefined ? { cause: toErrorValue(error.cause) } : {}),
+    ...((code === 'StepFailed' || code === 'NotHandled') && error.cause !== undefined
+      ? { cause: toErrorValue(error.cause) }
+      : {}),
   }
 }
 

@@ -165,12 +165,14 @@ export interface StateReader {
 
 export interface CallState {
   /**
-   * - `unanswered`: the workflow received it, and restarted without a reply.
-   * - `expired`: it got a reply, which was removed to save space.
+   * - `unanswered`: the workflow received it, and has rejected it or restarted without a reply.
+   * - `expired`: it got a reply or an error, which was removed to save space.
    */
   readonly status: 'pending' | 'replied' | 'unanswered' | 'expired'
   /** The reply. */
   readonly value?: unknown
+  /** What it was rejected with. */
+  readonly error?: ErrorValue
 }
 
 /** Compares a state that was rebuilt from an actor's history with its present one, which shows the calls that it has made. */

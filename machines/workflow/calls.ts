@@ -6,6 +6,7 @@
  */
 
 import { encodedLength } from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
 import { required } from '../../actors/util/invariant.js'
 import { LongList } from './long-list.js'
 
@@ -15,12 +16,15 @@ export interface StoredCall {
   /** Hash of its event, to detect that the id is reused for another one. */
   readonly hash: string
   /**
-   * - `unanswered`: the workflow received it, and restarted without a reply.
-   * - `expired`: it got a reply, which was removed to save space.
+   * - `unanswered`: the workflow received it, and has rejected it or restarted without a reply.
+   * - `expired`: it got a reply or an error, which was removed to save space.
    */
   readonly status: 'pending' | 'replied' | 'unanswered' | 'expired'
-  /** The reply and its encoded size; absent for a reply of `undefined`. */
+  /** The reply; absent for a reply of `undefined`. */
   readonly value?: unknown
+  /** Of a rejected call. Its status is `unanswered`, so that the callers of earlier releases get an error too. */
+  readonly error?: ErrorValue
+  /** The encoded size of the reply or error. */
   readonly bytes?: number
 }
 
@@ -58,6 +62,12 @@ export class Calls {
     const bytes = value === undefined ? 0 : encodedLength(value)
     this.#newBytes += bytes
     this.#finish(id, { status: 'replied', ...(value !== undefined && { value, bytes }) })
+  }
+
+  reject(id: string, error: ErrorValue): void {
+    const bytes = encodedLength(error)
+    this.#newBytes += bytes
+    this.#finish(id, { status: 'unanswered', error, bytes })
   }
 
   /** For a restart: ends the pending calls, except those whose events are still in the mailbox. */

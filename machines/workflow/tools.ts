@@ -1,6 +1,6 @@
 /** The first argument of a workflow's `run`: a function for each of its actors, and the tools. types.ts describes them. */
 import { inspect, types } from 'node:util'
-import { normalize } from '../../actors/codec/codec.js'
+import { normalize, toErrorValue } from '../../actors/codec/codec.js'
 import { Reference } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { Effect } from '../../actors/model/logic.js'
@@ -11,6 +11,7 @@ import { runDeterministically } from '../common/deterministic-window.js'
 import { seedWithActor } from '../common/random.js'
 import type { AnySchemas } from '../common/schema-types.js'
 import { parseNow, schemaFor } from '../common/schemas.js'
+import type { Calls } from './calls.js'
 import type { Mailbox } from './mailbox.js'
 import type { Recorder } from './recorder.js'
 import { type StepMaker, storable, WorkflowMistake } from './steps.js'
@@ -33,6 +34,7 @@ export function toolsOf(body: Owner, maker: StepMaker, key: string): object {
   const { actors } = body.definition
   const tools = Object.assign(new WithLog(recorder, !actors.has('log')), {
     reply: reply.bind(undefined, body),
+    reject: reject.bind(undefined, body),
     begin: maker.begin.bind(maker),
     shield: maker.shield.bind(maker),
     all: maker.join.bind(maker, 'all'),
@@ -49,7 +51,7 @@ export function toolsOf(body: Owner, maker: StepMaker, key: string): object {
       recorder.effect({ type: 'publish', event: storable('an event it emits', event) }),
     patched: recorder.patched.bind(recorder),
   })
-  // Released workflows may have actors named log, reply, begin or shield, which take precedence.
+  // Released workflows may have actors named log, reply, reject, begin or shield, which take precedence.
   for (const name of actors.keys())
     setOwn(tools, name, (input: unknown) => maker.make(name, { kind: 'call', name, input }))
   return tools
@@ -65,18 +67,33 @@ function recipient(actor: unknown): Pick<Extract<Effect, { type: 'send' }>, 'to'
   )
 }
 
-/** Only the first reply counts, and only if the event is a call. */
 function reply(body: Owner, event: ActorEvent, value: unknown): void {
+  const call = takeCall('reply', body, event)
+  if (call === undefined) return
+  callsOf(body).reply(call, storable(`the reply to '${event.type}'`, parsedReply(body, event, call, value)))
+}
+
+function reject(body: Owner, event: ActorEvent, error: unknown): void {
+  const call = takeCall('reject', body, event)
+  if (error === undefined)
+    throw new WorkflowMistake(`reject: expected an error after the event '${event.type}', found undefined`)
+  if (call !== undefined) callsOf(body).reject(call, toErrorValue(error))
+}
+
+function callsOf({ mailbox }: Owner): Calls {
+  return required(mailbox.calls, 'a call that was received is pending')
+}
+
+/** The id of the call to finish. Undefined if the event is no call or its call is finished, and in a replay. */
+function takeCall(tool: string, body: Owner, event: ActorEvent): string | undefined {
   const { received } = body.waits
   if (received?.has(event) !== true)
     throw new WorkflowMistake(
-      `reply: expected the event object that receive returned, found ${inspect(event, { depth: 0 })}: pass the event itself, not a copy`,
+      `${tool}: expected the event object that receive returned, found ${inspect(event, { depth: 0 })}: pass the event itself, not a copy`,
     )
   const call = received.get(event)
   received.set(event, undefined)
-  if (call === undefined || body.recorder.isReplay) return
-  const copy = storable(`the reply to '${event.type}'`, parsedReply(body, event, call, value))
-  required(body.mailbox.calls, 'a call that was received is pending').reply(call, copy)
+  return body.recorder.isReplay ? undefined : call
 }
 
 function parsedReply(

@@ -130,6 +130,8 @@ interface ShadowableTools<Event extends EventObject, Replies> {
   shield<Result>(work: Awaitable<Result> | (() => Step<Result>)): Step<Result>
   /** Gives `handle.call` its result. Only the first reply counts; for an event that was sent otherwise it does nothing. */
   reply<One extends Event>(event: One, ...value: ReplyArgument<Replies, One['type']>): void
+  /** Makes `handle.call` fail with `NotHandled` and that error as `cause`, in place of a reply. The workflow continues. */
+  reject(event: Event, error: unknown): void
   /** Logs with the workflow's id, once the step is committed. A replay logs nothing. */
   readonly log: Logger
 }

@@ -7,8 +7,14 @@
 
 import { normalize, toErrorValue } from '../../actors/codec/codec.js'
 import type { Api } from '../../actors/contract/contract.js'
-import { type ErrorValue, NoReplyError, RemovedError, TimeoutError } from '../../actors/errors/errors.js'
-import { stepFailed } from '../../actors/errors/wire-error.js'
+import {
+  CallRejectedError,
+  type ErrorValue,
+  NoReplyError,
+  RemovedError,
+  TimeoutError,
+} from '../../actors/errors/errors.js'
+import { errorOf, stepFailed } from '../../actors/errors/wire-error.js'
 import { type Address, rootOf } from '../../actors/model/address.js'
 import { ERASED } from '../../actors/model/audit.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
@@ -259,10 +265,15 @@ export async function isErased(actor: Address, api: Pick<Api, 'get' | 'history'>
 
 type CallOutcome = { readonly reply: unknown } | { readonly error: Error }
 
+/** Whether it is from `reply` or `reject`, so that no other state can say more. */
+function isFromCode(outcome: CallOutcome): boolean {
+  return 'reply' in outcome || outcome.error instanceof CallRejectedError
+}
+
 /**
  * The reply to a call that was applied. It is part of the workflow's state (machines/workflow/calls.ts), so it is read without the
  * workflow's code. The history is read only if the present state no longer has the reply, so that many waiting callers cost little.
- * @throws NoReplyError, TimeoutError, RemovedError, StepFailedError
+ * @throws CallRejectedError, NoReplyError, TimeoutError, RemovedError, StepFailedError
  */
 export async function replyToCall(
   to: Reached<StateSource>,
@@ -276,16 +287,16 @@ export async function replyToCall(
   const outcomeUntil = async (now: CommittedState | undefined) => {
     if (now === undefined) throw new RemovedError(address)
     const present = outcomeIn(now)
-    if (present === undefined || 'reply' in present) return present
+    if (present === undefined || isFromCode(present)) return present
     for await (const committed of service.states(address, applied.seq)) {
       const earlier = outcomeIn(committed)
-      if (earlier !== undefined && ('reply' in earlier || committed.failure === undefined)) return earlier
+      if (earlier !== undefined && (isFromCode(earlier) || committed.failure === undefined)) return earlier
     }
     return present
   }
   let outcome = outcomeIn(applied)
   // The result of a repeated command may have a later state than its own.
-  if (outcome === undefined || ('error' in outcome && applied.duplicate))
+  if (outcome === undefined || (!isFromCode(outcome) && applied.duplicate))
     outcome = await deadline.wait<CallOutcome>(
       { what: 'the wait for a reply', commandId },
       (resolve, reject) => {
@@ -306,6 +317,8 @@ function callOutcome(address: Address, id: string, committed: CommittedState): C
     error: new NoReplyError(address, id, why, status, cause),
   })
   if (call?.status === 'replied') return { reply: normalize(call.value) }
+  if (call?.error !== undefined)
+    return { error: new CallRejectedError(address, id, errorOf(normalize(call.error))) }
   if (call?.status === 'expired') return none('the workflow replied, but the reply is no longer kept')
   if (call?.status === 'unanswered')
     return none('the workflow received the event, and was continued as new or upgraded before it replied')

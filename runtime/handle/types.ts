@@ -131,7 +131,7 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   /**
    * Sends an event to a workflow and resolves with what its code passes to `reply`. With the same `id` it resolves with the same
    * reply, and the event is applied once.
-   * @throws PerdureError as `send`; `NotHandled` when `accepts` refuses the event, or the workflow ends without a reply;
+   * @throws PerdureError as `send`; `NotHandled` when `accepts` refuses the event, or the workflow rejects it or ends without a reply;
    * `Timeout`, whose details hold the id to call again with
    */
   call<Type extends EventFromLogic<L>['type']>(

@@ -1,24 +1,27 @@
 /** Client contract: the verbs that wait after their command, as a client serves them over HTTP, and operations that return a state. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { type Client, workflow } from '../../runtime/index.js'
+import { type Client, type PerdureError, workflow } from '../../runtime/index.js'
 import { add, counter } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
-/** Keeps calls until it gets `ANSWER`, and then replies to each with its number. */
+/** Keeps calls until it gets `ANSWER`, and then replies to each with its number, or rejects it if that is negative. */
 const desk = workflow({
   type: 'desk',
   version: '1',
   types: { events: {} as { type: 'WAIT'; n: number } | { type: 'ANSWER' } | { type: 'CLOSE' } },
   context: { waiting: 0 },
   create: () => undefined,
-  *run({ receive, reply, context }) {
+  *run({ receive, reply, reject, context }) {
     const calls = []
     for (;;) {
       const event = yield* receive(['WAIT', 'ANSWER', 'CLOSE'])
       if (event.type === 'CLOSE') return
       if (event.type === 'WAIT') context.waiting = calls.push(event)
-      else for (const call of calls.splice(0)) reply(call, call.n)
+      else
+        for (const call of calls.splice(0))
+          if (call.n >= 0) reply(call, call.n)
+          else reject(call, Object.assign(new RangeError(`${call.n} is negative`), { code: 'Negative' }))
     }
   },
 })
@@ -35,6 +38,32 @@ async function post(client: Client, path: string, event: object) {
 
 export function clientWaitsContract(name: string, open: FixtureMaker): void {
   suite(`${name}: a request over HTTP`, () => requestsContract(open))
+
+  test(`${name}: a call that the workflow rejects fails with its error, also when it is repeated and over HTTP`, async () => {
+    await using fixture = await open([desk])
+    const { client } = fixture
+    const d = client.actor(desk, 'd')
+    const error = { name: 'RangeError', message: '-1 is negative', code: 'Negative' }
+    const isRejected = ({ code, details, cause }: PerdureError) => {
+      assert.deepEqual([code, details?.rejected, details?.commandId], ['NotHandled', true, 'bad'])
+      const { name, message, code: causeCode } = cause as typeof error
+      assert.deepEqual({ name, message, code: causeCode }, error)
+      return true
+    }
+    const call = () => d.call({ type: 'WAIT', n: -1 }, { id: 'bad' })
+    const calls = [assert.rejects(call(), isRejected), d.call({ type: 'WAIT', n: 1 })]
+    const overHttp = post(client, 'desk/d/call', { type: 'WAIT', n: -1 })
+    await d.waitFor(({ context }) => context.waiting === 3)
+    await d.send({ type: 'ANSWER' })
+    assert.deepEqual(await Promise.all(calls), [undefined, 1])
+    const response = await overHttp
+    assert.deepEqual(
+      [response.status, response.error.details.rejected, response.error.cause],
+      [409, true, error],
+    )
+    await d.send({ type: 'CLOSE' })
+    await assert.rejects(call(), isRejected)
+  })
 
   test(`${name}: a reset and a fork return their states, with the methods of a snapshot`, async () => {
     await using fixture = await open([counter])

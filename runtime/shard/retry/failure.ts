@@ -142,14 +142,14 @@ export function whyNotUndone(undone: readonly ReplayedStep[], ended: ActorRecord
   return replied && `it replied to the call '${replied}' after the failure`
 }
 
-/** The id of a call that has a reply in the later state, and had none in the earlier one. */
+/** The id of a call that has a reply or a rejection in the later state, and had none in the earlier one. */
 function repliedCall(earlier: Uint8Array | undefined, later: Uint8Array): string | undefined {
   const reader = readerOf(later)
   const before = earlier && reader?.calls(earlier)
-  for (const [id, { status }] of reader?.calls(later) ?? [])
+  for (const [id, { status, error }] of reader?.calls(later) ?? [])
     if (
       status !== 'pending' &&
-      status !== 'unanswered' &&
+      (status !== 'unanswered' || error !== undefined) &&
       (before?.get(id)?.status ?? 'pending') === 'pending'
     )
       return id

@@ -90,6 +90,31 @@ test('large replies do not fill the state, and are read from the history for a r
   assertRefolds(rt)
 })
 
+test('only the first of reply and reject counts, and a rejection is kept like a reply', async t => {
+  const judge = workflow({
+    type: 'judge',
+    version: '1',
+    types: { events: {} as { type: 'ASK'; first: 'reply' | 'reject' | 'nothing'; text: string } },
+    create: () => undefined,
+    *run({ receive, reply, reject, continueAsNew }) {
+      const event = yield* receive('ASK')
+      if (event.first === 'reply') reply(event, event.text)
+      reject(event, event.first === 'nothing' ? undefined : event.text)
+      reply(event, 'too late')
+      yield* continueAsNew()
+    },
+  })
+  const { rt } = await fixture(t, [judge, desk])
+  const call = (first: 'reply' | 'reject' | 'nothing', id: string) =>
+    rt.actor(judge, 'j').call({ type: 'ASK', first, text: id }, { id })
+  const rejected = { code: 'NotHandled', details: { commandId: 'no', rejected: true, reason: 'no' } }
+  await assert.rejects(call('reject', 'no'), rejected)
+  for (let index = 0; index < 70; index++) assert.equal(await call('reply', `${index}`), `${index}`)
+  await assert.rejects(call('reject', 'no'), rejected)
+  await assert.rejects(call('nothing', 'what'), /reject: expected an error/)
+  assertRefolds(rt)
+})
+
 test('recentCommandsMax also says how many calls are remembered', async t => {
   const rt = await engineFixture([desk], { recentCommandsMax: 100 })
   t.after(() => rt.stop())
