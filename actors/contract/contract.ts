@@ -523,10 +523,7 @@ export const contract = {
     servedBy: 'owner',
     isRead: true,
   },
-  /**
-   * Computed from the entries with the actor's code. At most `limit` events, but all events of one entry are in one page.
-   * @throws UnavailableError without that code
-   */
+  /** At most `limit` events, but all events of one entry are in one page. */
   published: {
     summary: 'A page of the events that the actor published after a seq (its audit trail).',
     role: 'view',

@@ -91,6 +91,8 @@ export interface Journal extends CommitLog {
    * Only an empty page is the end.
    */
   entries(address: Address, after: number, limit: number, bytesMax?: number): readonly JournalEntry[]
+  /** As `entries`, but of each entry only the events that it has published. */
+  events(address: Address, after: number, limit: number, bytesMax?: number): readonly EntryEvents[]
   /** The newest record at or before `seq` that is kept, from which later states are folded. */
   recordAt(address: Address, seq: number): ActorRecord | undefined
   /** A page of actors, in address order: fewer than `limit` are the last. */
@@ -276,6 +278,11 @@ export interface BackedUp {
 export interface EndedActor extends Pick<ActorRecord, 'address' | 'at' | 'position' | 'status'> {
   /** Whether a child, or one of its children, still runs its clean-up. */
   readonly hasActiveChild: boolean
+}
+
+export interface EntryEvents {
+  readonly seq: number
+  readonly published: readonly PublishedEvent[]
 }
 
 export interface CommitEvents {

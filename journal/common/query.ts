@@ -4,7 +4,7 @@
  */
 import { encodeToken, parentOf } from '../../actors/model/address.js'
 import { matchesWhere } from '../../actors/model/attributes.js'
-import type { JournalEntry, RecordIndex } from '../../actors/model/commit.js'
+import type { RecordIndex } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { ActorCount, ListedActor, ListFilter, TimeSliced } from '../../actors/ports/journal.js'
 
@@ -85,8 +85,8 @@ function compare(a: string, b: string): number {
 }
 
 /** Collects one page of history. The entry limit is strict; the byte limit may be exceeded by the last entry. */
-export class EntryPage {
-  readonly entries: JournalEntry[] = []
+export class EntryPage<Entry> {
+  readonly entries: Entry[] = []
   readonly #limit: number
   #bytesLeft: number
 
@@ -99,7 +99,7 @@ export class EntryPage {
     return this.entries.length >= this.#limit || (this.#bytesLeft <= 0 && this.entries.length > 0)
   }
 
-  add(entry: JournalEntry, bytes: number): void {
+  add(entry: Entry, bytes: number): void {
     this.entries.push(entry)
     this.#bytesLeft -= bytes
   }

@@ -286,6 +286,10 @@ export class SqliteJournal implements Journal {
     return this.#read(() => this.#readers.history.entries(address, after, limit, bytesMax))
   }
 
+  events(address: Address, after: number, limit: number, bytesMax = limits.pageBytesMax) {
+    return this.#read(() => this.#readers.history.events(address, after, limit, bytesMax))
+  }
+
   recordAt(address: Address, seq: number): ActorRecord | undefined {
     return this.#read(() => this.#readers.records.recordAt(address, seq))
   }

@@ -155,7 +155,7 @@ function readingVerbs(service: ShardService) {
   }
   const published: Api['published'] = async request => {
     assertKnown(service, request.address)
-    return publishedPage(request, { bindings, clock, limits, journal: () => service.journal })
+    return publishedPage(request, { clock, limits, journal: () => service.journal })
   }
   return {
     published,

@@ -9,7 +9,6 @@ import { type Api, verbOf } from '../../actors/contract/contract.js'
 import type { TypeView } from '../../actors/contract/views.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
-import { idOf } from '../../actors/model/address.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
@@ -85,10 +84,7 @@ export function offlineApi(deps: OfflineDeps): Api {
           return journal.entries(request.address, after, rows(limit))
         },
       }),
-    published: async request => {
-      if (bindings === undefined) throw withoutDefinition(request.address)
-      return publishedPage(request, { ...deps, bindings, journal: () => journal })
-    },
+    published: request => publishedPage(request, { ...deps, journal: () => journal }),
     deadLetters: async ({ after, limit } = {}) => journal.deadLetters(after, rows(limit)).map(letterView),
   }
   const refusing = forwardingApi(name =>
@@ -107,15 +103,6 @@ function readOnly({ path, holderPid }: OfflineDeps): UnavailableError {
       ? `no runtime is running on ${path}, so its journal is read-only: start one with 'perdure run <module> --path ${path}'`
       : `the runtime on ${path} (pid ${holderPid}) has no control socket, so its journal is read-only from here`
   return new UnavailableError(why, undefined, false)
-}
-
-function withoutDefinition(address: string): UnavailableError {
-  return new UnavailableError(
-    'its published events must be replayed from its history, which requires the definition of ' +
-      `'${idOf(address).type}': pass its module with --actors, or start the runtime`,
-    address,
-    false,
-  )
 }
 
 /** Types with a definition, and types of which the journal has actors. */

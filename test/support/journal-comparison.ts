@@ -57,6 +57,7 @@ export function assertSameAsModel(journal: Journal, model: Journal, addresses: r
     same(one => new Uint8Array(joined(one.stateOf(address)?.state ?? new Uint8Array())))
     same(one => one.entries(address, 0, 100))
     same(one => one.entries(address, 2, 3))
+    same(one => one.events(address, 1, 100))
     for (const seq of [1, 3, 6, 100]) same(one => one.recordAt(address, seq))
   }
 }

@@ -45,6 +45,7 @@ import type {
   Compacted,
   DueActor,
   EndedActor,
+  EntryEvents,
   Journal,
   JournalBacklog,
   ListedActor,
@@ -223,7 +224,7 @@ export class MemoryJournal implements Journal {
     const found = this.#commits
       .flatMap(commit => commit.entries)
       .filter(entry => entry.address === address && entry.seq > after)
-    const page = new EntryPage(limit, bytesMax)
+    const page = new EntryPage<JournalEntry>(limit, bytesMax)
     for (const entry of found) {
       if (page.isFull) break
       page.add(normalize(entry), encodedLength(entry))
@@ -382,6 +383,16 @@ export class MemoryJournal implements Journal {
   *commits(after: number): IterableIterator<StoredCommit> {
     for (const { last, ...commit } of this.#commits)
       if (commit.first > after || last > after) yield normalize(commit)
+  }
+
+  events(address: Address, after: number, limit: number, bytesMax = limits.pageBytesMax) {
+    const own = this.#commits.flatMap(commit => commit.published).filter(one => one.address === address)
+    const page = new EntryPage<EntryEvents>(limit, bytesMax)
+    for (const { seq } of this.entries(address, after, limit, Number.POSITIVE_INFINITY)) {
+      const published = normalize(own.filter(one => one.seq === seq))
+      if (!page.isFull) page.add({ seq, published }, encodedLength(published))
+    }
+    return page.entries
   }
 
   *published(after: number): IterableIterator<CommitEvents> {

@@ -3,11 +3,13 @@
  * are decoded from the segments. Entries from the memtables follow.
  */
 
+import { encodedLength } from '../../../actors/codec/codec.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import type { EntryEvents } from '../../../actors/ports/journal.js'
 import { EntryPage } from '../../common/query.js'
 import type { Connection } from '../../files/database.js'
-import { entryAt, entryBytes } from '../../segment/segment.js'
+import { entryAt, entryBytes, tailOf } from '../../segment/segment.js'
 import type { MemTables } from '../memtable/memtables.js'
 import { rowNumberOf } from '../tables/actor-table.js'
 import type { SegmentTable } from '../tables/segment-table.js'
@@ -22,6 +24,13 @@ export interface PageRow {
 /** Written by history-json.ts. Only the first two items are read. */
 export type PageEntry = readonly [seq: number, position: number, ...rest: unknown[]]
 
+/** An entry within the bytes of its segment. */
+interface Located {
+  readonly seq: number
+  readonly bytes: Buffer
+  readonly index: number
+}
+
 export class HistoryTable {
   readonly #db: Connection
   readonly #segments: SegmentTable
@@ -35,42 +44,59 @@ export class HistoryTable {
 
   /** Entries after a seq: at most `limit`, and none after the one that reaches `bytesMax`. */
   entries(address: Address, afterSeq: number, limit: number, bytesMax: number): readonly JournalEntry[] {
-    const page = new EntryPage(limit, bytesMax)
-    const inMemory = this.#memTables().entriesOf(address)
-    const after = Math.max(afterSeq, this.#memTables().baseOf(address)?.seq ?? 0)
-    if (!this.#memTables().isRemoved(address))
-      this.#fill(page, address, after, inMemory[0]?.seq ?? Number.POSITIVE_INFINITY)
-    for (const { seq, segment, index } of inMemory) {
-      if (page.isFull) break
-      if (seq > after) page.add(entryAt(segment.entries, index), entryBytes(segment.entries, index))
-    }
+    const page = new EntryPage<JournalEntry>(limit, bytesMax)
+    this.#fill(page, address, afterSeq, ({ bytes, index }) =>
+      page.add(entryAt(bytes, index), entryBytes(bytes, index)),
+    )
     return page.entries
   }
 
-  /** Adds entries with `after < seq < before` until the page is full. */
-  #fill(into: EntryPage, address: Address, after: number, before: number): void {
-    const no = rowNumberOf(this.#db, address)
+  /** As `entries`, but of each entry only the events that it has published. */
+  events(address: Address, afterSeq: number, limit: number, bytesMax: number): readonly EntryEvents[] {
+    const page = new EntryPage<EntryEvents>(limit, bytesMax)
+    let [segment, own]: [Buffer | undefined, readonly PublishedEvent[]] = [undefined, []]
+    this.#fill(page, address, afterSeq, ({ seq, bytes }) => {
+      if (bytes !== segment) own = tailOf(bytes).published.filter(one => one.address === address)
+      segment = bytes
+      const published = own.filter(one => one.seq === seq)
+      page.add({ seq, published }, encodedLength(published))
+    })
+    return page.entries
+  }
+
+  /** Passes the entries after a seq to `add`, until the page is full. */
+  #fill(page: EntryPage<unknown>, address: Address, afterSeq: number, add: (entry: Located) => void): void {
+    const inMemory = this.#memTables().entriesOf(address)
+    const after = Math.max(afterSeq, this.#memTables().baseOf(address)?.seq ?? 0)
+    const before = inMemory[0]?.seq ?? Number.POSITIVE_INFINITY
+    for (const [seq, position] of this.#listed(address, after)) {
+      if (page.isFull || seq >= before) break
+      if (seq > after) add(this.#located(seq, position))
+    }
+    for (const { seq, segment, index } of inMemory) {
+      if (page.isFull) break
+      if (seq > after) add({ seq, bytes: segment.entries, index })
+    }
+  }
+
+  /** The contents of the history pages that end after a seq. */
+  *#listed(address: Address, after: number): Generator<PageEntry> {
+    const no = this.#memTables().isRemoved(address) ? undefined : rowNumberOf(this.#db, address)
     if (no === undefined) return
     const sql = `SELECT seq, last, entries FROM page WHERE actor = @no AND seq >=
         coalesce((SELECT max(seq) FROM page WHERE actor = @no AND seq <= @after + 1), 0)
       ORDER BY seq`
-    for (const page of this.#db.iterate<PageRow>(sql, { no, after })) {
-      if (page.last <= after) continue
-      for (const [seq, position] of JSON.parse(page.entries) as PageEntry[]) {
-        if (into.isFull || seq >= before) return
-        if (seq > after) this.#add(into, position)
-      }
-    }
+    for (const page of this.#db.iterate<PageRow>(sql, { no, after }))
+      if (page.last > after) yield* JSON.parse(page.entries) as PageEntry[]
   }
 
-  #add(into: EntryPage, position: number): void {
+  #located(seq: number, position: number): Located {
     const header = this.#segments.at(position)
     const bytes = header && this.#segments.entries(header)
     if (header === undefined || bytes === undefined)
       throw new Error(
         `the entry at position ${position} is listed in a history page, but its segment is missing`,
       )
-    const index = position - header.first
-    into.add(entryAt(bytes, index), entryBytes(bytes, index))
+    return { seq, bytes, index: position - header.first }
   }
 }

@@ -31,7 +31,7 @@ export function exportCommand(): Command {
     .description(
       'Write the history of an actor, or of all actors of a type, with one JSON object for each entry (ndjson), or the ' +
         'events they published, one in each line (audit); or the machine of a module as a diagram (mermaid) or for Stately ' +
-        'Studio (stately). Works on a stopped runtime too, where audit needs --actors.',
+        'Studio (stately). Works on a stopped runtime too.',
     )
     .argument('<what>', 'an actor (order/o-1), a type (order), or a module (./orders.ts)')
     .addOption(

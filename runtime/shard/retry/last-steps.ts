@@ -108,22 +108,23 @@ export async function* stepsBetween(
       differs,
       hasOtherEffects,
       mayDifferOutside,
-      ...outsideOf(entry, applied),
+      ...outsideOf(entry, applied, journal),
     }
   }
 }
 
-/** The entry says whether the step has reached the outside. The replay says how, unless the code was changed. */
+/** The entry says whether the step has reached the outside. The replay says what it has sent, unless the code was changed. */
 function outsideOf(
   entry: JournalEntry,
   replayed: Applied | undefined,
+  journal: Journal,
 ): Pick<ReplayedStep, 'sent' | 'published'> {
   const recorded = outsideEffectsOf(entry)
   if (recorded === 'none') return { sent: undefined, published: [] }
-  const isChanged = replayed === undefined || effectsDiffer(entry, replayed.entry)
-  const types = replayed?.published.map(({ event }) => event.type) ?? []
-  const published = recorded === 'published' && types.length === 0 ? ['an event'] : types
+  const [stored] = journal.events(entry.address, entry.seq - 1, 1)
+  const published = stored?.published.map(({ event }) => event.type) ?? []
   if (recorded === 'published') return { sent: undefined, published }
+  const isChanged = replayed === undefined || effectsDiffer(entry, replayed.entry)
   const unknown = recorded === 'sent' && isChanged ? 'a message was sent or an action ran' : undefined
   return { sent: (replayed && sentBy(replayed)) ?? unknown, published }
 }

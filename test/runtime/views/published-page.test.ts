@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { emit, setup } from 'xstate'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { PublishedView } from '../../../actors/contract/views.js'
 import { limits, limitsWith } from '../../../actors/limits/limits.js'
@@ -146,16 +147,37 @@ describe('the published events of an order', () => {
     assert.deepEqual(await trailOf(offline(fixture.definition), 'order/unheard-of'), [])
   })
 
-  it('cannot be read offline without the version that published them', async () => {
-    const address = 'order/delivered'
-    const refused = { code: 'Unavailable', retryable: false, actorId: address }
-    await assert.rejects(offline().published({ address }), { ...refused, message: /--actors/ })
-    const { definition } = new PipelineFixture('2')
-    await assert.rejects(offline(definition).published({ address }), {
-      ...refused,
-      message: /pinned to order@1/,
-    })
+  it('can be read offline without the code that published them', async () => {
+    for (const api of [offline(), offline(new PipelineFixture('2').definition)])
+      assert.deepEqual(await trailOf(api, 'order/delivered'), live.get('delivered'))
   })
+})
+
+it('an event keeps the data that it was published with, whatever the code emits by now', async () => {
+  const emitting = (cents: number) =>
+    defineActor({
+      machine: setup({ types: { emitted: {} as { type: 'PAID'; cents: number } } }).createMachine({
+        id: 'till',
+        on: { PAY: { actions: emit(() => ({ type: 'PAID', cents })) } },
+      }),
+      version: '1',
+    })
+  const path = mkdtempSync(join(tmpdir(), 'perdure-published-'))
+  const received: unknown[] = []
+  for (const till of [emitting(100), emitting(5)]) {
+    await using runtime = await createRuntime({ actors: [till], path })
+    const handle = runtime.actor(till, 't')
+    await handle.start(undefined)
+    await handle.send({ type: 'PAY' })
+    const count = received.length + 1
+    let read = 0
+    for await (const { event } of handle.events({ after: '0' })) {
+      received.push(event.cents)
+      if (++read === count) break
+    }
+  }
+  rmSync(path, { recursive: true })
+  assert.deepEqual(received, [100, 100, 5])
 })
 
 describe('a long list of published events', () => {
