@@ -8,14 +8,14 @@ import type { Invocation } from '../../actors/model/record.js'
 import { itemsOf } from '../../actors/util/shared-list.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import { keyHashesOf } from '../engine/step/key-hashes.js'
-import { invocationOf, resultIn } from './retry/failure.js'
 import {
   firstToReplay,
   type History,
   type ReplayedStep,
   replacesState,
   stepsBetween,
-} from './retry/last-steps.js'
+} from './replayed-steps.js'
+import { invocationOf, resultIn } from './retry/failure.js'
 
 interface Begun {
   readonly id: string

@@ -32,7 +32,7 @@ import { previewUpgrade } from '../engine/verify/upgrade-trial.js'
 import { admitCommandId, admitReason, admitWait } from '../handle/admission.js'
 import type { ActorService } from '../handle/service.js'
 import { assertSameCalls } from './changed-calls.js'
-import type { History } from './retry/last-steps.js'
+import type { History } from './replayed-steps.js'
 
 type Owner = ActorService & { readonly journal: Journal; readonly history: History }
 

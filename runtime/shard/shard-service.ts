@@ -44,7 +44,7 @@ import {
   waitingView,
 } from '../views/views.js'
 import { journalEvents } from './journal-events.js'
-import type { History } from './retry/last-steps.js'
+import type { History } from './replayed-steps.js'
 import { OwnerRevisions } from './revisions.js'
 
 /** Rounds of the event loop between two time slices of a scan while there are commands to step. */

@@ -13,7 +13,7 @@ import { itemIn, itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { taskSource } from '../../engine/step/policies.js'
-import { NotResumable, type ReplayedStep } from './last-steps.js'
+import { NotResumable, type ReplayedStep } from '../replayed-steps.js'
 
 /**
  * The index of the step that began the failure of an actor. That is where it got the error that it ended with, the earliest

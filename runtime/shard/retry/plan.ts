@@ -17,6 +17,14 @@ import { type ActorInstance, DELAYED } from '../../engine/step/actor-instance.js
 import { applyCommand } from '../../engine/step/apply-command.js'
 import { holdsTermination } from '../../engine/step/held-commands.js'
 import {
+  entriesBackward,
+  type History,
+  lastSteps,
+  NotResumable,
+  type ReplayedStep,
+  replacesState,
+} from '../replayed-steps.js'
+import {
   endsStoppedWork,
   failedItemsOf,
   failingStep,
@@ -25,14 +33,6 @@ import {
   resultIn,
   whyNotUndone,
 } from './failure.js'
-import {
-  entriesBackward,
-  type History,
-  lastSteps,
-  NotResumable,
-  type ReplayedStep,
-  replacesState,
-} from './last-steps.js'
 import { undoneSteps } from './undone-steps.js'
 import { resumedInvocation } from './unfinished-tasks.js'
 

@@ -15,7 +15,7 @@ import { type ActorRecord, endOf } from '../../../actors/model/record.js'
 import type { ResumePoint, Waiter } from '../../../actors/model/revision.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { ActorService } from '../../handle/service.js'
-import { type History, NotResumable } from './last-steps.js'
+import { type History, NotResumable } from '../replayed-steps.js'
 import { planOf } from './plan.js'
 
 export interface RetriesDeps {

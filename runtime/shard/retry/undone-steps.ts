@@ -17,7 +17,7 @@ import {
   type ReplayedStep,
   replacesState,
   stepsBetween,
-} from './last-steps.js'
+} from '../replayed-steps.js'
 
 /** @param index of the first of `steps` to undo. @throws NotResumable */
 export async function undoneSteps(

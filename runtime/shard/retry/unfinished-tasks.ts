@@ -10,8 +10,14 @@ import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
 import { startedAddress } from '../../engine/step/linked-actors.js'
 import { taskSource } from '../../engine/step/policies.js'
+import {
+  entriesBackward,
+  type History,
+  NotResumable,
+  type ReplayedStep,
+  stepsBetween,
+} from '../replayed-steps.js'
 import { invocationOf, resultIn } from './failure.js'
-import { entriesBackward, type History, NotResumable, type ReplayedStep, stepsBetween } from './last-steps.js'
 
 /** Errors after which nobody knows whether the task has taken effect. */
 const UNKNOWN_OUTCOMES: ReadonlySet<string | undefined> = new Set([

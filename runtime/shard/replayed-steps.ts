@@ -1,16 +1,16 @@
 /** Replays the entries of an actor that lead up to its end, with the state before each. */
 
-import { PerdureError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Address } from '../../../actors/model/address.js'
-import type { JournalEntry } from '../../../actors/model/commit.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
-import type { Journal } from '../../../actors/ports/journal.js'
-import type { ActorInstance } from '../../engine/step/actor-instance.js'
-import type { Applied } from '../../engine/step/application.js'
-import type { Bindings } from '../../engine/step/bindings.js'
-import { effectsDiffer, outsideEffectsOf } from '../../engine/step/entry.js'
-import { entryFrom, replay } from '../../engine/step/history.js'
+import { PerdureError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
+import type { JournalEntry } from '../../actors/model/commit.js'
+import type { ActorRecord } from '../../actors/model/record.js'
+import type { Journal } from '../../actors/ports/journal.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
+import type { Applied } from '../engine/step/application.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { effectsDiffer, outsideEffectsOf } from '../engine/step/entry.js'
+import { entryFrom, replay } from '../engine/step/history.js'
 
 export interface History {
   readonly journal: Journal
