@@ -90,7 +90,7 @@ export interface ResumePoint
     | 'terminated'
     | 'cancelled'
   > {
-  /** What the actor has accepted since that state and must not lose: events, a cancellation, a result. Applied again. */
+  /** What the actor has accepted since that state and must not lose: events, a cancellation, a result, a timer. Applied again. */
   readonly commands: readonly Command[]
   /** The ids of the calls that it had not received. Their callers were told so, and may use these ids again. */
   readonly freedIds?: readonly string[]

@@ -13,6 +13,7 @@ import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { type ActorRecord, endOf, type PlainInvocation, type Task } from '../../../actors/model/record.js'
 import type { ResumePoint } from '../../../actors/model/revision.js'
 import { appended } from '../../../actors/util/appended.js'
+import { required } from '../../../actors/util/invariant.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import { applyEffects, applyStep, resumeChild, startLogic } from './apply-effects.js'
 import { Draft } from './draft.js'
@@ -89,7 +90,8 @@ function forgetIds(draft: Draft, ids: readonly string[]): void {
 function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perform']): void {
   const { record } = draft
   const hasResult = new Set(point.commands.map(one => (one.kind === 'result' ? one.token.epoch : undefined)))
-  record.timers = point.timers.map(timer => restoredTimer(draft, timer))
+  const timers = new Map(point.timers.map(timer => [timer.number, restoredTimer(draft, timer)]))
+  record.timers = [...timers.values()]
   record.invocations = point.invocations.filter(({ epoch }) => hasResult.has(epoch))
   record.children = point.children
   for (const invocation of point.invocations)
@@ -99,7 +101,15 @@ function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perfo
   draft.addSize([record.timers, record.invocations])
   const { items } = draft.binding.logic
   if (items !== undefined) applyStep(draft, items.resumeFailed(draft.state, draft.context))
-  for (const command of point.commands) if (record.status === 'active') perform(draft, command)
+  for (const command of point.commands) {
+    if (record.status !== 'active') break
+    if (command.kind !== 'timer') perform(draft, command)
+    else
+      perform(draft, {
+        ...command,
+        timer: required(timers.get(command.timer), 'a point has its timers').number,
+      })
+  }
 }
 
 /** As many of the queued tasks begin as the invocation runs at once. */

@@ -181,7 +181,8 @@ async function planBefore(
     .filter(({ epoch }) => !hasResult.has(epoch))
     .map(({ id }) => id)
   const children = [...running, ...(binding.logic.items?.failed(state) ?? [])]
-  const timers = resumedTimers(before, entry.command.kind === 'timer' ? record.at : entry.at)
+  const waitsAgain = entry.command.kind === 'timer' && commands[0]?.kind !== 'timer'
+  const timers = resumedTimers(before, waitsAgain ? record.at : entry.at)
   return {
     point: { ...pointOf(record), timers, invocations: plainInvocations(invocations), commands },
     children: children.map(id => childAddress(record.address, id)),
@@ -205,13 +206,20 @@ function resumedTimers({ record, binding, state }: ActorInstance, failedAt: numb
   )
 }
 
-/** The event or result on which the actor's own code has failed. It is applied again; the work that produced it is not repeated. */
+/** The event, result or timer on which the actor's own code has failed. It is applied again; the work that produced it is not repeated. */
 function commandToRepeat(steps: readonly ReplayedStep[], index: number): Command[] {
   const step = steps[index]!
   const { command } = thrownOn(steps, index) ?? step.entry
-  if (step.before === undefined || command.kind === 'timer') return []
+  if (step.before === undefined) return []
+  // Code that still fails after a timer treats it as a time-out, so the retry gives it that time again.
+  if (command.kind === 'timer' && !isCorrected(step, steps.at(-1)!)) return []
   if (command.kind === 'result' && (command.outcome.status === 'error' || hasFailedItems(step))) return []
   return [withoutAsk(command)]
+}
+
+function isCorrected(step: ReplayedStep, last: ReplayedStep): boolean {
+  const fails = ({ after }: ReplayedStep) => after?.record.status === 'error'
+  return !fails(step) && (step.hasOtherEffects || !fails(last))
 }
 
 /** Tries the commands that the retry will apply. If the actor failed on one, those behind it would be lost. */

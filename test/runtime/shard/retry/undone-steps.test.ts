@@ -322,3 +322,30 @@ for (const cleanUp of ['sleep', 'unlock'] as const)
       /may now send or publish something else in entry 2/,
     )
   })
+
+for (const isCorrected of [true, false])
+  test(`after a throw that followed a timer, ${isCorrected ? 'corrected code goes on at once' : 'a time-out begins again'}`, async t => {
+    const outside = new Outside()
+    let throws = true
+    const plan = workflow({
+      type: 'plan',
+      version: '1',
+      types: { events: {} as { type: 'QUIT' } },
+      actors: { act: outside.activity() },
+      *run({ act, race, receive, sleep }) {
+        const { first } = yield* race({ due: sleep('30d'), quit: receive('QUIT') })
+        if (first === 'quit') return first
+        if (throws) throw new Error('too late')
+        return yield* act('bill')
+      },
+    })
+    const runtime = runtimeFor(t, [plan], { isCodeChanged: isCorrected })
+    const handle = runtime.actor(plan, 'p')
+    await handle.start()
+    await runtime.advance('30d')
+    await handle.send({ type: 'QUIT' })
+    throws = !isCorrected
+    await runtime.crash()
+    assert.equal((await retryAll(runtime, plan)).applied, 1)
+    assert.equal(await handle.output(), isCorrected ? 'did bill' : 'quit')
+  })
