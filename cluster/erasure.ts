@@ -3,7 +3,9 @@
  * stays in its block for as long as that holds a live one. So a stream is padded until its current block is closed, and then purged up to
  * the end of the padding.
  */
+
 import type { Address } from '../actors/model/address.js'
+import { STORED_NAME } from '../actors/model/stored-names.js'
 import { eventsCopiedTo, lastEventToCopy } from './checkpoints/sent-retention.js'
 import type { ClusterConnection } from './connection/connection.js'
 import { HEADER } from './log/log-message.js'
@@ -17,8 +19,7 @@ const PADDING_BYTES_MAX = 256 * 1024
 export interface StreamMarks {
   readonly commands: number
   readonly journal: number
-  /** In the stream of checkpoints. Members exchange it under this name. */
-  readonly images: number
+  readonly [STORED_NAME.checkpoints]: number
   /** The last published event in the log at that time; 0: none that `EVENTS` has yet to copy. */
   readonly event: number
 }
@@ -41,13 +42,13 @@ export class StreamErasure {
     for (let bytes = 0; bytes <= BLOCK_BYTES; bytes += padding.length) {
       await sendCommand(padding.length)
       journal = (await js.publish(this.#padding('j'), padding)).seq
-      checkpoints = (await js.publish(this.#padding('image'), padding)).seq
+      checkpoints = (await js.publish(this.#padding(STORED_NAME.checkpoint), padding)).seq
     }
     const commands = (await jsm.streams.info(this.#names.commandsStream)).state.last_seq
     return {
       commands,
       journal,
-      images: checkpoints,
+      [STORED_NAME.checkpoints]: checkpoints,
       event: await lastEventToCopy(this.#connection.slow, this.#names),
     }
   }
@@ -59,7 +60,7 @@ export class StreamErasure {
   }
 
   /** Requires that every shard has read past the marks and has a checkpoint after them, and that events are copied. */
-  async purge({ commands, journal, images: checkpoints }: StreamMarks): Promise<void> {
+  async purge({ commands, journal, [STORED_NAME.checkpoints]: checkpoints }: StreamMarks): Promise<void> {
     const { streams } = this.#connection.slow.jsm
     await streams.purge(this.#names.checkpointsStream, { seq: checkpoints + 1 })
     await streams.purge(this.#names.journalStream, { seq: journal + 1 })
@@ -70,7 +71,7 @@ export class StreamErasure {
   async removePadding(): Promise<void> {
     const { streams } = this.#connection.slow.jsm
     await streams.purge(this.#names.journalStream, { filter: this.#padding('j') })
-    await streams.purge(this.#names.checkpointsStream, { filter: this.#padding('image') })
+    await streams.purge(this.#names.checkpointsStream, { filter: this.#padding(STORED_NAME.checkpoint) })
   }
 
   /** The last event in the log now, for `hasCopiedEvents`. */
@@ -97,7 +98,7 @@ export class StreamErasure {
     }
   }
 
-  #padding(stream: 'j' | 'image'): string {
+  #padding(stream: 'j' | typeof STORED_NAME.checkpoint): string {
     return `${this.#names.name}.${stream}.padding`
   }
 }

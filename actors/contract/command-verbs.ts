@@ -9,7 +9,7 @@ import type { Api, Input } from './contract.js'
 import type { AskReply, ReceiptReply } from './views.js'
 
 /** The input of a verb, once its command has an id. */
-type Identified<Name extends 'start' | 'tell' | 'terminate'> = Input<Name> & { readonly id: string }
+type Identified<Name extends 'start' | 'send' | 'terminate'> = Input<Name> & { readonly id: string }
 
 /** The caller of an operation that has no reason of its own, with the reason of the request. */
 export function callerOf({
@@ -39,7 +39,7 @@ export function toStartCommand(request: Identified<'start'>): StartCommand {
   }
 }
 
-export function toMessageCommand(request: Identified<'tell'>): MessageCommand {
+export function toMessageCommand(request: Identified<'send'>): MessageCommand {
   const { address, id, event, delayMs, trace, start, isCall, caller } = request
   return {
     kind: 'message',

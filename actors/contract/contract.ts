@@ -291,8 +291,8 @@ export const contract = {
     waits: true,
     servedBy: 'inbox',
   },
-  /** `send` for users; `tell` is its released name on the wire. Durable and applied when it resolves. */
-  tell: {
+  /** Durable and applied when it resolves. */
+  send: {
     summary: 'Sends an event; responds when it is durable and applied.',
     role: 'act',
     input: object({ address, event: Event }, message),
@@ -743,11 +743,6 @@ export const verbNames = Object.keys(contract) as readonly VerbName[]
 
 export function verbOf(name: VerbName): Verb {
   return contract[name]
-}
-
-/** The name of a verb in messages and documents. `tell` is its name on the wire only. */
-export function publicName(name: VerbName): string {
-  return name === 'tell' ? 'send' : name
 }
 
 interface Waiting {

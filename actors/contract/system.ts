@@ -1,5 +1,6 @@
 /** Responses of the verbs `system` and `doctor`. Times are milliseconds since 1970. */
 
+import { STORED_NAME } from '../model/stored-names.js'
 import {
   array,
   boolean,
@@ -146,7 +147,7 @@ export const Finding = object(
   {
     about: string,
     verdict: described(
-      oneOf('good', 'note', 'poor', 'bad'),
+      oneOf('good', 'note', STORED_NAME.warning, 'bad'),
       '`bad`: data is lost or work has stopped, or soon will. `note`: information.',
     ),
     found: string,

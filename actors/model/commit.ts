@@ -125,7 +125,7 @@ export interface RecordIndex {
   readonly timerDueAt?: number
   /** When the engine must act next for the actor, in real time (retries, deadlines). */
   readonly retryDueAt?: number
-  /** Whether it has attempts to dispatch or replies to wait for. Its column is named `owes`. */
+  /** Whether it has attempts to dispatch or replies to wait for. */
   readonly hasWork: boolean
   /** Set while it is quarantined; then none of its timers and retries is due. */
   readonly quarantined?: true

@@ -42,7 +42,7 @@ export interface OwnerFeedListener {
 export interface OwnerFeed {
   /** To be called when the owner has ended the feed. */
   end(): void
-  /** Tells the owner that nobody listens any more. */
+  /** Notifies the owner that nobody listens any more. */
   leave(): void
 }
 

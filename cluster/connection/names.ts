@@ -4,9 +4,11 @@
  *
  * Invariant: the tokens of an address are used as tokens of a subject without change (`actors/model/address.ts`).
  */
+
 import { createHash } from 'node:crypto'
 import { SetupError } from '../../actors/errors/errors.js'
 import { ADDRESS_TOKEN_BYTES_MAX, type Address, encodeToken, rootOf } from '../../actors/model/address.js'
+import { STORED_NAME } from '../../actors/model/stored-names.js'
 
 export interface Names {
   /** Name of the cluster. */
@@ -88,7 +90,7 @@ export function namesOf(name = 'perdure'): Names {
     commandsStream: `${stream}_COMMANDS`,
     journalStream: `${stream}_JOURNAL`,
     eventsStream: `${stream}_EVENTS`,
-    checkpointsStream: `${stream}_IMAGES`,
+    checkpointsStream: `${stream}_${STORED_NAME.checkpoints.toUpperCase()}`,
     membersBucket: `${name}_members`,
     shardsBucket: `${name}_shards`,
     blobsBucket: `${name}_blobs`,
@@ -104,9 +106,10 @@ export function namesOf(name = 'perdure'): Names {
     publishedOfAll: `${name}.j.*.*.event.>`,
     cut: incarnation => `${name}.j.${incarnation}.0.cut`,
     event: (address, eventType) => `${name}.event.${rootTokens(address)}.${eventToken(eventType)}`,
-    checkpoints: shard => `${name}.image.${shard}.>`,
-    checkpointManifest: shard => `${name}.image.${shard}.manifest`,
-    checkpointChunks: (shard, checkpoint) => `${name}.image.${shard}.chunks.${checkpoint}`,
+    checkpoints: shard => `${name}.${STORED_NAME.checkpoint}.${shard}.>`,
+    checkpointManifest: shard => `${name}.${STORED_NAME.checkpoint}.${shard}.manifest`,
+    checkpointChunks: (shard, checkpoint) =>
+      `${name}.${STORED_NAME.checkpoint}.${shard}.chunks.${checkpoint}`,
     reply: (client, token) => `${name}.r.${client}.${token}`,
     owner: (shard, verb, type) => `${name}.o.${shard}.${type === undefined ? '' : `${type}.`}${verb}`,
     begins: shard => `${name}.b.${shard}`,

@@ -4,8 +4,10 @@
  * Invariants: the log and the commands never lose messages by age or size, since a full stream refuses new ones; the log accepts
  * atomic publishes. Settings that an operator may tune (bytes, ages, more replicas than requested) are not compared.
  */
+
 import { StorageType, type StreamConfig, type StreamInfo } from '@nats-io/jetstream'
 import { nanos } from '@nats-io/transport-node'
+import { STORED_NAME } from '../../actors/model/stored-names.js'
 import type { Names } from '../connection/names.js'
 
 /** What members and clients know about the cluster's streams. */
@@ -140,7 +142,7 @@ export function streamPlans(names: Names, shape: StreamShape): readonly StreamPl
       config: {
         ...common,
         name: names.checkpointsStream,
-        subjects: [`${names.name}.image.>`],
+        subjects: [`${names.name}.${STORED_NAME.checkpoint}.>`],
         discard: 'new',
         max_bytes: shape.checkpointBytesMax ?? -1,
         max_age: 0,

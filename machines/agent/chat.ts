@@ -3,6 +3,7 @@
 import { isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
+import { STORED_NAME } from '../../actors/model/stored-names.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import { AnswerChunks } from './answer-chunks.js'
@@ -341,7 +342,7 @@ export function findAnswer(data: AgentData, id: string): Answer | EndedAnswer | 
     steps: steps.map(() => [0, 0]),
     phase: 'tool',
     calls: [],
-    misfits: 0,
+    [STORED_NAME.invalidOutputs]: 0,
     end,
   }
 }

@@ -2,6 +2,7 @@
  * The workflow body and the activities of agents that were started before format 4. They finish on this code, and their
  * histories are replayed by it, so its steps must not change.
  */
+
 import {
   type FinishReason,
   isStepCount,
@@ -15,6 +16,7 @@ import {
 } from 'ai'
 import type { PromiseActorLogic } from 'xstate'
 import type { ActivityCall } from '../../actors/model/logic.js'
+import { STORED_NAME } from '../../actors/model/stored-names.js'
 import type { ActivityOptions } from '../invoke/activity-policy.js'
 import type { NoEvent, Step, WorkflowSteps } from '../workflow/types.js'
 import { withOwnIds } from './call-ids.js'
@@ -85,8 +87,9 @@ function* askModel(
       throw new AgentError('BudgetSpent', `${used} tokens are used, of ${tokenBudget}`)
     const answer = yield* model({ messages: history.messages })
     context.usage = addUsage(context.usage, answer.usage)
-    if (answer.misfit === undefined) return answer
-    if (attempt === INVALID_OUTPUTS_MAX) throw new AgentError('NoOutput', answer.misfit)
+    const mismatch = answer[STORED_NAME.invalidOutput]
+    if (mismatch === undefined) return answer
+    if (attempt === INVALID_OUTPUTS_MAX) throw new AgentError('NoOutput', mismatch)
   }
 }
 
@@ -276,7 +279,7 @@ export interface ModelResponse {
   readonly refused: readonly ToolResultPart[]
   readonly output?: unknown
   /** Why the response does not match the `output` schema. */
-  readonly misfit?: string
+  readonly [STORED_NAME.invalidOutput]?: string
 }
 
 export async function callModel(settings: Settings, call: ActivityCall): Promise<ModelResponse> {
@@ -308,7 +311,12 @@ export async function callModel(settings: Settings, call: ActivityCall): Promise
   } catch (error) {
     if (!NoObjectGeneratedError.isInstance(error)) throw new ModelCallError(error)
     const empty = { text: '', messages: [], calls: [], refused: [] }
-    return { ...empty, usage: error.usage ?? noUsage(), finishReason: 'stop', misfit: mismatchOf(error) }
+    return {
+      ...empty,
+      usage: error.usage ?? noUsage(),
+      finishReason: 'stop',
+      [STORED_NAME.invalidOutput]: mismatchOf(error),
+    }
   }
 }
 

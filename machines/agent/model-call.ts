@@ -2,6 +2,7 @@
  * The activity `model`: checks `stopWhen`, then moves the window or generates the next step. The SDK sees each step as a call of
  * its own, so the settings that concern a whole answer get the recorded steps from here.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import {
   getChunkTimeoutMs,
@@ -12,6 +13,7 @@ import {
   NoObjectGeneratedError,
 } from 'ai'
 import type { ActivityCall } from '../../actors/model/logic.js'
+import { STORED_NAME } from '../../actors/model/stored-names.js'
 import { resolveModel, withOwnIds } from './call-ids.js'
 import { Prompt } from './compaction.js'
 import { offeredTools } from './event-tools.js'
@@ -105,8 +107,8 @@ class ModelCall {
   }
 
   get #isFirstAttempt(): boolean {
-    const { misfits, repeat } = this.#history.answer
-    return this.#call.attempt === 1 && misfits === 0 && repeat === undefined
+    const { [STORED_NAME.invalidOutputs]: invalidOutputs, repeat } = this.#history.answer
+    return this.#call.attempt === 1 && invalidOutputs === 0 && repeat === undefined
   }
 
   async #next(live: LiveText | undefined): Promise<Outcome> {
@@ -265,7 +267,10 @@ class ModelCall {
     const found = [...new Set([...(this.#prepared?.found ?? []), ...foundIn(this.#steps.at(-1), tools)])]
     if (found.length > 0) this.#prepared = { ...this.#prepared, found }
     const hasStarted =
-      position.stepNumber > 0 || this.#call.attempt > 1 || answer.misfits > 0 || answer.repeat?.hasStarted
+      position.stepNumber > 0 ||
+      this.#call.attempt > 1 ||
+      answer[STORED_NAME.invalidOutputs] > 0 ||
+      answer.repeat?.hasStarted
     return {
       ...this.#settings,
       ...this.#prepared,
@@ -334,7 +339,8 @@ class ModelCall {
   #failed(thrown: unknown): ModelResult {
     const usage = this.#usage
     const { maxRetries, prepareCall } = this.#settings
-    if (NoObjectGeneratedError.isInstance(thrown)) return { usage, misfit: mismatchOf(thrown) }
+    if (NoObjectGeneratedError.isInstance(thrown))
+      return { usage, [STORED_NAME.invalidOutput]: mismatchOf(thrown) }
     const error = new ModelCallError(thrown)
     const { name, message, code } = error
     const isFinal = code === REJECTED || this.#call.attempt > maxRetries

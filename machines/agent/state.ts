@@ -1,10 +1,12 @@
 /** The stored state of an agent, the inputs and results of its activities, and sums of token usage. */
+
 import type { FinishReason, LanguageModelUsage, ModelMessage, UIMessage } from 'ai'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import { FORMAT_OF } from '../../actors/model/formats.js'
 import type { ActivityCall } from '../../actors/model/logic.js'
+import { STORED_NAME } from '../../actors/model/stored-names.js'
 import { required } from '../../actors/util/invariant.js'
 import type { DataPart, Part, StepRecord, ToolUpdate, Transcript, Window } from './messages.js'
 import type { Settings } from './settings.js'
@@ -46,7 +48,7 @@ export interface Answer {
   /** Tool calls of the last step that have no result yet. */
   calls: readonly OpenCall[]
   /** Consecutive model results that did not match the `output` schema. The name is stored. */
-  misfits: number
+  [STORED_NAME.invalidOutputs]: number
   prepared?: Prepared
   /** The call options. */
   readonly options?: unknown
@@ -131,7 +133,7 @@ export interface ModelResult {
   /** Structured output. */
   readonly output?: unknown
   /** Why the text does not match the `output` schema. The name is stored. */
-  readonly misfit?: string
+  readonly [STORED_NAME.invalidOutput]?: string
   readonly error?: ErrorValue
   readonly window?: Window
   /** null: those of the window are sent again. */

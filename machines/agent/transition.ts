@@ -11,6 +11,7 @@ import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type { Effect, StepContext, Stimulus } from '../../actors/model/logic.js'
+import { STORED_NAME } from '../../actors/model/stored-names.js'
 import type { WorkflowData } from '../workflow/workflow-data.js'
 import { callerOf } from './call-ids.js'
 import { INLINE_BYTES_MAX } from './files.js'
@@ -178,7 +179,7 @@ export class Transition {
     this.#data.answer = {
       ...failed,
       phase: 'tool',
-      misfits: 0,
+      [STORED_NAME.invalidOutputs]: 0,
       ...(this.#mayRecord && options !== undefined && { options }),
     }
     delete this.#data.error
@@ -266,11 +267,12 @@ export class Transition {
   }
 
   #modelResult(result: ModelResult): void {
-    const { usage, step, prepared, end, output, misfit: mismatch, error, window, compacted, repeat } = result
+    const { usage, step, prepared, end, output, error, window, compacted, repeat } = result
+    const mismatch = result[STORED_NAME.invalidOutput]
     const answer = answerOf(this.#data)
     this.#count(usage)
     answer.phase = 'tool'
-    answer.misfits = mismatch === undefined ? 0 : answer.misfits + 1
+    answer[STORED_NAME.invalidOutputs] = mismatch === undefined ? 0 : answer[STORED_NAME.invalidOutputs] + 1
     if (prepared !== undefined) answer.prepared = prepared
     if (window !== undefined) this.#data.window = window
     if (compacted === null) delete answer.compacted
@@ -278,7 +280,7 @@ export class Transition {
     if (repeat !== undefined) answer.repeat = repeat
     if (step !== undefined) this.#addStep(step)
     if (error !== undefined) this.#fail(error)
-    else if (mismatch !== undefined && answer.misfits === INVALID_OUTPUTS_MAX)
+    else if (mismatch !== undefined && answer[STORED_NAME.invalidOutputs] === INVALID_OUTPUTS_MAX)
       this.#fail(failure('NoOutput', mismatch))
     else if (end !== undefined) this.#end(end, output)
   }
@@ -401,7 +403,7 @@ export class Transition {
       steps: [],
       phase: 'tool',
       calls: [],
-      misfits: 0,
+      [STORED_NAME.invalidOutputs]: 0,
       ...(options !== undefined && { options }),
       ...(wasQueued && { wasQueued }),
     }

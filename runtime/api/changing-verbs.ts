@@ -52,7 +52,7 @@ export function sendingVerbs(deps: CommandDeps) {
       const options = { ...request, caller: callerOf(request) }
       return sendAndWait(deps, to, request, () => startCommand(to, request.input, options))
     },
-    async tell(request) {
+    async send(request) {
       const to = recipient(service, request)
       const command = messageCommand(to, request.event, request)
       const applied = await submitInOrder(to, command, request.holdIfFailed ? STORED : undefined)

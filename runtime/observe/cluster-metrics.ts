@@ -5,8 +5,10 @@
  * To add a metric: define it in `gaugesIn` or `totalsIn`, add its value to `MemberState`, and fill that in
  * runtime/member/member-metrics.ts.
  */
+
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { ClusterObserver, LogAppendReport } from '../../cluster/index.js'
+import { withFormerNames } from './legacy.js'
 
 /** The state of a member at this moment. */
 export interface MemberState {
@@ -71,7 +73,7 @@ export class ClusterMetrics implements ClusterObserver {
       counter.remove(labels)
       counter.inc(labels, state.totals[name])
     }
-    return this.#registry.metrics()
+    return withFormerNames(await this.#registry.metrics())
   }
 }
 
@@ -80,20 +82,20 @@ function appendsIn(registry: Registry) {
     new Histogram({ name, help, buckets, registers: [registry] })
   return {
     outcomes: new Counter({
-      name: 'perdure_cluster_flights_total',
+      name: 'perdure_cluster_appends_total',
       help: 'Appends (atomic publishes) to the log, by outcome; a refused append writes nothing',
       labelNames: ['outcome'],
       registers: [registry],
     }),
     seconds: histogram(
-      'perdure_cluster_flight_seconds',
+      'perdure_cluster_append_seconds',
       'Time until the log acknowledged or refused an append',
       SECONDS,
     ),
-    commits: histogram('perdure_cluster_flight_commits', 'Shard commits per append to the log', MESSAGES),
-    messages: histogram('perdure_cluster_flight_messages', 'Messages per append to the log', MESSAGES),
+    commits: histogram('perdure_cluster_append_commits', 'Shard commits per append to the log', MESSAGES),
+    messages: histogram('perdure_cluster_append_messages', 'Messages per append to the log', MESSAGES),
     bytes: histogram(
-      'perdure_cluster_flight_bytes',
+      'perdure_cluster_append_bytes',
       'Bytes per append to the log',
       [1e3, 1e4, 1e5, 1e6, 1e7],
     ),

@@ -16,6 +16,7 @@ import type { Commit } from '../../actors/model/commit.js'
 import type { Backlog, QueuedActivity } from '../engine/ports/queues.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { type StorageHealth, storageLocations } from '../util/storage-health.js'
+import { withFormerNames } from './legacy.js'
 import type { Load } from './load.js'
 import type { StepCounts } from './step-counts.js'
 
@@ -101,7 +102,7 @@ export class EngineMetrics {
       counter.reset()
       counter.inc(value)
     }
-    return `${await this.#registry.metrics()}\n${await processMetrics().metrics()}`
+    return `${withFormerNames(await this.#registry.metrics())}\n${await processMetrics().metrics()}`
   }
 
   #label(type: string): string {
@@ -215,13 +216,16 @@ function gaugesIn(registry: Registry) {
     actors: gauge('perdure_cache_actors', 'Actors in memory'),
     position: gauge('perdure_journal_position', 'Position of the last journal entry'),
     bytes: gauge('perdure_journal_bytes', 'Bytes of the data directory on disk'),
-    unmaterializedSegments: gauge('perdure_unsettled_segments', 'Commits not yet materialized into tables'),
+    unmaterializedSegments: gauge(
+      'perdure_unmaterialized_segments',
+      'Commits not yet materialized into tables',
+    ),
     unmaterializedBytes: gauge(
-      'perdure_unsettled_bytes',
+      'perdure_unmaterialized_bytes',
       'Bytes of commits not yet materialized into tables',
     ),
     unmaterializedSeconds: gauge(
-      'perdure_unsettled_seconds',
+      'perdure_unmaterialized_seconds',
       'Age of the oldest commit not yet materialized into tables',
     ),
   }

@@ -20,6 +20,7 @@ import type { Command, InvocationToken, RevisionOperation } from '../../actors/m
 import type { JournalEntry } from '../../actors/model/commit.js'
 import { type ActorRecord, type Child, plainRecord } from '../../actors/model/record.js'
 import { isWorkInProgress, type RestorePoint, WorkInProgressError } from '../../actors/model/revision.js'
+import { STORED_NAME } from '../../actors/model/stored-names.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { Journal, ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
@@ -279,7 +280,7 @@ function leavesKeyAsItWas(
   started: Address,
   { bindings }: History,
 ): boolean {
-  if (/\.(refused|stillborn)$/.test(commandId)) return true
+  if (commandId.endsWith('.refused') || commandId.endsWith(`.${STORED_NAME.failedStart}`)) return true
   const type = typeOf(started)
   const reopen = bindings.has(type) ? bindings.current(type).reopen : undefined
   return reopen === 'ended' || (reopen === 'failed' && outcome.status === 'error')

@@ -4,7 +4,7 @@
  * servers and proxies add their own, such as `access_token`.
  */
 
-import { publicName, type VerbName, verbNames, verbOf } from '../../actors/contract/contract.js'
+import { type VerbName, verbNames, verbOf } from '../../actors/contract/contract.js'
 import type { Schema, Verb } from '../../actors/contract/schema.js'
 import { InvalidEventError, PerdureError } from '../../actors/errors/errors.js'
 import { type Address, parentOf } from '../../actors/model/address.js'
@@ -53,7 +53,7 @@ const parameters = new Map(verbNames.map(name => [name, parametersOf(verbOf(name
 const verbsWith = new Map<string, string[]>()
 for (const [verb, { query, body }] of parameters)
   for (const name of new Set([...query, ...body, ...(verbOf(verb).isCommand ? ['id'] : [])]))
-    verbsWith.set(name, [...(verbsWith.get(name) ?? []), publicName(verb)])
+    verbsWith.set(name, [...(verbsWith.get(name) ?? []), verb])
 
 /** Longer names resemble no parameter, and are not compared. */
 const NAME_CHARS_MAX = 64
@@ -61,7 +61,7 @@ const NAME_CHARS_MAX = 64
 /** @throws InvalidEventError for the address of a child, if the verb is for root actors only. */
 export function assertTakesAddress(verb: VerbName, address: Address): void {
   if (verbOf(verb).http.takesChild || parentOf(address) === undefined) return
-  throw new InvalidEventError(address, `a root actor for '${publicName(verb)}'`, 'the address of a child')
+  throw new InvalidEventError(address, `a root actor for '${verb}'`, 'the address of a child')
 }
 
 /** @throws PerdureError `InvalidEvent` */
@@ -89,11 +89,7 @@ function assertName(verb: VerbName, part: Part, given: string): void {
   if (advice === undefined) return
   const { text, meant } = advice
   const where = part === 'query' ? 'query parameter' : 'body field'
-  throw refusal(
-    `'${publicName(verb)}' has no ${where} '${given.slice(0, NAME_CHARS_MAX)}': ${text}`,
-    given,
-    meant,
-  )
+  throw refusal(`'${verb}' has no ${where} '${given.slice(0, NAME_CHARS_MAX)}': ${text}`, given, meant)
 }
 
 /** Undefined for a name that is ignored. */
@@ -144,11 +140,7 @@ function assertFields(verb: VerbName, path: string, value: unknown, schema: Sche
     } else if (field !== undefined && name.length <= NAME_CHARS_MAX) {
       const meant = nearMiss(name, Object.keys(properties))
       if (meant === undefined) continue
-      throw refusal(
-        `'${publicName(verb)}' has no body field '${path}.${name}': did you mean '${meant}'?`,
-        name,
-        meant,
-      )
+      throw refusal(`'${verb}' has no body field '${path}.${name}': did you mean '${meant}'?`, name, meant)
     }
   }
 }

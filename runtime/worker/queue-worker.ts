@@ -54,7 +54,7 @@ export class QueueWorker {
     this.#leaseDeps = { ...options, reporter: new Reporter(options), freed, closed }
   }
 
-  /** Tells the runtime that this worker is connected. @throws PerdureError when that fails */
+  /** Notifies the runtime that this worker is connected. @throws PerdureError when that fails */
   async announce(): Promise<void> {
     await this.#poll(0)
   }

@@ -155,7 +155,7 @@ test('the owner in a cluster tells a subscriber that comes back that its actor i
   await notFound(api.changes(request)[Symbol.asyncIterator]().next())
   const views: unknown[] = []
   const stop = api.watch(
-    { ...request, isBare: true },
+    { ...request, isCompact: true },
     { answered() {}, ended() {}, lost() {}, next: view => views.push(view) },
   )
   await until(() => views.length > 0 || undefined)

@@ -59,7 +59,7 @@ export class Maintenance {
       if (what === 'start') return api.start({ address, id, input: {} })
       if (what === 'upgrade') return api.upgrade({ address, id })
       if (what === 'reset') return api.reset({ address, id, toSeq: seq, rerun, reason: 'by chance' })
-      if (what !== 'fork') return api.tell({ address, id, event: { type: what, text: id } })
+      if (what !== 'fork') return api.send({ address, id, event: { type: what, text: id } })
       const request = { address, id, key, atSeq: seq, rerun }
       const point = await api.restorePoint(request)
       return this.#deps.ownerOf(`subscription/${key}`)?.service.revisions.fork({ ...request, point })
@@ -80,7 +80,7 @@ export class Maintenance {
     const tell = (atMs: number, event: { type: string; reason?: string }) =>
       scheduler.schedule(atMs, () =>
         this.#request(event.type, SCHEDULE, ({ api }, id) =>
-          api.tell({ address: SCHEDULE, id, event, start }),
+          api.send({ address: SCHEDULE, id, event, start }),
         ),
       )
     // Just after a tick, so that a trigger may arrive while the tick's actor is being started.

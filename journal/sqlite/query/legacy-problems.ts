@@ -5,6 +5,7 @@
 
 import type { Address } from '../../../actors/model/address.js'
 import type { CausedOccurrence } from '../../../actors/model/problem.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { TimeSliced } from '../../../actors/ports/journal.js'
 import { letterOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
@@ -18,7 +19,7 @@ import { type Derived, type Head, problemsOf } from './derived.js'
 const SLICE_ROWS = 1_024
 const SLICE_PROBLEMS = 32
 
-const MAY_FAIL = "(status = 'error' OR owes = 1)"
+const MAY_FAIL = `(status = 'error' OR ${STORED_NAME.hasWork} = 1)`
 
 interface Sources {
   readonly db: Connection

@@ -10,6 +10,7 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import { type Address, decodeToken, encodeToken, idOf } from '../../../actors/model/address.js'
 import type { StateAt } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ActorCount, EndedActor, ListedActor, StoredRecord } from '../../../actors/ports/journal.js'
 import { type DeadLetterLocation, letterId, listedActor } from '../../common/query.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
@@ -140,7 +141,7 @@ export class ActorTable {
   /** Includes shadowed rows. The caller filters them, so that its cursor moves past them only once. */
   pendingWork(after: Address, limit: number): PendingWorkRow[] {
     const rows = this.#db.all(
-      'SELECT no, address, seq, checksum, record FROM actor WHERE owes = 1 AND address > ? ORDER BY address LIMIT ?',
+      `SELECT no, address, seq, checksum, record FROM actor WHERE ${STORED_NAME.hasWork} = 1 AND address > ? ORDER BY address LIMIT ?`,
       after,
       limit,
     ) as (RecordRow & { readonly address: Address })[]

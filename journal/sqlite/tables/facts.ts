@@ -4,6 +4,7 @@
  */
 
 import type { Address } from '../../../actors/model/address.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { AttributeIndexProgress } from '../../../actors/ports/journal.js'
 import { emptyMetadata, type JournalMetadata } from '../../common/commits.js'
 import type { Connection } from '../../files/database.js'
@@ -17,7 +18,7 @@ export const FACT = {
   pending: 'pending',
   pendingCrc: 'pending_crc',
   /** The commit after which the hash chain starts, in a journal created from a checkpoint. */
-  checkpointBase: 'image',
+  checkpointBase: STORED_NAME.checkpoint,
   /** `Journal.rebuiltUpTo`. */
   rebuiltUpTo: 'rebuilt',
   /** The number of the last materialized commit with an erasure, until a compaction. */

@@ -6,6 +6,7 @@
 
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import { isRetrying } from '../../../actors/model/record.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { Connection } from '../../files/database.js'
 import { unpackRecord } from '../../segment/rows.js'
@@ -89,7 +90,7 @@ export class Backfill {
   /** Returns the number of the last row. */
   #addActors(after: number): number {
     const { summaries } = this.#rows
-    const sql = `SELECT no, kind, address, status, at, status = 'error' OR owes = 1 AS mayFail,
+    const sql = `SELECT no, kind, address, status, at, status = 'error' OR ${STORED_NAME.hasWork} = 1 AS mayFail,
         EXISTS (SELECT 1 FROM actor_time WHERE no = actor.no) AS hasTimes
       FROM actor WHERE no > ? ORDER BY no LIMIT 1`
     let last = after

@@ -7,6 +7,7 @@
 
 import { crc32 } from 'node:zlib'
 import type { Address } from '../../../actors/model/address.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { AttributeIndexPage } from '../../../actors/ports/journal.js'
 import { required } from '../../../actors/util/invariant.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
@@ -215,7 +216,7 @@ const COLUMNS = [
   'tags',
   'timer_due_at',
   'retry_due_at',
-  'owes',
+  STORED_NAME.hasWork,
   'checksum',
   'record',
   'quarantined',

@@ -4,6 +4,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { Finding } from '../../../actors/contract/system.js'
 import type { TypeView } from '../../../actors/contract/views.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../actors/ports/journal.js'
 
 /** How many actors a finding names. */
@@ -63,7 +64,9 @@ export async function findingsOf(
       ...versionFindings(stats.actors, hasDefinitions ? types : undefined),
     ]
   } catch (error) {
-    return [{ about: 'actors', verdict: 'poor', found: `not checked: ${toErrorValue(error).message}` }]
+    return [
+      { about: 'actors', verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` },
+    ]
   }
 }
 
@@ -83,7 +86,7 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       ? { about: 'dead letters', verdict: 'good', found: 'none' }
       : {
           about: 'dead letters',
-          verdict: 'poor',
+          verdict: STORED_NAME.warning,
           found: `${deadLetters.count}, the oldest from ${deadLetters.oldest}`,
           advice:
             "'perdure dead count' groups them by error; then 'perdure dead retry' or 'perdure dead drop'",
@@ -92,13 +95,13 @@ export function actorFindings(figures: ActorFigures): Finding[] {
     actors(
       'quarantined actors',
       quarantined,
-      'poor',
+      STORED_NAME.warning,
       "'perdure list --quarantined' lists them; each waits for 'perdure release'",
     ),
     actors(
       'retrying activities',
       retrying,
-      'poor',
+      STORED_NAME.warning,
       "'perdure list --retrying' lists their actors; 'perdure get' shows the last error",
     ),
     actors(
@@ -117,14 +120,14 @@ export async function expiryFindingsOf(api: Pick<Api, 'stats'>): Promise<Finding
     return deadLettersExpireAt === undefined ? [] : [expiryFinding(deadLettersExpireAt)]
   } catch (error) {
     const found = `not checked: ${toErrorValue(error).message}`
-    return [{ about: 'old dead letters', verdict: 'poor', found }]
+    return [{ about: 'old dead letters', verdict: STORED_NAME.warning, found }]
   }
 }
 
 function expiryFinding(at: number): Finding {
   return {
     about: 'old dead letters',
-    verdict: 'poor',
+    verdict: STORED_NAME.warning,
     found: `will be dropped for their age, the first at ${new Date(at).toISOString()}`,
     advice: "retry those that you need with 'perdure dead retry', or raise the limit 'deadLetterAgeMsMax'",
   }

@@ -77,23 +77,23 @@ function eventCommand(name: string, summary: string, description: string): Comma
 }
 
 /** Makes the request from the arguments that the three commands share. */
-function withEvent(run: (request: Input<'tell'>, flags: Flags) => Promise<void>) {
+function withEvent(run: (request: Input<'send'>, flags: Flags) => Promise<void>) {
   return (actor: Address, type: string, fields: Record<string, unknown> | undefined, flags: Flags) => {
     const start = flags.start === undefined ? undefined : { input: flags.start }
     return run({ address: actor, event: eventOf(type, fields), start, delayMs: flags.delay }, flags)
   }
 }
 
-async function send(request: Input<'tell'>, flags: Flags): Promise<void> {
+async function send(request: Input<'send'>, flags: Flags): Promise<void> {
   const { reply, why } = await withCommandId(flags.id, id =>
-    withApi(flags, async api => withReason(api, request, await api.tell({ ...request, id }))),
+    withApi(flags, async api => withReason(api, request, await api.send({ ...request, id }))),
   )
   if (!reply.handled) process.exitCode = exitCodes.no
   if (flags.json) return printJson(reply)
   printLine(receiptText(reply, why))
 }
 
-async function ask(request: Input<'tell'>, flags: Flags): Promise<void> {
+async function ask(request: Input<'send'>, flags: Flags): Promise<void> {
   const { until, timeout: timeoutMs } = flags
   const { reply, why } = await withCommandId(flags.id, id => {
     const work = async (api: Api) => {
@@ -108,7 +108,7 @@ async function ask(request: Input<'tell'>, flags: Flags): Promise<void> {
   printText(viewText(reply.snapshot))
 }
 
-async function call(request: Input<'tell'>, flags: Flags): Promise<void> {
+async function call(request: Input<'send'>, flags: Flags): Promise<void> {
   const response = await withCommandId(flags.id, id =>
     interruptible(signal =>
       withApi(flags, api => api.call({ ...request, id, timeoutMs: flags.timeout }), signal),
@@ -120,7 +120,7 @@ async function call(request: Input<'tell'>, flags: Flags): Promise<void> {
 }
 
 /** Otherwise a misspelled event would end in a time-out that does not name the mistake. */
-async function warnOfUnknownEvent(api: Api, { address, event }: Input<'tell'>, until: string): Promise<void> {
+async function warnOfUnknownEvent(api: Api, { address, event }: Input<'send'>, until: string): Promise<void> {
   const why = await unknownEvent(api, address, event.type).catch(() => undefined)
   if (why !== undefined) printError(`${why}. Still waiting for '${until}'`)
 }
@@ -128,7 +128,7 @@ async function warnOfUnknownEvent(api: Api, { address, event }: Input<'tell'>, u
 /** Adds why the event was not handled, if so. An error while finding that out is ignored, since the command itself succeeded. */
 async function withReason<Reply extends SendReply>(
   api: Api,
-  { address, event }: Input<'tell'>,
+  { address, event }: Input<'send'>,
   reply: Reply,
 ) {
   const plain = `its state has no transition for ${event.type}`

@@ -24,7 +24,9 @@ export function shardsCommand(): Command {
 async function shards(flags: ClusterFlags): Promise<void> {
   const { shardReports } = await import('../sources/shard-reports.js')
   const reports = await withCluster(flags, shardReports)
-  if (flags.json) return reports.forEach(printJson)
+  // `image` and `trouble` are the former names, which scripts may read.
+  if (flags.json)
+    return reports.map(one => ({ ...one, image: one.checkpoint, trouble: one.problem })).forEach(printJson)
   printTable(
     reports,
     {
@@ -34,8 +36,7 @@ async function shards(flags: ClusterFlags): Promise<void> {
       ...fields('position', 'lag', 'waiting', 'epoch'),
       log: one => one.incarnation,
       sequence: one => one.sequence,
-      checkpoint: one => one.image,
-      ...fields('floor', 'trouble'),
+      ...fields('checkpoint', 'floor', 'problem'),
     },
     ['shard', 'position', 'lag', 'waiting', 'epoch', 'log', 'sequence', 'checkpoint', 'floor'],
   )

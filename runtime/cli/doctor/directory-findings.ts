@@ -2,6 +2,7 @@
  * The checks of `perdure doctor` for a data directory, whether its runtime is running or stopped. Files are read directly, so damage is found
  * that a running runtime has not come across yet. Nothing is changed.
  */
+
 import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { toErrorValue } from '../../../actors/codec/codec.js'
@@ -9,6 +10,7 @@ import type { Finding } from '../../../actors/contract/system.js'
 import type { Description } from '../../../actors/contract/views.js'
 import { PerdureError, SetupError, type SetupErrorCode } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { Journal, ListFilter } from '../../../actors/ports/journal.js'
 import { checkIntegrity, type JournalIntegrity } from '../../../journal/index.js'
 import {
@@ -119,7 +121,7 @@ function checkJournal(about: string, path: string, more: (journal: Journal) => F
     }
   } catch (error) {
     if (!(error instanceof SetupError) || error.code === 'JournalMissing') throw error
-    const verdict = error.code === 'JournalTooOld' ? 'poor' : 'bad'
+    const verdict = error.code === 'JournalTooOld' ? STORED_NAME.warning : 'bad'
     return { findings: [{ about, verdict, found: error.message, advice: JOURNAL_ADVICE[error.code] }] }
   }
 }
@@ -135,7 +137,7 @@ function recordFindings(journal: string, { damagedRecords }: JournalIntegrity): 
   return [
     {
       about: `records in the ${journal}`,
-      verdict: 'poor',
+      verdict: STORED_NAME.warning,
       found: `damaged: ${named(damagedRecords.length, damagedRecords)}`,
       advice: 'a damaged record is rebuilt from the history when its actor is next used. Check the disk',
     },
@@ -173,7 +175,12 @@ function diskFinding(path: string, checks: readonly JournalCheck[]): Finding {
   } catch (error) {
     const advice =
       'a runtime started by this user cannot use it: check its owner, permissions and mount options'
-    return { about, verdict: 'poor', found: `not writable: ${toErrorValue(error).message}`, advice }
+    return {
+      about,
+      verdict: STORED_NAME.warning,
+      found: `not writable: ${toErrorValue(error).message}`,
+      advice,
+    }
   }
   const needs = checks.flatMap(({ integrity }) => integrity ?? [])
   const toCommit = needs.reduce((sum, one) => sum + one.bytesToContinue, 0)
@@ -191,7 +198,7 @@ export function spaceFinding(
   const found = `${formatBytes(free)} free; commits need ${formatBytes(toCommit)}, compact and erase ${formatBytes(toCompact)}`
   if (free >= toCompact) return { about, verdict: 'good', found }
   const advice = `free at least ${formatBytes(toCompact - free)}, or move the directory to a larger disk`
-  return { about, verdict: free < toCommit ? 'bad' : 'poor', found, advice }
+  return { about, verdict: free < toCommit ? 'bad' : STORED_NAME.warning, found, advice }
 }
 
 function actorFigures(journal: Journal): ActorFigures {

@@ -19,13 +19,13 @@ export interface ShardReport extends ShardRow {
   /** Incarnation of the log with the shard's last commit or claim. */
   readonly incarnation?: number
   readonly sequence?: number
-  /** Position of the newest checkpoint, up to which the log may be deleted. The name is that of the released `--json` output. */
-  readonly image?: number
+  /** Position of the newest checkpoint, up to which the log may be deleted. */
+  readonly checkpoint?: number
   readonly floor?: number
   /** Position from which the owner has the history; absent when it is complete. */
   readonly historyFrom?: number
-  /** Why the shard or its standby does not work. The name is that of the released output. */
-  readonly trouble?: string
+  /** Why the shard or its standby does not work. */
+  readonly problem?: string
 }
 
 /** One report for each shard, in order. */
@@ -45,7 +45,7 @@ export async function shardReports(cluster: ConnectedCluster): Promise<readonly 
   const checkpoints = await readCheckpoints({ ...cluster, limits })
   return tables.shards.map((row, index) => ({
     ...reportOf(row, copies, tails[index]),
-    image: checkpoints[index]?.checkpoints[0]?.position,
+    checkpoint: checkpoints[index]?.checkpoints[0]?.position,
     floor: checkpoints[index]?.floor?.position,
   }))
 }
@@ -76,6 +76,6 @@ function reportOf(row: ShardRow, copies: ReadonlyMap<string, LocalShard>, tail: 
     waiting: own?.waiting,
     incarnation: tail?.incarnation,
     sequence: tail?.sequence,
-    trouble: problem,
+    problem,
   }
 }

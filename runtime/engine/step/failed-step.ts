@@ -5,6 +5,7 @@ import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import type { DeadLetter } from '../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import { carried } from '../../../actors/model/trace-context.js'
 import { isWorkflowMistake } from '../../../machines/index.js'
 import { type ActorInstance, revive } from './actor-instance.js'
@@ -67,7 +68,7 @@ function failedStart(
     sends.push({
       kind: 'result',
       // Stored and sent, so its last word stays.
-      commandId: `${address}.${position}.stillborn`,
+      commandId: `${address}.${position}.${STORED_NAME.failedStart}`,
       sender: address,
       target: token.actor,
       ...(command.at === undefined ? {} : { at: command.at }),

@@ -18,6 +18,7 @@ import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, addressOf, typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type {
@@ -66,13 +67,18 @@ export interface ClusterErasureDeps extends ShardDirectoryDeps {
 type Step =
   | { readonly step: 'events'; readonly root: Address; readonly done: readonly number[] }
   | { readonly step: 'clean'; readonly root: Address; readonly others?: readonly number[] }
-  | { readonly step: 'image'; readonly marks: StreamMarks; readonly done: readonly number[] }
+  | {
+      readonly step: typeof STORED_NAME.checkpoint
+      readonly marks: StreamMarks
+      readonly done: readonly number[]
+    }
   | { readonly step: 'catch-up' }
 
 type ShardCheckpoint = Pick<CheckpointMetadata, 'log' | 'position'> & { readonly shard: number }
 type CleanedShard = { readonly shard: number; readonly isChanged: boolean }
-/** `images` has a result for each shard. */
-type StepReply<Result> = { readonly images: readonly Result[] } | { readonly message: string }
+/** The field of a reply that has a result for each shard, whatever the step. */
+const RESULTS = STORED_NAME.checkpoints
+type StepReply<Result> = { readonly [RESULTS]: readonly Result[] } | { readonly message: string }
 
 export class ClusterErasure {
   readonly #deps: ClusterErasureDeps
@@ -92,7 +98,7 @@ export class ClusterErasure {
       const marks = await streams.pad(bytes => this.#sendMarker(0, bytes))
       await this.#until('published events to be copied', () => streams.hasCopiedEvents(marks))
       const checkpoints = await this.#askOwners<ShardCheckpoint>('create a new checkpoint for', done => ({
-        step: 'image',
+        step: STORED_NAME.checkpoint,
         marks,
         done,
       }))
@@ -115,14 +121,14 @@ export class ClusterErasure {
     try {
       const request = decode(body) as Step
       if (request.step === 'events')
-        return encode({ images: await this.#cleanGroups(request.root, request.done) })
-      if (request.step === 'image')
-        return encode({ images: await this.#makeCheckpoints(request.marks, request.done) })
+        return encode({ [RESULTS]: await this.#cleanGroups(request.root, request.done) })
+      if (request.step === STORED_NAME.checkpoint)
+        return encode({ [RESULTS]: await this.#makeCheckpoints(request.marks, request.done) })
       for (const shard of this.#deps.shards()) await shard.followedToEnd()
       if (request.step === 'clean')
         for (const shard of new Set([this.#deps.client.shardOf(request.root), ...(request.others ?? [])]))
           await this.#clean(request.root, shard)
-      return encode({ images: [] })
+      return encode({ [RESULTS]: [] })
     } catch (error) {
       return encode({ message: toErrorValue(error).message })
     }
@@ -200,7 +206,7 @@ export class ClusterErasure {
       try {
         const answer = decode(await Promise.race([pending.reply, gone])) as StepReply<Result>
         if ('message' in answer) throw new UnavailableError(`member ${id}: ${answer.message}`)
-        return answer.images
+        return answer[RESULTS]
       } finally {
         stopWatching()
         pending.cancel()

@@ -79,7 +79,7 @@ export class Feed {
     if (after === undefined) this.#sendState(now)
     else if (after > lastSeq && this.#deps.isStillOwned?.() !== false) {
       // The actor that had this entry was removed. A subscription goes on with the next one; `changes` fails as it does elsewhere.
-      if (this.#request.isBare !== true) throw new LaterEntryError(address, after, lastSeq)
+      if (this.#request.isCompact !== true) throw new LaterEntryError(address, after, lastSeq)
       this.#sendState(undefined)
       afterSeq = 0
     }
@@ -101,10 +101,10 @@ export class Feed {
   }
 
   #sendState(state: CommittedState | undefined): void {
-    const { address, isBare } = this.#request
+    const { address, isCompact } = this.#request
     this.#isKnown = state !== undefined
     this.#skipped = undefined
-    this.#deps.send(state === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, state, !isBare))
+    this.#deps.send(state === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, state, !isCompact))
   }
 
   #over(how: () => void): void {

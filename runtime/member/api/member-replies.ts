@@ -1,9 +1,11 @@
 /**
  * Requests the status of each member of a cluster.
  */
+
 import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ClusterAccess } from '../../transports/cluster/connect-cluster.js'
 import type { Drained, LocalShard, MemberReply } from './member-views.js'
 
@@ -31,7 +33,7 @@ export async function copiesOf(
       try {
         const reply = await requestMember(cluster, member, 'shards')
         if (reply.ok && 'shards' in reply) {
-          const { shards: copies, trouble: storageProblem, fetchesHistories } = reply
+          const { shards: copies, [STORED_NAME.storageProblem]: storageProblem, fetchesHistories } = reply
           return { member, copies, storageProblem, fetchesHistories }
         }
         return {

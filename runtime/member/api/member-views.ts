@@ -5,6 +5,7 @@
 
 import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { Membership } from '../../../cluster/index.js'
 import type { HeldSummary } from '../../engine/commit/held-for-code.js'
@@ -54,8 +55,8 @@ export type MemberReply =
   | {
       readonly ok: true
       readonly shards: readonly LocalShard[]
-      /** Why commits cannot be stored there. The name is that of the wire protocol. */
-      readonly trouble?: string
+      /** Why commits cannot be stored there. */
+      readonly [STORED_NAME.storageProblem]?: string
       /** Absent in releases that neither send nor fetch histories. */
       readonly fetchesHistories?: true
     }
@@ -97,7 +98,12 @@ async function replyTo(
       { length: shards },
       (_, shard) => localShard(member, shard, storage) ?? [],
     ).flat()
-    return { ok: true, shards: copies, fetchesHistories: true, ...defined({ trouble: storage.problem }) }
+    return {
+      ok: true,
+      shards: copies,
+      fetchesHistories: true,
+      ...defined({ [STORED_NAME.storageProblem]: storage.problem }),
+    }
   }
   if (verb === 'drain') return { ok: true, ...(await member.drain()) }
   if (verb !== 'digest')

@@ -22,7 +22,7 @@ import type { Bindings } from '../../engine/step/bindings.js'
 import { logBrokenRuns } from '../../engine/verify/code-trial.js'
 import type { ShardService } from '../../shard/shard-service.js'
 import { QUEUE_VERB } from '../../transports/cluster/cluster-queues.js'
-import { END_MESSAGE, errorMessage } from '../../transports/cluster/feeds.js'
+import { END_MESSAGE, errorMessage, readFeedRequest } from '../../transports/cluster/feeds.js'
 import { isFiltered, subjectTypeOf } from '../../transports/cluster/shard-requests.js'
 import type { FeedRequest } from '../../transports/remote/transport.js'
 import type { HostLogger } from '../../util/default-logger.js'
@@ -148,7 +148,7 @@ class ShardVerbs {
           `'${verb}' on the subject of the type '${type}' must be about that type`,
         )
       if (verb === 'unfollow') return this.#unfollow(Buffer.from(body).toString('latin1'))
-      if (verb === 'follow') return await this.#follow(decode(body) as FeedRequest, requester)
+      if (verb === 'follow') return await this.#follow(readFeedRequest(body), requester)
       const result = await this.#result(verb, decode(body))
       if (isFiltered(verb)) return encode({ ok: true, result, format: CURRENT_FORMAT })
       // An actor whose start is held has been acknowledged, so it is not reported as missing.

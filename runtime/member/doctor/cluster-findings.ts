@@ -2,9 +2,11 @@
  * The checks of `perdure doctor` for a cluster: servers, durability, streams, clocks, members and journals. They change
  * nothing.
  */
+
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Finding } from '../../../actors/contract/system.js'
 import { limits } from '../../../actors/limits/limits.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import {
   type AccountUse,
@@ -74,7 +76,7 @@ function heldFindings(members: readonly MemberCopies[]): Finding[] {
     return [...byCode].map(
       ([code, { commands, until }]): Finding => ({
         about: `held commands on ${member}`,
-        verdict: 'poor',
+        verdict: STORED_NAME.warning,
         found: `${commands} wait for ${code}, the oldest until ${new Date(until).toISOString()}`,
         advice: `deploy ${code} to that member before then, or drain it`,
       }),
@@ -95,7 +97,7 @@ async function serverFindings(first: ServerRow, options: ClusterOptions): Promis
     if ('error' in one)
       findings.push({
         about: `server at ${one.url}`,
-        verdict: 'poor',
+        verdict: STORED_NAME.warning,
         found: one.error,
         advice:
           'this server of the NATS cluster is unreachable from here: check that the members can reach it',
@@ -104,7 +106,7 @@ async function serverFindings(first: ServerRow, options: ClusterOptions): Promis
   if (versions.size > 1)
     findings.push({
       about: 'server versions',
-      verdict: 'poor',
+      verdict: STORED_NAME.warning,
       found: [...versions].join(', '),
       advice: 'run the same version on all servers',
     })
@@ -139,7 +141,7 @@ async function durabilityFindings(
       ? { about: 'copies of the log', verdict: 'good', found: String(replicas) }
       : {
           about: 'copies of the log',
-          verdict: 'poor',
+          verdict: STORED_NAME.warning,
           found: String(replicas),
           advice: 'to survive the loss of a server, run three and create the cluster with --replicas 3',
         },
@@ -167,7 +169,7 @@ function accountFindings({ bytes, bytesMax, isFull }: AccountUse): Finding[] {
   if (isFull) return [{ about, verdict: 'bad', found, advice }]
   return [
     bytes / bytesMax >= FILL_WARNING
-      ? { about, verdict: 'poor', found, advice }
+      ? { about, verdict: STORED_NAME.warning, found, advice }
       : { about, verdict: 'good', found },
   ]
 }
@@ -179,11 +181,11 @@ function streamFinding(row: StreamRow): Finding {
   const found = `${messages.toLocaleString('en')} messages, ${size}, ${replicasCurrent} of ${replicas} replicas current`
   const about = `stream ${stream}`
   if (replicasCurrent < replicas)
-    return { about, verdict: 'poor', found, advice: 'a server is down or catching up' }
+    return { about, verdict: STORED_NAME.warning, found, advice: 'a server is down or catching up' }
   // A full stream of published events drops the oldest ones; a full command stream refuses new ones.
   if (fill !== undefined && fill >= FILL_WARNING && !stream.endsWith('_EVENTS')) {
     const advice = 'when it is full, commands are refused: raise its max_bytes'
-    return { about, verdict: fill >= FILL_CRITICAL ? 'bad' : 'poor', found, advice }
+    return { about, verdict: fill >= FILL_CRITICAL ? 'bad' : STORED_NAME.warning, found, advice }
   }
   return { about, verdict: 'good', found }
 }
@@ -197,7 +199,12 @@ function clockFindings({ members, aheadMs }: ClusterTables): Finding[] {
     const found = `${Math.abs(Math.round(ms))} ms ${ms < 0 ? 'behind' : 'ahead of'} the servers'`
     if (Math.abs(ms) <= limits.clockSkewMsMax / 2) return { about, verdict: 'good', found }
     const advice = `a member whose clock is off by more than ${limits.clockSkewMsMax} ms cannot own shards: synchronize the clock with NTP`
-    return { about, verdict: Math.abs(ms) > limits.clockSkewMsMax ? 'bad' : 'poor', found, advice }
+    return {
+      about,
+      verdict: Math.abs(ms) > limits.clockSkewMsMax ? 'bad' : STORED_NAME.warning,
+      found,
+      advice,
+    }
   })
 }
 
@@ -221,7 +228,7 @@ function memberFindings(
     ...silent.map(
       ({ member, requestError }): Finding => ({
         about: `member ${member}`,
-        verdict: 'poor',
+        verdict: STORED_NAME.warning,
         found: requestError ?? '',
         advice:
           'it was just killed or is unresponsive: other members take over its shards when its lease expires',
@@ -230,7 +237,7 @@ function memberFindings(
     ...outdated.map(
       ({ id }): Finding => ({
         about: `member ${id}`,
-        verdict: 'poor',
+        verdict: STORED_NAME.warning,
         found: 'cannot read the format that newer members write, so it gets no shards',
         advice: 'upgrade it to the version of Perdure that the other members run',
       }),
@@ -338,7 +345,7 @@ async function syncFinding(url: string, clock: Clock): Promise<Finding> {
       return { about, verdict: 'note', found: 'its monitoring port does not report sync_interval' }
     return {
       about,
-      verdict: 'poor',
+      verdict: STORED_NAME.warning,
       found: `synced every ${intervalNs / 1e9} s, after they are acknowledged`,
       advice: ADVICE,
     }

@@ -2,9 +2,11 @@
  * The checks of `perdure doctor` for the copies of shards: whether the journals on different members agree, and whether
  * checkpoints are complete and recent.
  */
+
 import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import type { Finding } from '../../../actors/contract/system.js'
 import { limits } from '../../../actors/limits/limits.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { type CheckpointRow, type MemberRow, readCheckpoints } from '../../../cluster/index.js'
 import type { ClusterAccess } from '../../transports/cluster/connect-cluster.js'
@@ -135,7 +137,7 @@ function freshnessFinding(
   memberCopies: readonly MemberCopies[],
   now: number,
 ): Finding {
-  const about = 'images'
+  const about = STORED_NAME.checkpoints
   const incomplete = rows.filter(one => !one.areComplete).map(one => one.shard)
   if (incomplete.length > 0)
     return {
@@ -151,7 +153,7 @@ function freshnessFinding(
   if (overdue.length > 0)
     return {
       about,
-      verdict: 'poor',
+      verdict: STORED_NAME.warning,
       found: `checkpoints are overdue for shards ${overdue.join(', ')}`,
       advice: "check the members' logs for the cause; the commit log grows until checkpoints succeed",
     }

@@ -60,7 +60,7 @@ export class ColdStart {
     try {
       if ((await this.#deps.checkpoints.kept(shard)).length === 0) return
       const { id, position, historyFrom, member, at } = await this.begin(shard, 'not read yet', () => {})
-      const fields = { shard, image: id, position, historyFrom, madeBy: member, madeAt: at }
+      const fields = { shard, checkpoint: id, position, historyFrom, madeBy: member, madeAt: at }
       if (historyFrom > 1)
         this.#deps.logger.warn(
           fields,
@@ -127,7 +127,7 @@ export class ColdStart {
       // If newer checkpoints have replaced it, nothing is wrong.
       if (isKept)
         logger.error(
-          { shard, image: checkpoint.id, error: toErrorValue(error) },
+          { shard, checkpoint: checkpoint.id, error: toErrorValue(error) },
           'an unusable checkpoint was skipped',
         )
       return `checkpoint ${checkpoint.id}: ${toErrorValue(error).message}`

@@ -150,7 +150,7 @@ export class ShardRepair {
     const checkpoint = await this.#deps.beginWithCheckpoint(shard, log, () => {
       if (position > 0) aside = this.#deps.setAside(shard, position)
     })
-    const fields = { shard, aside, position, logFirst: first, image: checkpoint.position }
+    const fields = { shard, aside, position, logFirst: first, checkpoint: checkpoint.position }
     this.#deps.logger.error(
       { ...fields, reason: mismatch.message },
       'the entries that the journal lacks were purged from the log; the shard was restored from a checkpoint',
@@ -250,7 +250,7 @@ export class RecreatedLog {
     return clock.after(Math.max(0, this.#ownedFrom - clock.elapsed()), listener)
   }
 
-  /** Tells the other members about every journal from a previous log, also of shards that are not assigned to this member. */
+  /** Notifies the other members about every journal from a previous log, also of shards that are not assigned to this member. */
   async announce(copies: readonly ShardCopy[]): Promise<void> {
     const { member, layout, log, lostTails } = this.#deps
     await Promise.all(

@@ -15,6 +15,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { InboxPosition } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT, schemaFormats } from '../../../actors/model/formats.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal, LogPosition } from '../../../actors/ports/journal.js'
@@ -223,7 +224,7 @@ export class CheckpointKeeper {
   async #make(number: number, before: number): Promise<CheckpointMetadata | undefined> {
     const { checkpoints, membership, path } = this.#deps
     const { signal } = this.#stopped
-    const packed = join(path, `shard-${number}.image`)
+    const packed = join(path, `shard-${number}.${STORED_NAME.checkpoint}`)
     try {
       const metadata = await this.#deps.files.pack(shardDirectory(number, { path }), packed)
       await this.#deps.verify(number, metadata.log)

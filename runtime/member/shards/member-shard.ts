@@ -68,7 +68,7 @@ export interface ShardInboxes {
   readonly streams: readonly Inbox[]
   /** Messages that are still to be taken, as far as is known. */
   backlog(): number
-  /** Tells senders that there is no space for commits, until it is called without a reason. */
+  /** Notifies senders that there is no space for commits, until it is called without a reason. */
   delayed(reason: string | undefined): void
   /** @throws when a stream does not hold the position up to which it was read. */
   start(after: readonly InboxPosition[]): Promise<void>
@@ -413,7 +413,7 @@ export class MemberShard {
     host.start()
   }
 
-  /** Tells running attempts that the member is stopping. */
+  /** Notifies running attempts that the member is stopping. */
   interrupt(grace?: Grace): void {
     this.#owned?.shard.host.runner.interrupt('the member stops', grace)
   }

@@ -91,7 +91,7 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
 function commandsThrough(
   client: ClusterClient,
   deps: ClusterApiDeps,
-): Pick<Transport, 'submit' | 'start' | 'tell' | 'ask' | 'cancel' | 'terminate'> {
+): Pick<Transport, 'submit' | 'start' | 'send' | 'ask' | 'cancel' | 'terminate'> {
   const { limits, bindings, deploy, tracing } = deps
   const send = (given: Command, options: CommandOptions) => {
     const callerVersion = bindings && callerVersionFor(given, bindings, deploy)
@@ -120,7 +120,7 @@ function commandsThrough(
           : { acceptsHold: until !== undefined, holdIfFailed: until !== undefined }),
       }),
     start: request => applied(toStartCommand(identified(request)), request),
-    tell: request => applied(toMessageCommand(identified(request)), { holdIfFailed: request.holdIfFailed }),
+    send: request => applied(toMessageCommand(identified(request)), { holdIfFailed: request.holdIfFailed }),
     ask: request => applied(toMessageCommand(identified(request)), request),
     cancel: request => applied(toEndCommand('cancel', identified(request))),
     terminate: request => applied(toEndCommand('terminate', identified(request))),

@@ -5,6 +5,7 @@ import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { DefinitionView } from '../../../actors/contract/definition.js'
 import type { Finding } from '../../../actors/contract/system.js'
 import { OlderOwnerError, UnavailableError } from '../../../actors/errors/errors.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ClusterClient } from '../../../cluster/index.js'
 import { clusterSystem } from '../../api/system/cluster-system.js'
 import { findingsOf } from '../../api/system/findings.js'
@@ -57,7 +58,7 @@ function notChecked(error: unknown): Finding {
       ? 'the member that was asked runs an earlier version of Perdure'
       : toErrorValue(error).message
   const advice = "'perdure doctor --nats URL' checks servers, streams and members"
-  return { about: 'cluster', verdict: 'poor', found: `not checked: ${why}`, advice }
+  return { about: 'cluster', verdict: STORED_NAME.warning, found: `not checked: ${why}`, advice }
 }
 
 /** During a deploy the first shard's owner may lack the code, or the verb. Then the others are asked. */

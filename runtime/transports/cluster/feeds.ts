@@ -1,12 +1,13 @@
 /** Feeds from the owner of a shard: their messages (a state, the absence of the actor, the end, or an error), and how a client reads them. */
 
-import { encode } from '../../../actors/codec/codec.js'
+import { decode, encode } from '../../../actors/codec/codec.js'
 import type { Input } from '../../../actors/contract/contract.js'
 import type { ActorView } from '../../../actors/contract/views.js'
 import type { PerdureError, SetupError } from '../../../actors/errors/errors.js'
 import { errorBody } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
 import { type ClusterClient, type OwnerFeedListener, packFrame, readFrame } from '../../../cluster/index.js'
 import type { StateView } from '../../handle/encoded-state.js'
@@ -29,6 +30,15 @@ const STATE = 1
 const NO_ACTOR = 2
 const END = 3
 const ERROR = 4
+
+function requestBody({ isCompact, ...request }: FeedRequest): Uint8Array {
+  return encode(isCompact === undefined ? request : { ...request, [STORED_NAME.isCompact]: isCompact })
+}
+
+export function readFeedRequest(body: Uint8Array): FeedRequest {
+  const sent = decode(body) as FeedRequest & { readonly [STORED_NAME.isCompact]?: boolean }
+  return { isCompact: sent[STORED_NAME.isCompact], ...sent }
+}
 
 export const NO_ACTOR_MESSAGE = packFrame([NO_ACTOR])
 export const END_MESSAGE = packFrame([END])
@@ -103,7 +113,7 @@ export function openFeed(
   const { address } = request
   const timeoutMs = limits.changesWaitMs + limits.remoteReplyMsMax
   const type = subjectTypeOf('follow', { address })
-  const feed = client.owners.follow(client.shardOf(address), encode(request), timeoutMs, ofOwner, type)
+  const feed = client.owners.follow(client.shardOf(address), requestBody(request), timeoutMs, ofOwner, type)
   return () => finish(() => feed.leave())
 }
 

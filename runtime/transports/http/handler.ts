@@ -4,7 +4,7 @@
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import { type Api, publicName, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
+import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import { ROLES, type Role, type Verb } from '../../../actors/contract/schema.js'
 import type { AskReply } from '../../../actors/contract/views.js'
 import {
@@ -197,7 +197,7 @@ async function authorizedInput(
     // Only a caller with the role learns what is wrong with its request.
     const { type, key } = parts.params
     if (!(error instanceof AccessError))
-      await guard?.any(request, { verb: publicName(name), role, ...defined({ type, key }) })
+      await guard?.any(request, { verb: name, role, ...defined({ type, key }) })
     throw error
   }
 }

@@ -1,6 +1,6 @@
 /** The OpenAPI 3.1 document of the HTTP handler, made from the contract and the definitions of the runtime. */
 
-import { type contract, publicName, verbNames, verbOf } from '../../../actors/contract/contract.js'
+import { type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import type { Schema, Verb } from '../../../actors/contract/schema.js'
 import { components, type Description, STATE_FIELD } from '../../../actors/contract/views.js'
 import { queryFields } from '../../views/parameters.js'
@@ -23,11 +23,10 @@ export function openApiDocument({ perdure, types }: Description): object {
       paths[template] ??= {}
       paths[template][method.toLowerCase()] = { ...operation(name, verb, types), ...differences }
     }
-    // The alias keeps the verb's `operationId`, after which generated clients name their methods.
-    add(path, { operationId: publicName(name) })
-    if (alias !== undefined) add(alias, { deprecated: true })
+    add(path, {})
+    if (alias !== undefined) add(alias, { operationId: firstNameOf(name), deprecated: true })
     if (body !== undefined) schemas[body.name] = bodySchema(verb)
-    if (verb.stream === undefined) schemas[`${name}Reply`] = replySchema(verb)
+    if (verb.stream === undefined) schemas[`${firstNameOf(name)}Reply`] = replySchema(verb)
   }
   paths[BLOB_PATH.replace(':hash', '{hash}')] = blobOperations()
   return {
@@ -51,7 +50,12 @@ export function openApiDocument({ perdure, types }: Description): object {
   }
 }
 
-function operation(name: keyof typeof contract, verb: Verb, types: Types): Json {
+/** Generated clients name their methods and types after it, so it outlasts the renaming of a verb. */
+function firstNameOf(name: VerbName): string {
+  return verbOf(name).http.alias?.split('/').at(-1) ?? name
+}
+
+function operation(name: VerbName, verb: Verb, types: Types): Json {
   const { http, input, isCommand, stream } = verb
   const inPath = [...http.path.matchAll(/:(\w+)/g)].map(([, parameter]) => pathParameter(parameter!, types))
   const inSearch = queryFields(verb).map(field => inQuery(field, input.properties[field]!))
@@ -185,7 +189,7 @@ function contentOf(schemaName: string): Json {
   return { 'application/json': { schema }, [MSGPACK]: { schema } }
 }
 
-function successes(name: string, { stream, response, http }: Verb): Json {
+function successes(name: VerbName, { stream, response, http }: Verb): Json {
   if (stream !== undefined) {
     const { title } = response as { title?: string }
     return {
@@ -195,7 +199,7 @@ function successes(name: string, { stream, response, http }: Verb): Json {
       },
     }
   }
-  const content = contentOf(`${name}Reply`)
+  const content = contentOf(`${firstNameOf(name)}Reply`)
   const found = { 200: { description: 'Success.', content } }
   return http.gives201 ? { ...found, 201: { description: 'The request created the actor.', content } } : found
 }

@@ -4,7 +4,7 @@
  * Invariant: a permission has a type or key only if the request cannot reach beyond it.
  */
 
-import { type Api, publicName, type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import { type Api, type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import { COMPUTED_QUEUE } from '../../../actors/contract/queues.js'
 import type { Role } from '../../../actors/contract/schema.js'
 import type { TypeView } from '../../../actors/contract/views.js'
@@ -44,7 +44,7 @@ export async function* permissionsFor(
   input: Fields,
   deps: PermissionDeps,
 ): AsyncGenerator<Permission> {
-  const asked = { verb: publicName(name), role: verbOf(name).role }
+  const asked = { verb: name, role: verbOf(name).role }
   if (name === 'poll') return yield* onQueue({ ...asked, queue: String(input.queue) }, deps)
   const actors = await actorsOf(name, input, deps.api)
   for (const address of actors) yield* onActor(name, address, input, deps)
@@ -111,7 +111,7 @@ async function* onActor(
   deps: PermissionDeps,
 ): AsyncGenerator<Permission> {
   const { role } = verbOf(name)
-  const own = { verb: publicName(name), role, ...idOf(rootOf(address)) }
+  const own = { verb: name, role, ...idOf(rootOf(address)) }
   if (!isBuiltIn(own.type) || role === 'view' || STOPPING.has(name)) return yield own
   const isCommand = role === 'act' && parentOf(address) === undefined
   const { types, alsoVerbs = [], ...effect } = isCommand ? await effectOf(address, input, deps.api) : ANYTHING

@@ -69,7 +69,7 @@ export class Subscriptions implements StateSource {
     let feed = feeds.get(address)
     if (feed === undefined) {
       admit()
-      const request = { address, isForEnd, isBare: !this.#deps.needsWholeViews }
+      const request = { address, isForEnd, isCompact: !this.#deps.needsWholeViews }
       feed = new SharedFeed(
         request,
         this.#deps,
@@ -220,10 +220,10 @@ class SharedFeed {
     const outage = this.#newOutage()
     const open = () => {
       if (this.#isClosed) return
-      const { address, isForEnd, isBare } = this.#request
+      const { address, isForEnd, isCompact } = this.#request
       try {
         this.#closeFeed = this.#deps.transport.watch(
-          { address, after: this.#after, isForEnd, isBare },
+          { address, after: this.#after, isForEnd, isCompact },
           listener,
         )
       } catch (error) {

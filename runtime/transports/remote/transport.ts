@@ -27,13 +27,12 @@ export interface Transport extends Api {
   watch(request: FeedRequest, listener: FeedListener): () => void
 }
 
-/** A cluster sends it as it is. */
 export interface FeedRequest {
   readonly address: Address
   /** The last state that the subscriber has. Absent: the current state is sent first, or that there is no actor. */
   readonly after?: number
   /** Whether value, tags and status are enough besides the encoded state. Such a feed also continues after its actor was removed. */
-  readonly isBare?: boolean
+  readonly isCompact?: boolean
   /** Whether the subscriber only waits for the actor's end, so that states before it may be left out. */
   readonly isForEnd?: boolean
 }

@@ -8,7 +8,7 @@
  * runnable but waiting for a CPU; on two cores the processes compete with each other. A commit belongs to one shard;
  * several are appended as one atomic batch, which is one server sync under `--sync-always`.
  *
- * `--actors` prefills that many orders as shard images, which the member takes over first.
+ * `--actors` prefills that many orders as shard checkpoints, which the member takes over first.
  *
  * `--floor` exchanges the same messages between processes that do nothing else. That leaves only the server and two
  * bare connections, so it is an upper bound for Perdure's member and client on this machine.

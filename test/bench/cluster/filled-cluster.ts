@@ -80,7 +80,7 @@ class BatchBuilder {
     const recorded = lastEntries(await recordOrder(join(directory, 'recorded')))
     const numbers = this.#numbers()
     const [since, waiting] = [performance.now(), new Map<number, string>()]
-    let imageMs = 0
+    let checkpointMs = 0
     const checkpoints = { bytes: 0, journalBytes: 0 }
     for (const [shard, mine] of numbers.entries()) {
       if (shard % Math.ceil(shards / TENTHS) === 0) progress(`filling: shard ${shard} of ${shards}`)
@@ -89,17 +89,17 @@ class BatchBuilder {
       const path = join(directory, `filled-${shard}`)
       await this.#fill(shard, mine, recorded, path)
       const began = performance.now()
-      const metadata = await this.#image(shard, path)
+      const metadata = await this.#checkpoint(shard, path)
       checkpoints.bytes += metadata.bytes
       checkpoints.journalBytes += metadata.journalBytes
-      imageMs += performance.now() - began
+      checkpointMs += performance.now() - began
       rmSync(path, { recursive: true })
     }
     return {
       waiting: [...waiting.values()],
-      fillSeconds: round((performance.now() - since - imageMs) / 1000),
-      imageSeconds: round(imageMs / 1000),
-      imagesMb: round(checkpoints.bytes / 2 ** 20),
+      fillSeconds: round((performance.now() - since - checkpointMs) / 1000),
+      checkpointSeconds: round(checkpointMs / 1000),
+      checkpointsMb: round(checkpoints.bytes / 2 ** 20),
       unpackedMb: round(checkpoints.journalBytes / 2 ** 20),
     }
   }
@@ -129,8 +129,8 @@ class BatchBuilder {
     }
   }
 
-  async #image(shard: number, path: string): Promise<CheckpointMetadata> {
-    const file = `${path}.image`
+  async #checkpoint(shard: number, path: string): Promise<CheckpointMetadata> {
+    const file = `${path}.checkpoint`
     const metadata = await this.#files.pack(path, file)
     const fd = openSync(file, 'r')
     const deps = {

@@ -84,8 +84,8 @@ async function shardsOnce(holds: (shard: Record<string, unknown>) => boolean): P
   )
 }
 
-/** Polls until no shard reports trouble. */
-const settledShards = () => shardsOnce(one => one.trouble === undefined)
+/** Polls until no shard reports a problem. */
+const settledShards = () => shardsOnce(one => one.problem === undefined)
 
 /** Polls until no standby lags behind its shard's owner. */
 const untilLevel = () => shardsOnce(one => one.lag === 0)

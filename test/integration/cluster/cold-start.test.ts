@@ -250,7 +250,7 @@ Fixture.test(
     assert.equal(await add(second, 's-1', 1), total + 1)
     assert.equal(second.shard(SHARD)?.journal?.historyFrom, older.historyFrom)
     const report = fixture.repair.errors.find(one => one.message === 'an unusable checkpoint was skipped')
-    assert.equal(report?.facts.image, newest.id)
+    assert.equal(report?.facts.checkpoint, newest.id)
   },
 )
 

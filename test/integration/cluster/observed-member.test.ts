@@ -169,13 +169,18 @@ test('a trace started outside continues across a failover, and metrics count the
   assert.equal(now.value('perdure_cluster_connected'), 1)
   assert.equal(now.value('perdure_cluster_lease_valid'), 1)
   assert.equal(now.value('perdure_cluster_inbox_messages'), 0)
-  const flights = now.byLabels('perdure_cluster_flights_total', 'outcome')
-  assert.ok(flights.stored! > 0)
+  const appends = now.byLabels('perdure_cluster_appends_total', 'outcome')
+  assert.ok(appends.stored! > 0)
   assert.equal(
-    now.histogram('perdure_cluster_flight_seconds').count,
-    Object.values(flights).reduce((sum, count) => sum + count, 0),
+    now.histogram('perdure_cluster_append_seconds').count,
+    Object.values(appends).reduce((sum, count) => sum + count, 0),
   )
-  assert.ok(now.histogram('perdure_cluster_flight_bytes').sum > 0)
+  assert.deepEqual(now.byLabels('perdure_cluster_flights_total', 'outcome'), appends, 'under its former name')
+  assert.deepEqual(
+    now.histogram('perdure_cluster_flight_bytes'),
+    now.histogram('perdure_cluster_append_bytes'),
+  )
+  assert.ok(now.histogram('perdure_cluster_append_bytes').sum > 0)
   const epochs = now.byLabels('perdure_cluster_shard_epoch', 'shard')
   assert.equal(Object.keys(epochs).length, SHARDS)
   assert.equal(now.byLabels('perdure_commands_total', 'type', 'kind', 'outcome')['order result applied'], 1)

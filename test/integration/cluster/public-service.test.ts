@@ -270,7 +270,7 @@ test('requests over the limit are refused, and a closing service answers pending
   const { code, retryable } = turned.body.error as { code: string; retryable: boolean }
   assert.deepEqual([code, retryable], ['Overloaded', true])
   const closing = service.close()
-  await api.tell({ address: 'parcel/p-7', event: { type: 'WEIGH', grams: 1 } })
+  await api.send({ address: 'parcel/p-7', event: { type: 'WEIGH', grams: 1 } })
   assert.equal((await held).body.ok, true)
   await closing
   await assert.rejects(requested(nc, 'busy.get.parcel.p-7'), /no responders/)

@@ -194,7 +194,7 @@ test('a held command is validated by the member that has its code, and is erased
   const { old, updated } = await sideBySide(deploy)
   const [invalid, erased] = [keyOn(old, 'list', 'invalid'), keyOn(old, 'list', 'erased')]
   const tell = (key: string, n: number) =>
-    updated.api.tell({ address: `list/${key}`, event: { type: 'ADD', n } })
+    updated.api.send({ address: `list/${key}`, event: { type: 'ADD', n } })
   const refused = assert.rejects(tell(invalid, -1), { code: 'InvalidEvent' })
   await updated.actor(list, erased).send({ type: 'ADD', n: 1 })
   await until(async () => (await heldOn(old)) === 2 || undefined)
@@ -208,7 +208,7 @@ test('a held command is validated by the member that has its code, and is erased
 test('commands wait only within the limits, and only for code that a member has', async t => {
   const deploy = await deployments(t, { deployWaitMsMax: 3_000, deployCommandsMax: 2 })
   const { old, updated } = await sideBySide(deploy)
-  await assert.rejects(updated.api.tell({ address: `typo/${keyOn(old, 'typo')}`, event: { type: 'GO' } }), {
+  await assert.rejects(updated.api.send({ address: `typo/${keyOn(old, 'typo')}`, event: { type: 'GO' } }), {
     code: 'NotFound',
   })
   const actor = updated.actor(list, keyOn(old, 'list'))

@@ -1,4 +1,4 @@
-/** Images of journals: a journal restored from an image behaves like the original, and damaged images are refused. */
+/** Checkpoints of journals: a journal restored from a checkpoint behaves like the original, and damaged checkpoints are refused. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -53,13 +53,13 @@ class ActorInstance {
     for (const one of [this.model, this.journal]) await one.append(commit, logAt(position))
   }
 
-  /** Replaces the journal with one restored from its own image. */
-  async throughImage(name: string): Promise<CheckpointMetadata> {
-    const facts = await files.pack(this.#directory, at(`${name}.image`))
+  /** Replaces the journal with one restored from its own checkpoint. */
+  async throughCheckpoint(name: string): Promise<CheckpointMetadata> {
+    const facts = await files.pack(this.#directory, at(`${name}.checkpoint`))
     this.journal.close()
     this.#directory = at(name)
     mkdirSync(this.#directory)
-    await files.unpack(at(`${name}.image`), facts, this.#directory)
+    await files.unpack(at(`${name}.checkpoint`), facts, this.#directory)
     this.journal = openForTest(this.#directory, { durability: 'normal' })
     return facts
   }
@@ -67,7 +67,7 @@ class ActorInstance {
   #directory = at('data')
 }
 
-/** Asserts that journal and model answer all queries alike, except for history from before the image. */
+/** Asserts that journal and model answer all queries alike, except for history from before the checkpoint. */
 function assertGoesOn(journal: Journal, model: Journal): void {
   const same = (ask: (one: Journal) => unknown) => assert.deepStrictEqual(ask(journal), ask(model))
   same(one => one.position)
@@ -112,12 +112,12 @@ const steps = fc.array(
       arbitrary: fc.tuple(fc.constant('commit' as const), fc.array(applied, { maxLength: 4 }), fc.boolean()),
     },
     { weight: 2, arbitrary: fc.tuple(fc.constant('settle' as const)) },
-    { weight: 2, arbitrary: fc.tuple(fc.constant('image' as const)) },
+    { weight: 2, arbitrary: fc.tuple(fc.constant('checkpoint' as const)) },
   ),
   { maxLength: 20 },
 )
 
-describe('an image', () => {
+describe('a checkpoint', () => {
   it('restores to a journal that behaves like the original, at any position', async () => {
     let run = 0
     await fc.assert(
@@ -131,7 +131,7 @@ describe('an image', () => {
             if (step[0] === 'commit') await instance.commit(step[1], step[2])
             else if (step[0] === 'settle') instance.journal.materialize()
             else {
-              const facts = await instance.throughImage(`image-${run++}`)
+              const facts = await instance.throughCheckpoint(`checkpoint-${run++}`)
               assert.equal(facts.historyFrom, instance.journal.historyFrom)
               assert.deepEqual(facts.log, instance.model.logPosition)
             }
@@ -151,10 +151,10 @@ describe('an image', () => {
     const instance = new ActorInstance()
     for (let n = 0; n < 10; n++) await instance.commit([{ address: 'order/1' }])
     instance.journal.materialize()
-    await instance.throughImage('first')
+    await instance.throughCheckpoint('first')
     assert.deepEqual([instance.journal.historyFrom, instance.journal.entries('order/1', 0, 100)], [11, []])
     await instance.commit([{ address: 'order/1' }])
-    // Later entries can be folded onto the record from the image, before and after they are materialized.
+    // Later entries can be folded onto the record from the checkpoint, before and after they are materialized.
     for (let round = 0; round < 2; round++) {
       assert.deepEqual(
         instance.journal.entries('order/1', 0, 100).map(one => one.seq),
@@ -173,12 +173,12 @@ describe('an image', () => {
     const append = (n: number) => journal.append(maker.make([{ address: `order/${n}` }]), logAt(n))
     for (let n = 1; n <= 50; n++) await append(n)
     journal.flush()
-    const packed = files.pack(at('busy'), at('busy.image'))
+    const packed = files.pack(at('busy'), at('busy.checkpoint'))
     for (let n = 51; n <= 150; n++) await append(n)
     const facts = await packed
     journal.close()
     mkdirSync(at('new'))
-    await files.unpack(at('busy.image'), facts, at('new'))
+    await files.unpack(at('busy.checkpoint'), facts, at('new'))
     const copy = openForTest(at('new'))
     assert.ok(facts.position >= 50 && facts.position <= 150, String(facts.position))
     assert.deepEqual(
@@ -191,38 +191,38 @@ describe('an image', () => {
   it('completes when rest() is called meanwhile, and a new thread makes the next one', async () => {
     const instance = new ActorInstance()
     await instance.commit([{ address: 'order/1' }])
-    const packed = files.pack(at('data'), at('first.image'))
+    const packed = files.pack(at('data'), at('first.checkpoint'))
     files.stopIfIdle()
     const first = await packed
     files.stopIfIdle()
-    assert.deepEqual(await files.pack(at('data'), at('second.image')), first)
+    assert.deepEqual(await files.pack(at('data'), at('second.checkpoint')), first)
     instance.journal.close()
   })
 
   it('is refused when its bytes are damaged or do not match its metadata', async () => {
     const instance = new ActorInstance()
     for (let n = 0; n < 50; n++) await instance.commit([{ address: `order/${n}` }])
-    const file = at('good.image')
+    const file = at('good.checkpoint')
     const facts = await files.pack(at('data'), file)
     instance.journal.close()
     const whole = readFileSync(file)
     const refused = async (what: string, given: CheckpointMetadata = facts) => {
       mkdirSync(at(what))
       await assert.rejects(
-        files.unpack(at('bad.image'), given, at(what)),
+        files.unpack(at('bad.checkpoint'), given, at(what)),
         refusal('JournalCorrupt', /the checkpoint is damaged/),
       )
     }
     for (const offset of [3, Math.floor(whole.length / 2), whole.length - 16]) {
-      writeFileSync(at('bad.image'), whole)
+      writeFileSync(at('bad.checkpoint'), whole)
       // One changed bit may only make a run of zeros refer to other zeros.
-      for (let next = 0; next < 16; next++) flipByte(at('bad.image'), offset + next)
+      for (let next = 0; next < 16; next++) flipByte(at('bad.checkpoint'), offset + next)
       await refused(`byte-${offset}`)
     }
-    writeFileSync(at('bad.image'), whole)
-    truncateSync(at('bad.image'), whole.length - 100)
+    writeFileSync(at('bad.checkpoint'), whole)
+    truncateSync(at('bad.checkpoint'), whole.length - 100)
     await refused('short')
-    writeFileSync(at('bad.image'), whole)
+    writeFileSync(at('bad.checkpoint'), whole)
     await refused('position', { ...facts, position: facts.position + 1 })
     await refused('chain', { ...facts, chain: '00'.repeat(32) })
     await refused('sequence', { ...facts, log: logAt(3) })
@@ -234,9 +234,9 @@ describe('an image', () => {
     const instance = new ActorInstance()
     await instance.commit([{ address: 'order/1' }])
     instance.journal.close()
-    const made = await files.pack(at('data'), at('good.image'))
+    const made = await files.pack(at('data'), at('good.checkpoint'))
     await assert.rejects(
-      files.unpack(at('good.image'), { ...made, schema: made.schema + 1 }, at('data')),
+      files.unpack(at('good.checkpoint'), { ...made, schema: made.schema + 1 }, at('data')),
       refusal('JournalTooNew', /supports schemas up to/),
     )
   })
@@ -248,16 +248,16 @@ describe('an image', () => {
     instance.journal.close()
     flipEvery(join(at('data'), 'journal.db'), Buffer.from('here it stands'))
     await assert.rejects(
-      files.pack(at('data'), at('a.image')),
+      files.pack(at('data'), at('a.checkpoint')),
       refusal('JournalCorrupt', /order\/1 is damaged/),
     )
     const alone = openForTest(at('alone'))
     await alone.append(new CommitMaker().make([{ address: 'order/1' }]))
     await assert.rejects(
-      files.pack(at('alone'), at('a.image')),
+      files.pack(at('alone'), at('a.checkpoint')),
       refusal('JournalCorrupt', /never in a cluster/),
     )
     alone.close()
-    assert.deepEqual([existsSync(at('a.image')), existsSync(at('a.image.db'))], [false, false])
+    assert.deepEqual([existsSync(at('a.checkpoint')), existsSync(at('a.checkpoint.db'))], [false, false])
   })
 })

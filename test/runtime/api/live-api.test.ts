@@ -111,7 +111,7 @@ suite('the API of a running runtime', () => {
       const traceId = '0af7651916cd43dd8448eb211c80319c'
       const trace = `00-${traceId}-b7ad6b7169203331-01`
       await api.start({ ...born, trace })
-      await api.tell({ address: P, event: { type: 'WEIGH', grams: 1 }, trace })
+      await api.send({ address: P, event: { type: 'WEIGH', grams: 1 }, trace })
       const entries = await api.history({ address: P })
       assert.deepEqual(
         entries.slice(0, 2).map(one => one.command.trace?.includes(traceId)),
@@ -126,7 +126,7 @@ suite('the API of a running runtime', () => {
   test('delays an event by delayMs', async () => {
     await using fixture = await openFixture()
     await fixture.api.start(born)
-    await fixture.api.tell({ address: P, event: { type: 'WEIGH', grams: 9 }, delayMs: 1_000 })
+    await fixture.api.send({ address: P, event: { type: 'WEIGH', grams: 9 }, delayMs: 1_000 })
     const grams = async () => ((await fixture.api.get({ address: P }))!.context as { grams: unknown }).grams
     assert.deepEqual(await grams(), [])
     await fixture.rt.advance(1_000)
@@ -137,7 +137,7 @@ suite('the API of a running runtime', () => {
     await using fixture = await openFixture({ pageBytesMax: 5_000, readAheadEntriesMax: 8 })
     const to = 'x'.repeat(2_000)
     for (let n = 0; n < 6; n++)
-      await fixture.api.tell({ address: 'strict/s', event: { type: 'ADD', n: 1, text: to } })
+      await fixture.api.send({ address: 'strict/s', event: { type: 'ADD', n: 1, text: to } })
     const pages: number[][] = []
     for (;;) {
       const page = await fixture.api.history({ address: 'strict/s', after: pages.at(-1)?.at(-1) ?? 0 })
@@ -154,7 +154,7 @@ suite('the API of a running runtime', () => {
     await api.start(born)
     const quick = api.events({ address: P })
     const slow = api.events({ address: P })
-    const weigh = (grams: number) => api.tell({ address: P, event: { type: 'WEIGH', grams } })
+    const weigh = (grams: number) => api.send({ address: P, event: { type: 'WEIGH', grams } })
     const read = async (events: AsyncIterable<ActorEvent>, count: number) => {
       const seen: unknown[] = []
       for await (const event of events) if (seen.push(event.grams) === count) break
@@ -181,7 +181,7 @@ suite('the API of a running runtime', () => {
     const readers = Array.from({ length: 10 }, () => read(fixture.api.changes({ address: P, after: 1 })))
     await Promise.all(
       Array.from({ length: 25 }, (_, grams) =>
-        fixture.api.tell({ address: P, event: { type: 'WEIGH', grams } }),
+        fixture.api.send({ address: P, event: { type: 'WEIGH', grams } }),
       ),
     )
     const expected = Array.from({ length: 20 }, (_, n) => n + 2)
@@ -196,7 +196,7 @@ suite('the API of a running runtime', () => {
     const nowhere = 'nothing/x'
     const refused = [
       () => api.start({ address: nowhere, input: {} }),
-      () => api.tell({ address: nowhere, event: { type: 'A' } }),
+      () => api.send({ address: nowhere, event: { type: 'A' } }),
       () => api.get({ address: nowhere }),
       () => api.history({ address: nowhere }),
       () => api.select({ address: nowhere, selector: 'x' }),
@@ -207,7 +207,7 @@ suite('the API of a running runtime', () => {
     for (const call of refused) await assert.rejects(call, { code: 'NotFound', name: 'UnknownTypeError' })
     const ofRoots = [
       () => api.start({ address: child, input: {} }),
-      () => api.tell({ address: child, event: { type: 'PICK' }, start: { input: {} } }),
+      () => api.send({ address: child, event: { type: 'PICK' }, start: { input: {} } }),
       () => api.select({ address: child, selector: 'by' }),
     ]
     for (const call of ofRoots) await assert.rejects(call, { code: 'InvalidEvent', actorId: child })
@@ -219,7 +219,7 @@ suite('the API of a running runtime', () => {
     try {
       await using fixture = await openFixture()
       await fixture.api.start(born)
-      await fixture.api.tell({ address: P, event: { type: 'WEIGH', grams: 3 } })
+      await fixture.api.send({ address: P, event: { type: 'WEIGH', grams: 3 } })
       const to = join(directory, 'copy')
       const { position, bytes, to: written } = await fixture.api.backup({ to })
       assert.deepEqual([position, written], [(await fixture.api.describe()).position, to])

@@ -157,7 +157,7 @@ describe('the offline API', () => {
     const first = (stream: AsyncIterable<unknown>) => stream[Symbol.asyncIterator]().next()
     const refused = [
       () => api.start({ address }),
-      () => api.tell({ address, event }),
+      () => api.send({ address, event }),
       () => api.ask({ address, event }),
       () => api.terminate({ address, reason: 'x' }),
       () => api.select({ address, selector: 'amount' }),

@@ -169,15 +169,15 @@ suite('the parameters of a request', () => {
 
   test('the fields of events and inputs are not taken for parameters', async () => {
     const fields = { child: 1, reason: 2, strat: 3, event: 4 }
-    await ask(urlOf('tell'), { body: { type: 'GO', ...fields } })
+    await ask(urlOf('send'), { body: { type: 'GO', ...fields } })
     assert.deepEqual(passed?.event, { type: 'GO', ...fields })
-    await ask(urlOf('tell'), { body: { event: { type: 'GO', typ: 1 }, start: { input: fields } } })
+    await ask(urlOf('send'), { body: { event: { type: 'GO', typ: 1 }, start: { input: fields } } })
     assert.deepEqual([passed?.event, passed?.start], [{ type: 'GO', typ: 1 }, { input: fields }])
   })
 
   test('a near miss within a field of the body is refused', async () => {
     for (const [name, body, expected] of [
-      ['tell', { event: { type: 'GO' }, start: { inputs: 1 } }, /'start.inputs': did you mean 'input'/],
+      ['send', { event: { type: 'GO' }, start: { inputs: 1 } }, /'start.inputs': did you mean 'input'/],
       ['report', { reports: [{ token: 't', type: 'done', ouput: 1 }] }, /'reports\[0\].ouput'.*'output'/],
     ] as const)
       assert.match(((await ask(urlOf(name), { body })).body.error as Error).message, expected)

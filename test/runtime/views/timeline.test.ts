@@ -196,7 +196,7 @@ test('a workflow has its items, timers, children and started actors, and the rea
   await runtime.advance('5m')
   assert.equal((await api.get({ address }))!.pending![0]!.actor, 'parcel/t-1')
   assert.equal((await api.get({ address: 'parcel/t-1' }))!.startedBy, address)
-  await api.tell({ address: 'parcel/t-1', event: { type: 'PACKED' } })
+  await api.send({ address: 'parcel/t-1', event: { type: 'PACKED' } })
   await api.cancel({ address, reason: 'the customer is ill' })
   await runtime.advance(0)
   const cleaning = (await api.get({ address }))!

@@ -1,6 +1,6 @@
 /** The commands of the command line and the routes of the HTTP API, from the objects that serve them. */
 import type { Command, Option } from 'commander'
-import { publicName, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
+import { type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import type { Schema } from '../../../actors/contract/schema.js'
 import { components, STATE_FIELD } from '../../../actors/contract/views.js'
 import { MODULE_OPTIONS } from '../../../runtime/cli/commands/start.js'
@@ -88,10 +88,7 @@ function examplesOf(command: Command): string[] {
 
 export function routes(): string {
   const served = verbNames.filter(name => verbOf(name).http.open === undefined)
-  const rows = served.map(name => [
-    `[${publicName(name)}](#${publicName(name).toLowerCase()})`,
-    routeOf(name),
-  ])
+  const rows = served.map(name => [`[${name}](#${name.toLowerCase()})`, routeOf(name)])
   return paragraphs(table(['Operation', 'Route'], rows), ...served.map(routeSection))
 }
 
@@ -117,7 +114,7 @@ function routeSection(name: VerbName): string {
       : `Response: a [stream](#streams) of events named ${code(stream.event)}, with ${typeOf(response)} as data.`,
   ]
   return paragraphs(
-    `### ${publicName(name)}`,
+    `### ${name}`,
     routeOf(name),
     sentence(verb.summary),
     [...queryFields(verb).map(parameter('query')), ...(http.body?.fields ?? []).map(parameter('body'))].join(

@@ -1,6 +1,6 @@
 /** What many views need to know about the runtime. */
 import type { CallerView } from '../../../../actors/contract/audit.js'
-import { publicName, type VerbName, verbOf } from '../../../../actors/contract/contract.js'
+import { type VerbName, verbOf } from '../../../../actors/contract/contract.js'
 import type { ProblemsReply } from '../../../../actors/contract/problems.js'
 import type { Description } from '../../../../actors/contract/views.js'
 import { parameters, path } from '../links.js'
@@ -45,6 +45,6 @@ export function useRefusal(verb: VerbName): string | undefined {
   const isReadOnly = useIsReadOnly()
   if (roles !== undefined && !roles.includes(role)) return `You need the role '${role}' for this.`
   return isReadOnly
-    ? `No runtime is running on this data directory, so '${publicName(verb)}' is not available.`
+    ? `No runtime is running on this data directory, so '${verb}' is not available.`
     : undefined
 }

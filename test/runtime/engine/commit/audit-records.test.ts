@@ -29,8 +29,8 @@ test('the audit log', async t => {
   await t.test('has each operation once, with who asked and why, newest first', async () => {
     const letter = await plant('p')
     const address = 'payment/p'
-    await as('ann', 'tell', { address, id: 'once', event: { type: 'NOTE' } })
-    await as('ann', 'tell', { address, id: 'once', event: { type: 'NOTE' } })
+    await as('ann', 'send', { address, id: 'once', event: { type: 'NOTE' } })
+    await as('ann', 'send', { address, id: 'once', event: { type: 'NOTE' } })
     await as('bob', 'retry', { address, reason: 'the bank is back' })
     await as('bob', 'quarantine', { address, reason: 'suspicious' })
     await as('ann', 'release', { address })
@@ -78,7 +78,7 @@ test('the audit log', async t => {
   await t.test('keeps the record of an erasure, but neither the key nor the reasons', async () => {
     const address = 'payment/secret-key'
     await plant('secret-key')
-    await as('ann', 'tell', { address, event: { type: 'NOTE' } })
+    await as('ann', 'send', { address, event: { type: 'NOTE' } })
     await as('ann', 'quarantine', { address, reason: 'secret-reason' })
     await runtime.compact()
     await as('ann', 'terminate', { address, reason: 'secret-reason' })

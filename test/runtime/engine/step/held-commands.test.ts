@@ -235,10 +235,10 @@ suite('a quarantined actor', () => {
     await t.send({ type: 'KID', n: 1 })
     await api.quarantine(WHY)
     const kid = { address: 'till/t/kid' }
-    await assert.rejects(api.tell({ ...kid, event: { type: 'TOLD', n: 2 } }), QuarantinedError)
+    await assert.rejects(api.send({ ...kid, event: { type: 'TOLD', n: 2 } }), QuarantinedError)
     await assert.rejects(api.quarantine({ ...kid, reason: 'alone' }), { code: 'InvalidEvent' })
     await api.release(AT)
-    await api.tell({ ...kid, event: { type: 'TOLD', n: 3 } })
+    await api.send({ ...kid, event: { type: 'TOLD', n: 3 } })
     assert.deepEqual((await api.get(kid))?.context, { n: 3 })
     assertRefolds(rt)
   })

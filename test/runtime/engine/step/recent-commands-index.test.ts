@@ -29,12 +29,12 @@ let floods = 0
 
 /** More commands than a record holds, which change nothing. */
 async function flood(rt: VirtualTimeRuntime, count = 70, idOf = () => `flood-${floods++}`): Promise<void> {
-  const send = () => rt.engine.api.tell({ address: 'counter/c', event: add(0), id: idOf() })
+  const send = () => rt.engine.api.send({ address: 'counter/c', event: add(0), id: idOf() })
   await Promise.all(Array.from({ length: count }, send))
 }
 
 async function isRepeat(rt: VirtualTimeRuntime, id: string): Promise<boolean> {
-  return (await rt.engine.api.tell({ address: 'counter/c', event: add(5), id })).duplicate
+  return (await rt.engine.api.send({ address: 'counter/c', event: add(5), id })).duplicate
 }
 
 const recordOf = (rt: VirtualTimeRuntime) => rt.engine.shard.journal.read('counter/c')!.record

@@ -96,10 +96,10 @@ suite('a feed of an actor', () => {
     await assert.rejects(ended, /stopped/)
   })
 
-  test('sends only the encoded state if isBare is set, otherwise the decoded view too', async () => {
+  test('sends only the encoded state if isCompact is set, otherwise the decoded view too', async () => {
     await using rt = await engineFixture([counter])
     await rt.actor(counter, 'c').send({ type: 'ADD', n: 7 })
-    const views = [true, false].map(isBare => {
+    const views = [true, false].map(isCompact => {
       let view: unknown
       const { service } = rt.engine
       const send = (bytes: Uint8Array) => {
@@ -107,7 +107,7 @@ suite('a feed of an actor', () => {
         if (news.kind === 'state') view = news.view
       }
       const { clock, limits } = service
-      const feed = new Feed({ address: ADDRESS, isBare }, { service, clock, limits, send })
+      const feed = new Feed({ address: ADDRESS, isCompact }, { service, clock, limits, send })
       void feed.run()
       feed.end()
       return view as { readonly context?: unknown; readonly state: Uint8Array }

@@ -76,11 +76,11 @@ suite('the API through the control socket', () => {
   test('reads return the same as direct calls', async () => {
     await using w = await twoWays()
     const [address, event] = ['counter/a', { type: 'ADD', n: 2 }]
-    await w.direct.tell({ address, event, id: 'one' })
+    await w.direct.send({ address, event, id: 'one' })
     await w.direct.ask({ address: 'counter/b%20%C3%BC', event })
     await w.direct.start({ address: 'family/f', input: undefined })
-    await w.direct.tell({ address, event: { ...event, n: 3 } })
-    await assert.rejects(w.direct.tell({ address, event: { type: 'BREAK', why: 'so' } }))
+    await w.direct.send({ address, event: { ...event, n: 3 } })
+    await assert.rejects(w.direct.send({ address, event: { type: 'BREAK', why: 'so' } }))
     const reads: ((api: Api) => Promise<unknown>)[] = [
       api => api.describe(),
       // Materializing between the two calls changes the byte count.
@@ -127,7 +127,7 @@ suite('the API through the control socket', () => {
       ...born,
       duplicate: true,
     })
-    const told = await w.remote.tell({ address: 'counter/b', event: { type: 'STOP' }, id: 't' })
+    const told = await w.remote.send({ address: 'counter/b', event: { type: 'STOP' }, id: 't' })
     assert.deepEqual([told.id, told.duplicate, told.durability], ['t', false, 'disk'])
     const done = await w.remote.ask({
       address: 'counter/c',
@@ -148,7 +148,7 @@ suite('the API through the control socket', () => {
   test('dead letters are listed and dropped, and the journal is backed up', async () => {
     await using w = await twoWays()
     for (const why of ['one', 'two'])
-      await assert.rejects(w.remote.tell({ address: 'counter/a', event: { type: 'BREAK', why } }))
+      await assert.rejects(w.remote.send({ address: 'counter/a', event: { type: 'BREAK', why } }))
     const [one, two] = await w.remote.deadLetters({})
     await assert.rejects(w.remote.retryDeadLetter({ id: 'none' }), { code: 'NotFound' })
     await w.remote.dropDeadLetter({ id: one!.id, reason: 'seen' })
@@ -174,7 +174,7 @@ suite('the API through the control socket', () => {
       for await (const event of w.remote.events(request)) if (events.push(event) === 2) return
     })()
     await open
-    for (const n of [1, 2]) await w.direct.tell({ address, event: { type: 'ADD', n } })
+    for (const n of [1, 2]) await w.direct.send({ address, event: { type: 'ADD', n } })
     await listening
     assert.deepEqual(
       events.map(event => ({ ...(event as object) })),
@@ -197,14 +197,14 @@ suite('the API through the control socket', () => {
   test('errors equal those of direct calls, field by field', async () => {
     await using w = await twoWays()
     const address = 'counter/a'
-    await w.direct.tell({ address, event: { type: 'ADD', n: 1 }, id: 'taken' })
+    await w.direct.send({ address, event: { type: 'ADD', n: 1 }, id: 'taken' })
     const failing: ((api: Api) => unknown)[] = [
       api => api.get({ address: 'ship/a' }),
-      api => api.tell({ address: 'ship/a', event: { type: 'ADD' } }),
-      api => api.tell({ address, event: { type: 'xstate.stop' } }),
-      api => api.tell({ address, event: { type: 'ADD', n: 2 }, id: 'taken' }),
-      api => api.tell({ address, event: { type: 'BREAK', why: 'ünlucky' } }),
-      api => api.tell({ address, event: { type: 'ADD' }, id: 'x'.repeat(300) }),
+      api => api.send({ address: 'ship/a', event: { type: 'ADD' } }),
+      api => api.send({ address, event: { type: 'xstate.stop' } }),
+      api => api.send({ address, event: { type: 'ADD', n: 2 }, id: 'taken' }),
+      api => api.send({ address, event: { type: 'BREAK', why: 'ünlucky' } }),
+      api => api.send({ address, event: { type: 'ADD' }, id: 'x'.repeat(300) }),
       api => api.ask({ address, event: { type: 'ADD', n: 1 }, id: 'waits', until: 'nowhere', timeoutMs: 20 }),
       api => api.select({ address, selector: 'none' }),
       api => api.select({ address: 'counter/never', selector: 'n' }),
@@ -295,7 +295,7 @@ suite('a control socket without a working runtime', () => {
       }),
     )
     const trace = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
-    await failure(() => apiTo(at.path).tell({ address: 'a/b', event: { type: 'A' }, id: 'ü', trace }))
+    await failure(() => apiTo(at.path).send({ address: 'a/b', event: { type: 'A' }, id: 'ü', trace }))
     assert.deepEqual(heard, [['/actors/a/b/tell?commandId=%C3%BC', trace]])
   })
 
@@ -305,7 +305,7 @@ suite('a control socket without a working runtime', () => {
       at.path,
       createNetServer(socket => socket.once('data', () => socket.destroy())),
     )
-    const error = await failure(() => apiTo(at.path).tell({ address: 'counter/a', event: { type: 'ADD' } }))
+    const error = await failure(() => apiTo(at.path).send({ address: 'counter/a', event: { type: 'ADD' } }))
     assert.deepEqual([error.code, error.retryable], ['Unavailable', true])
     assert.match(error.message, /closed the connection.*same id/)
   })

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createServer, IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { publicName, type VerbName, verbOf } from '../../../../actors/contract/contract.js'
+import { type VerbName, verbOf } from '../../../../actors/contract/contract.js'
 import { ROLES } from '../../../../actors/contract/schema.js'
 import { attemptToken } from '../../../../actors/model/attempt-token.js'
 import type { Permission, Role, RuntimeOptions } from '../../../../runtime/index.js'
@@ -52,7 +52,7 @@ test('authorize', async t => {
       const verb = servedVerbs.find(
         name => verbOf(name).http.path === path && verbOf(name).http.method === method,
       )
-      const name = verb === undefined ? `${method}:${path}` : publicName(verb)
+      const name = verb === undefined ? `${method}:${path}` : verb
       const allowed = Object.entries(ALLOWED).flatMap(([who, names]) =>
         names.split(/\s+/).includes(name) ? who : [],
       )
@@ -102,7 +102,7 @@ test('authorize', async t => {
       missed: 'skip',
       overlap: 'skip',
     })
-    const send = (address: string, event: object, start?: object) => status('tell', { address, event, start })
+    const send = (address: string, event: object, start?: object) => status('send', { address, event, start })
     await runtime.schedule('pay', { cron: '0 0 1 1 *', start: payment, input: {} } as never)
     allow(({ role, type }) => role === 'act' && type !== 'payment')
     assert.equal(await batch('b1', 'note', { send: { type: 'EDIT' } }), 201)

@@ -15,9 +15,10 @@ suite('the OpenAPI document', () => {
     const paths = body.paths as Record<string, Record<string, { operationId: string; deprecated?: true }>>
     const described = Object.values(paths).flatMap(path => Object.values(path).map(one => one.operationId))
     const open = verbNames.filter(name => verbOf(name).http.open === undefined)
-    assert.deepEqual(described.sort(), [...open, 'send', 'getBlob', 'putBlob'].sort())
+    assert.deepEqual(described.sort(), [...open, 'tell', 'getBlob', 'putBlob'].sort())
     assert.equal(paths['/actors/{type}/{key}/tell']?.post?.deprecated, true)
     const text = JSON.stringify(body)
+    assert.match(text, /"tellReply":/)
     assert.match(text, /"enum":\["parcel","strict"\]/)
     assert.match(text, /"enum":\["by","odd","fails"\]/)
   })

@@ -70,7 +70,7 @@ function Existing({ actor }: { actor: Actor }) {
   const actions = (
     <>
       {isRunning && (
-        <Button verb="tell" icon="arrow" onClick={() => setDraft({})}>
+        <Button verb="send" icon="arrow" onClick={() => setDraft({})}>
           Send event
         </Button>
       )}

@@ -97,16 +97,16 @@ export function Approvals({
   const actionsOf = (one: WaitingCall) =>
     one.for === 'approval' ? (
       <>
-        <Button verb="tell" onClick={() => decide(one, false, send)}>
+        <Button verb="send" onClick={() => decide(one, false, send)}>
           Deny
         </Button>
-        <Button verb="tell" variant="primary" icon="check" onClick={() => decide(one, true, send)}>
+        <Button verb="send" variant="primary" icon="check" onClick={() => decide(one, true, send)}>
           Approve
         </Button>
       </>
     ) : (
       <Button
-        verb="tell"
+        verb="send"
         onClick={() => onSend({ type: 'TOOL_OUTPUT', fields: { toolCallId: one.toolCallId, output: null } })}
       >
         Give its result
@@ -297,7 +297,7 @@ function Composer({ actor }: { actor: ActorView }) {
       title: 'Stop the answer?',
       body: <p>The running model call and tool calls are stopped. What the agent has said so far is kept.</p>,
       action: 'Stop',
-      run: () => call('tell', { address: actor.id, event: { type: 'STOP' } }),
+      run: () => call('send', { address: actor.id, event: { type: 'STOP' } }),
     })
   return (
     <form class="row composer" onSubmit={submit}>
@@ -310,13 +310,13 @@ function Composer({ actor }: { actor: ActorView }) {
             value={text}
             onInput={event => setText(event.currentTarget.value)}
           />
-          <Button type="submit" verb="tell" isPending={action.isPending}>
+          <Button type="submit" verb="send" isPending={action.isPending}>
             Send
           </Button>
         </>
       )}
       {takes('STOP') && (
-        <Button verb="tell" variant="quiet" icon="stop" onClick={stop}>
+        <Button verb="send" variant="quiet" icon="stop" onClick={stop}>
           Stop the answer
         </Button>
       )}

@@ -31,7 +31,7 @@ export function useSend(address: string): (event: ActorEvent) => Promise<void> {
     const text = JSON.stringify(event)
     const id = unanswered.get(text) ?? newId()
     unanswered.set(text, id)
-    const { handled } = await call('tell', { address, id, event }).catch(error => {
+    const { handled } = await call('send', { address, id, event }).catch(error => {
       if (error.status !== 0 && error.status < 500) unanswered.delete(text)
       throw error
     })

@@ -90,7 +90,7 @@ export function Status({ actor, rows, events, onSend, children: first }: StatusP
             <div class="row">
               Takes {events.length === 1 ? 'this event' : 'these events'} now
               {events.map(type => (
-                <Button key={type} isSmall verb="tell" onClick={() => onSend({ type })}>
+                <Button key={type} isSmall verb="send" onClick={() => onSend({ type })}>
                   <Text>{type}</Text>
                 </Button>
               ))}

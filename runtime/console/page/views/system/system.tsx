@@ -1,4 +1,5 @@
 /** The view System: load over time, the findings of `doctor`, and the tables of tables.tsx. */
+import { STORED_NAME } from '../../../../../actors/model/stored-names.js'
 import './system.css'
 import { useState } from 'preact/hooks'
 import type { Finding, LoadView, SystemView as System } from '../../../../../actors/contract/system.js'
@@ -107,7 +108,7 @@ function Load({ system, load: { since, periodMs, samples } }: { system: System; 
 
 const VERDICTS = {
   bad: { label: 'Critical', tone: 'danger' },
-  poor: { label: 'Warning', tone: 'warning' },
+  [STORED_NAME.warning]: { label: 'Warning', tone: 'warning' },
   note: { label: 'Note', tone: 'neutral' },
   good: { label: 'Passed', tone: 'success' },
 } as const
@@ -138,7 +139,7 @@ function Doctor({ query, askedAt, ask }: ReturnType<typeof useDoctor>) {
           const having = (verdict: Finding['verdict']) => findings.filter(one => one.verdict === verdict)
           return (
             <div class="findings">
-              {[...having('bad'), ...having('poor'), ...having('note')].map(findingRow)}
+              {[...having('bad'), ...having(STORED_NAME.warning), ...having('note')].map(findingRow)}
               <details>
                 <summary>{plural(having('good').length, 'check')} passed</summary>
                 {having('good').map(findingRow)}

@@ -1,0 +1,18 @@
+/** The former names of metrics, which dashboards and alerts may still use. */
+
+const FORMER_PREFIXES = {
+  perdure_unmaterialized_: 'perdure_unsettled_',
+  perdure_cluster_append: 'perdure_cluster_flight',
+}
+
+/** Repeats each renamed metric of a scrape under its former name. */
+export function withFormerNames(text: string): string {
+  const repeated = Object.entries(FORMER_PREFIXES).flatMap(([prefix, former]) =>
+    text
+      .trimEnd()
+      .split('\n\n')
+      .filter(metric => metric.startsWith(`# HELP ${prefix}`))
+      .map(metric => metric.replaceAll(prefix, former).replace(/^# HELP \S+ /, '$&Deprecated name. ')),
+  )
+  return text + repeated.map(metric => `\n${metric}\n`).join('')
+}
