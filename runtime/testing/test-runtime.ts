@@ -36,6 +36,7 @@ import {
   assertReplaceable,
   withActivities,
 } from './replaced-activities.js'
+import { SchemaClock } from './schema-clock.js'
 import { realTime, SkippingClock, VirtualClock } from './virtual-clock.js'
 
 /** A recorded call of an activity. */
@@ -51,6 +52,8 @@ export interface TestRuntimeOptions extends Omit<Hooks, 'services'> {
   readonly now?: string
   /** Advance the clock over timers and retry waits whenever the test waits in `output`, `waitFor`, `call` or for an `until`. Default: false. */
   readonly skipTime?: boolean
+  /** Real time for which the clock stands still for each running attempt. After that, the attempt can time out. Default: 3 s. */
+  readonly activityWaitMs?: Duration
   readonly limits?: LimitOptions
   /**
    * Replacement functions by activity name. Retries and deadlines still apply. A name that no definition has is
@@ -72,6 +75,7 @@ const TEST_RUNTIME_OPTIONS = new OptionNames<TestRuntimeOptions>(
     activities: true,
     now: true,
     skipTime: true,
+    activityWaitMs: true,
     limits: true,
     queues: true,
     logger: true,
@@ -89,9 +93,9 @@ export interface TestRuntime extends Runtime {
   calls<Input = unknown>(src: string): readonly TestCall<Input>[]
 }
 
-const ACTIVITY_WAIT_MS = 1_000
-/** Longer, because skipping time makes a running attempt time out, although the test did not ask for that. */
-const SKIP_ACTIVITY_WAIT_MS = 3_000
+const ACTIVITY_WAIT_MS = 3_000
+/** The clock stands still for at most so many times that wait, since one activity may follow another without end. */
+const ACTIVITY_WAITS_MAX = 10
 
 export async function createTestRuntime(options: TestRuntimeOptions): Promise<TestRuntime> {
   const logger = options.logger ?? quietLogger()
@@ -106,7 +110,7 @@ export async function createTestRuntime(options: TestRuntimeOptions): Promise<Te
 
 /** Additional options for the engine's own tests. */
 export interface VirtualTimeOptions extends TestRuntimeOptions {
-  /** Real time to wait for an activity before virtual time advances without it. Default: one second. */
+  /** The earlier name of `activityWaitMs`. */
   readonly patienceMs?: number
   /** Whether a step that mutates its arguments fails. Default: true. */
   readonly isFrozen?: boolean
@@ -116,7 +120,7 @@ export interface VirtualTimeOptions extends TestRuntimeOptions {
 export class VirtualTimeRuntime implements TestRuntime {
   readonly clock: VirtualClock
   readonly engine: EmbeddedRuntime
-  readonly directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
+  readonly directory: string
   readonly #calls: (TestCall & { readonly src: string })[] = []
   readonly #givenUp = new Set<string>()
   /** The journal's position at which workers have exceeded the wait for activities. */
@@ -143,15 +147,17 @@ export class VirtualTimeRuntime implements TestRuntime {
       throw new InvalidEventError('createTestRuntime', "'now' as an ISO 8601 time", `'${options.now}'`)
     this.clock =
       options.skipTime === true
-        ? new SkippingClock(startMs, () => this.#untilSkippable(options.patienceMs ?? SKIP_ACTIVITY_WAIT_MS))
+        ? new SkippingClock(startMs, () => this.#untilSkippable())
         : new VirtualClock(startMs, realTime)
-    this.#activityWaitMs = options.patienceMs ?? ACTIVITY_WAIT_MS
+    this.#activityWaitMs = activityWaitMsOf(options)
+    const schemas = new SchemaClock(this.clock)
     const { logger = quietLogger() } = options
     const limits = limitsWith(options.limits, logger)
     this.#logger = logger
     this.#activityNames = activityNames(options.actors)
+    this.directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
     this.engine = new EmbeddedRuntime({
-      actors: withActivities(options.actors, options.activities ?? {}),
+      actors: withActivities(options.actors, options.activities ?? {}).map(one => schemas.attach(one)),
       isFrozen: options.isFrozen ?? true,
       clock: this.clock,
       limits,
@@ -170,10 +176,11 @@ export class VirtualTimeRuntime implements TestRuntime {
         }),
       onAttempt: request => this.#noteCall(request),
     })
-    this.actor = this.engine.actor.bind(this.engine)
+    this.actor = (definition, key) => this.engine.actor(schemas.attach(definition), key)
     this.list = this.engine.list.bind(this.engine)
-    this.batch = this.engine.batch.bind(this.engine)
-    this.schedule = this.engine.schedule.bind(this.engine)
+    this.batch = (id, definition, ...rest) => this.engine.batch(id, schemas.attach(definition), ...rest)
+    this.schedule = (id, plan) =>
+      this.engine.schedule(id, plan && { ...plan, start: schemas.attach(plan.start) })
     this.schedules = this.engine.schedules.bind(this.engine)
     this.consumerGroup = this.engine.consumerGroup.bind(this.engine)
     this.count = this.engine.count.bind(this.engine)
@@ -268,19 +275,20 @@ export class VirtualTimeRuntime implements TestRuntime {
   }
 
   /** As `#untilIdle`, and waits for workers as for running activities. */
-  async #untilSkippable(activityWaitMs: number): Promise<void> {
+  async #untilSkippable(): Promise<void> {
     for (let position = -1, since = 0; ; await realTime.pause()) {
-      await this.#untilIdle(activityWaitMs)
+      await this.#untilIdle()
       const { host, journal } = this.engine.shard
       if (host.isOver || !host.queues.awaitsWorkers || journal.position === this.#workersGivenUpAt) return
       if (journal.position !== position) [position, since] = [journal.position, realTime.elapsed()]
-      else if (realTime.elapsed() - since >= activityWaitMs) this.#workersGivenUpAt = position
+      else if (realTime.elapsed() - since >= this.#activityWaitMs) this.#workersGivenUpAt = position
     }
   }
 
-  /** Waits until nothing is left to step, and running activities have ended or exceeded `patienceMs`. */
-  async #untilIdle(activityWaitMs = this.#activityWaitMs): Promise<void> {
-    let since = realTime.elapsed()
+  /** Waits until nothing is left to step, and running attempts have ended or exceeded `activityWaitMs`. */
+  async #untilIdle(): Promise<void> {
+    let began = realTime.elapsed()
+    const firstSeen = new Map<string, number>()
     for (;;) {
       const { host } = this.engine.shard
       await host.whenIdle()
@@ -290,18 +298,27 @@ export class VirtualTimeRuntime implements TestRuntime {
       if (!host.isIdle || host.queues.isScanning || !this.engine.groups.isIdle) continue
       if (areBlobsInTransfer()) {
         await realTime.pause()
-        since = realTime.elapsed()
+        began = realTime.elapsed()
+        firstSeen.clear()
         continue
       }
       const running = host.runner.runningKeys().filter(key => !this.#givenUp.has(key))
       if (running.length === 0) return
-      if (realTime.elapsed() - since < activityWaitMs) {
-        await realTime.pause()
-        continue
+      const now = realTime.elapsed()
+      const isTooLong = now - began >= ACTIVITY_WAITS_MAX * this.#activityWaitMs
+      for (const key of running) {
+        const since = firstSeen.get(key) ?? now
+        firstSeen.set(key, since)
+        // The activities of a schedule wait for nothing but the runtime, so its ticks do not depend on the machine's speed.
+        if ((isTooLong || now - since >= this.#activityWaitMs) && typeOf(key) !== SCHEDULE_TYPE)
+          this.#givenUp.add(key)
       }
-      // The activities of a schedule wait for nothing but the runtime, so its ticks do not depend on the machine's speed.
-      for (const key of running) if (typeOf(key) !== SCHEDULE_TYPE) this.#givenUp.add(key)
       await realTime.pause()
     }
   }
+}
+
+function activityWaitMsOf({ activityWaitMs, patienceMs }: VirtualTimeOptions): number {
+  const ms: unknown = toMs(activityWaitMs ?? patienceMs ?? ACTIVITY_WAIT_MS)
+  return typeof ms === 'number' && ms >= 0 ? ms : refuseOption('activityWaitMs', A_DURATION, activityWaitMs)
 }
