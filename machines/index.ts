@@ -5,6 +5,7 @@
 export type { ActorDefinition, AnyDefinition, Searchable, Selectors } from './common/definition-types.js'
 export { isInWindow, runDeterministically, type WindowContext } from './common/deterministic-window.js'
 export { seedWithActor } from './common/random.js'
+export { PoolWarning } from './common/random-pools.js'
 export { isReservedType } from './common/reserved-events.js'
 export {
   type DefinitionOptions,

@@ -46,6 +46,7 @@ import {
 } from './transports/control/control-socket.js'
 import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/access.js'
 import { httpHandler } from './transports/http/handler.js'
+import { inEmptyContext } from './util/async-context.js'
 import { mintCommandId, mintLocalCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
 import { packageVersion } from './util/package-version.js'
@@ -173,7 +174,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
     ...options.inspect,
     redact: [...(options.inspect.redact ?? []), ...redact],
   }
-  const runtime = await startRuntime({ ...options, inspect })
+  const runtime = await inEmptyContext(() => startRuntime({ ...options, inspect }))
   // Programs without the hook read through their handler what they hide from the inspector.
   const all = inspect?.redact ?? redact
   return Object.assign(runtime, {

@@ -11,6 +11,7 @@ import { Bindings } from './engine/step/bindings.js'
 import { builtInDefinitions } from './features/built-in.js'
 import { CONNECTION_NAMES } from './transports/cluster/connection-options.js'
 import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/access.js'
+import { inEmptyContext } from './util/async-context.js'
 import { mintCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
 import { SystemClock } from './util/system-clock.js'
@@ -56,7 +57,11 @@ const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
  * @throws SetupError for invalid definitions, a definition whose structure differs from the runtime's under the same
  *   version, or a cluster that denies access or does not exist.
  */
-export async function connect(options: ConnectOptions): Promise<Client> {
+export function connect(options: ConnectOptions): Promise<Client> {
+  return inEmptyContext(() => openClient(options))
+}
+
+async function openClient(options: ConnectOptions): Promise<Client> {
   const logger = options.logger ?? quietLogger()
   CONNECT_OPTIONS.assertForSetup(options, logger)
   const access = accessOf(options)

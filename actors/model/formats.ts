@@ -127,6 +127,8 @@ export const FORMAT_OF = {
   storedKeys: 6,
   /** The rules 6 of a workflow's rows: hashes of the inputs of its steps, the key of a fork's original, and no step that is yielded twice. */
   inputHashes: 6,
+  /** In a step, the `constructor` of a date is the global `Date`. */
+  dateConstructors: 6,
   /** `JournalEntry.unreceived`. */
   unreceivedEvents: 6,
   /** Upgrades of workflows by replay, and at `continueAsNew`: `JournalEntry.upgrade`; `isReplayed` and `reparsed` of the operation. */

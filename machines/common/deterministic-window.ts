@@ -8,7 +8,8 @@
  * throw. Windows may be nested. Inside a window time stands still at `at`; `performance.now` returns `at` too, so only its
  * differences are meaningful.
  */
-import { FORMAT_OF, type FormatGate } from '../../actors/model/formats.js'
+
+import { FORMAT_OF, type FormatGate, mayUse } from '../../actors/model/formats.js'
 import { NativeDate } from '../../actors/util/objects.js'
 import { wrapPlatformSources } from './platform-sources.js'
 import {
@@ -22,6 +23,7 @@ import {
   seedAfter,
   seedWithActor,
 } from './random.js'
+import { FilledBuffers } from './random-pools.js'
 
 /** Where a window gets its values from; a StepContext has these fields. */
 export interface WindowContext {
@@ -30,6 +32,8 @@ export interface WindowContext {
   /** An integer. Before format 5, `Math.random` and the global `crypto` use only its lower 32 bits. */
   readonly seed: number
   readonly formats?: FormatGate
+  /** In place of `formats`, for the recorded steps of a workflow: the format that they ran by. */
+  readonly rules?: number
 }
 
 const realRandom = Math.random
@@ -39,13 +43,16 @@ const realNow = performance.now
 // Reading these globals calls a getter each time, and the objects never change, so they are read once.
 const platformCrypto = globalThis.crypto
 const platformPerformance = globalThis.performance
+const datePrototype: { constructor: unknown } = NativeDate.prototype
 let current: WindowContext | undefined
 let bits: RandomBits | undefined
 /** For `node:crypto`, and from format 5 on for `Math.random`. */
 let secondBits: RandomBits | undefined
 let actor: string | undefined
+let filled: FilledBuffers | undefined
+let body: object | undefined
 
-wrapPlatformSources({ at: () => current?.at, bits: nextSecondBits })
+wrapPlatformSources({ at: () => current?.at, bits: nextSecondBits, fill })
 
 /**
  * Runs `task`, which must be synchronous, with the clock and randomness of `context`.
@@ -57,11 +64,20 @@ export function runDeterministically<Result>(
   address?: string,
 ): Result {
   const outer = openWindow(context, address)
+  let result: Result | undefined
   try {
-    return task()
+    result = task()
+    return result
   } finally {
-    closeWindow(outer)
+    closeWindow(outer, result)
   }
+}
+
+/** To be called in a window before the code of a workflow runs, whose variables may hold buffers of earlier windows. */
+export function resumeBody(resumed: object): void {
+  if (current === undefined || body === resumed) return
+  body = resumed
+  filled = FilledBuffers.resuming(filled, resumed)
 }
 
 /** Whether code runs that a replay may run again. */
@@ -75,7 +91,10 @@ export interface WindowFrame {
   readonly bits: RandomBits | undefined
   readonly secondBits: RandomBits | undefined
   readonly actor: string | undefined
+  readonly filled: FilledBuffers | undefined
+  readonly body: object | undefined
   readonly date: DateConstructor
+  readonly dateOfDates: unknown
   readonly random: () => number
   readonly now: () => number
   readonly uuid: typeof crypto.randomUUID
@@ -89,7 +108,10 @@ export function openWindow(context: WindowContext, address?: string): WindowFram
     bits,
     secondBits,
     actor,
+    filled,
+    body,
     date: globalThis.Date,
+    dateOfDates: datePrototype.constructor,
     random: Math.random,
     now: platformPerformance.now,
     uuid: platformCrypto.randomUUID,
@@ -99,24 +121,46 @@ export function openWindow(context: WindowContext, address?: string): WindowFram
   bits = undefined
   secondBits = undefined
   actor = address
+  filled = undefined
+  body = undefined
   globalThis.Date = WindowDate
+  const format = FORMAT_OF.dateConstructors
+  if (context.rules === undefined ? mayUse(context, format) : context.rules >= format)
+    datePrototype.constructor = WindowDate
   Math.random = random
-  platformPerformance.now = elapsed
-  platformCrypto.randomUUID = uuid
-  platformCrypto.getRandomValues = values
+  holderOf(platformPerformance, 'now').now = elapsed
+  holderOf(platformCrypto, 'randomUUID').randomUUID = uuid
+  holderOf(platformCrypto, 'getRandomValues').getRandomValues = values
   return frame
 }
 
-export function closeWindow(frame: WindowFrame): void {
+/** @param result what the step has computed; buffers in it keep their random bytes (random-pools.ts) */
+export function closeWindow(frame: WindowFrame, result: unknown): void {
+  const closing = filled
+  const resumed = body
+  filled = frame.filled
+  body = frame.body
   current = frame.context
   bits = frame.bits
   secondBits = frame.secondBits
   actor = frame.actor
   globalThis.Date = frame.date
   Math.random = frame.random
-  platformPerformance.now = frame.now
-  platformCrypto.randomUUID = frame.uuid
-  platformCrypto.getRandomValues = frame.values
+  datePrototype.constructor = frame.dateOfDates
+  holderOf(platformPerformance, 'now').now = frame.now
+  holderOf(platformCrypto, 'randomUUID').randomUUID = frame.uuid
+  holderOf(platformCrypto, 'getRandomValues').getRandomValues = frame.values
+  closing?.refill(result, resumed)
+}
+
+/** A method is exchanged where it is, so that no copy stays behind on the object and hides later changes of its prototype. */
+function holderOf<Holder extends object>(object: Holder, method: keyof Holder): Holder {
+  return Object.hasOwn(object, method) ? object : Object.getPrototypeOf(object)
+}
+
+function fill(next: RandomBits, bytes: Uint8Array): void {
+  fillRandom(next, bytes)
+  filled = FilledBuffers.noting(filled, bytes)
 }
 
 function now(): number {
@@ -175,37 +219,30 @@ function uuid(): ReturnType<typeof crypto.randomUUID> {
     : (randomUuid(next) as ReturnType<typeof crypto.randomUUID>)
 }
 
-const RANDOM_BYTES_MAX = 65_536
-
 function values<View extends ArrayBufferView | null>(view: View): View {
-  if (!ArrayBuffer.isView(view) || view instanceof Float32Array || view instanceof Float64Array)
-    throw new TypeError('crypto.getRandomValues expects an integer typed array')
-  if (view.byteLength > RANDOM_BYTES_MAX)
-    throw new RangeError(
-      `crypto.getRandomValues fills at most ${RANDOM_BYTES_MAX} bytes, not ${view.byteLength}`,
-    )
-  const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
+  // First, so that wrong arguments throw as they do elsewhere.
+  realValues.call(platformCrypto, view as never)
   const next = nextIdBits()
-  if (next === undefined) {
-    realValues.call(platformCrypto, view as never)
-    return view
-  }
-  fillRandom(next, bytes)
+  if (next !== undefined && view !== null)
+    fill(next, new Uint8Array(view.buffer, view.byteOffset, view.byteLength))
   return view
 }
 
-/** `Date` with the time of the window. Its instances are normal dates, with the same prototype and `instanceof`. */
-const WindowDate = function WindowDate(this: unknown, ...parts: unknown[]): Date | string {
-  if (new.target === undefined) return new NativeDate(now()).toString()
-  const target = new.target === WindowDate ? NativeDate : new.target
-  return Reflect.construct(NativeDate, parts.length === 0 ? [now()] : parts, target) as Date
-} as unknown as DateConstructor
+for (const [replacement, { name, length }] of [
+  [elapsed, realNow],
+  [uuid, realUuid],
+  [values, realValues],
+] as const)
+  Object.defineProperties(replacement, { name: { value: name }, length: { value: length } })
 
-Object.defineProperties(WindowDate, {
-  name: { value: 'Date' },
-  length: { value: 7 },
-  prototype: { value: NativeDate.prototype, writable: false },
-  now: { value: now, writable: true, configurable: true },
-  parse: { value: NativeDate.parse, writable: true, configurable: true },
-  UTC: { value: NativeDate.UTC, writable: true, configurable: true },
+/** `Date` with the time of the window. Its instances are normal dates, and its other properties are those of the original. */
+const WindowDate: DateConstructor = new Proxy(NativeDate, {
+  apply: () => new NativeDate(now()).toString(),
+  construct: (_, parts, target) =>
+    Reflect.construct(
+      NativeDate,
+      parts.length === 0 ? [now()] : parts,
+      target === WindowDate ? NativeDate : target,
+    ),
+  get: (_, key) => (key === 'now' ? now : Reflect.get(NativeDate, key)),
 })

@@ -7,12 +7,13 @@
  */
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
-import { fillRandom, type RandomBits, randomBelow, randomUuid } from './random.js'
+import { type RandomBits, randomBelow, randomUuid } from './random.js'
 
-/** The running step. Both return undefined outside of one. */
+/** The running step. `at` and `bits` return undefined outside of one. */
 export interface StepSources {
   at(): number | undefined
   bits(): RandomBits | undefined
+  fill(next: RandomBits, bytes: Uint8Array): void
 }
 
 type AnyFunction = (this: unknown, ...parameters: unknown[]) => unknown
@@ -20,12 +21,18 @@ type AnyFunction = (this: unknown, ...parameters: unknown[]) => unknown
 /** Gives the result inside a step, from the step's source and the result and parameters of the real call. */
 type Replacement<Source> = (source: Source, real: never, parameters: never) => unknown
 
-export function wrapPlatformSources({ at, bits }: StepSources): void {
+export function wrapPlatformSources({ at, bits, fill }: StepSources): void {
   wrap(crypto, bits, {
     randomUUID: next => randomUuid(next),
     randomUUIDv7: next => uuidV7(next, at()!),
-    randomBytes: (next, bytes: Buffer) => fillRandom(next, bytes),
-    randomFillSync: fillPart,
+    randomBytes: (next, bytes: Buffer) => {
+      fill(next, bytes)
+      return bytes
+    },
+    randomFillSync: (next, buffer: Fillable, [, offset, size]: [unknown, number?, number?]) => {
+      fill(next, partOf(buffer, offset, size))
+      return buffer
+    },
     randomInt: (next, _, [first, second]: [number, number?]) =>
       second === undefined ? randomBelow(next, first) : first + randomBelow(next, second - first),
   })
@@ -60,20 +67,17 @@ function ownProperties(real: AnyFunction): PropertyDescriptorMap {
   return properties
 }
 
+type Fillable = ArrayBuffer | (ArrayBufferView & { readonly BYTES_PER_ELEMENT?: number })
+
 /** Offset and size count elements of a typed array, and bytes otherwise. */
-function fillPart(
-  next: RandomBits,
-  buffer: ArrayBuffer | (ArrayBufferView & { readonly BYTES_PER_ELEMENT?: number }),
-  [, offset = 0, size]: [unknown, number?, number?],
-): unknown {
+function partOf(buffer: Fillable, offset = 0, size?: number): Uint8Array {
   const isView = ArrayBuffer.isView(buffer)
   const all = isView
     ? new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength)
     : new Uint8Array(buffer)
   const unit = (isView && buffer.BYTES_PER_ELEMENT) || 1
   const from = Math.trunc(offset * unit)
-  fillRandom(next, all.subarray(from, size === undefined ? undefined : from + size * unit))
-  return buffer
+  return all.subarray(from, size === undefined ? undefined : from + size * unit)
 }
 
 function uuidV7(next: RandomBits, at: number): string {
@@ -124,13 +128,18 @@ function wrapDateTimeFormat(at: StepSources['at']): void {
   const { formatToParts } = prototype
   const { get } = Object.getOwnPropertyDescriptor(prototype, 'format')!
   const wrappers = new WeakMap<object, AnyFunction>()
-  Reflect.set(prototype, 'formatToParts', function (this: Intl.DateTimeFormat, date = at()) {
+  function toParts(this: Intl.DateTimeFormat, date = at()): Intl.DateTimeFormatPart[] {
     return formatToParts.call(this, date)
-  })
+  }
+  Reflect.set(
+    prototype,
+    'formatToParts',
+    Object.defineProperties(toParts, ownProperties(formatToParts as AnyFunction)),
+  )
   Reflect.defineProperty(prototype, 'format', {
     get() {
       const format = get!.call(this) as AnyFunction
-      if (!wrappers.has(format)) wrappers.set(format, (date = at()) => format(date))
+      if (!wrappers.has(format)) wrappers.set(format, date => format(date === undefined ? at() : date))
       return wrappers.get(format)
     },
   })

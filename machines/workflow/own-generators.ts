@@ -2,7 +2,7 @@
  * Finds the generators of a workflow's own functions that take steps, as `pay(order)` does in `yield* pay(order)`.
  *
  * Such a generator never passes through Perdure's code. But `yield*` asks it for its iterator, and then calls that iterator's
- * `next`. So `Symbol.iterator` is wrapped once for all generators, and while a body runs, it lets `next` report whether a step
+ * `next`. So while a body runs, `Symbol.iterator` of all generators is replaced by one that lets `next` report whether a step
  * began. A generator that yields anything but a step is one of data, and is left alone from then on.
  */
 
@@ -19,31 +19,26 @@ export interface GeneratorWatcher {
 const DEPTH_MAX = 64
 
 const prototype: Generator = Object.getPrototypeOf(function* () {}).prototype
-const { next } = prototype
+const { next, [Symbol.iterator]: original } = prototype
+Reflect.defineProperty(prototype, Symbol.iterator, { value: original, writable: true, configurable: true })
 const ofData = new WeakSet<Generator>()
 
 let watcher: GeneratorWatcher | undefined
 let depth = 0
-let isWrapped = false
 
-/** Returns the watcher before, which must be restored in a `finally`. */
+/** Returns the watcher before, which must be restored in a `finally`. Does nothing more if the prototype is frozen. */
 export function watchGenerators(by: GeneratorWatcher | undefined): GeneratorWatcher | undefined {
-  if (!isWrapped) wrapIterator()
   const before = watcher
   watcher = by
+  // Deleting the property would be slow, so it keeps the function that it would inherit.
+  if (Object.isExtensible(prototype)) prototype[Symbol.iterator] = by === undefined ? original : iterator
   return before
 }
 
-/** Does nothing if the prototype is frozen. */
-function wrapIterator(): void {
-  isWrapped = true
-  const original = prototype[Symbol.iterator]
-  function iterator(this: Generator): Generator {
-    const isWatched = watcher !== undefined && depth < DEPTH_MAX && this.next === next
-    if (isWatched && Object.isExtensible(this) && !ofData.has(this)) this.next = watchedNext
-    return original.call(this)
-  }
-  Reflect.defineProperty(prototype, Symbol.iterator, { value: iterator, writable: true, configurable: true })
+function iterator(this: Generator): Generator {
+  const isWatched = watcher !== undefined && depth < DEPTH_MAX && this.next === next
+  if (isWatched && Object.isExtensible(this) && !ofData.has(this)) this.next = watchedNext
+  return original.call(this)
 }
 
 function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {

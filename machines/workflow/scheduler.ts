@@ -3,7 +3,9 @@
  *
  * Deterministic: branches take turns in the order in which they became ready, until all of them wait.
  */
+
 import { toErrorValue } from '../../actors/codec/codec.js'
+import { resumeBody } from '../common/deterministic-window.js'
 import {
   ABANDONED,
   abandonedBy,
@@ -88,6 +90,7 @@ export class Scheduler {
 
   /** Returns when all branches wait. */
   run(): void {
+    resumeBody(this)
     const outer = watchGenerators(this.#maker)
     try {
       this.#takeTurns()

@@ -213,7 +213,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       body.take(input)
       step = finish(body, state.recorded, context, progress)
     } finally {
-      closeWindow(outer)
+      closeWindow(outer, step)
     }
     if (step !== undefined) return step
     progress.beginning++

@@ -16,6 +16,7 @@ import type { Commit } from '../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { Wakeup } from '../../actors/util/listeners.js'
+import { inEmptyContext } from '../util/async-context.js'
 import type { ActorCache } from './commit/actor-cache.js'
 import type { CommitScheduler, CommitSlot } from './commit/commit-scheduler.js'
 import type { Extension } from './commit/extension.js'
@@ -30,7 +31,6 @@ import {
 import { type Base, durableState, OpenCommit } from './commit/open-commit.js'
 import { CommitOverlap, MaterializationPace } from './commit/pacing.js'
 import { Stepper } from './commit/stepper.js'
-import { outsideActions } from './dispatch/action-sends.js'
 import type { Dispatcher } from './dispatch/dispatcher.js'
 import type { CommandSources } from './inbox/command-sources.js'
 import type { ShardOptions } from './ports/shard-options.js'
@@ -110,7 +110,7 @@ export class Loop {
     if (this.isOver) return
     this.#isTurning = true
     try {
-      outsideActions(work)
+      inEmptyContext(work)
     } catch (error) {
       this.#fail(error)
     }

@@ -22,6 +22,7 @@ import type { OptionNames } from '../../actors/options/option-names.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { ActorDefinition } from '../../machines/index.js'
 import { assertKnownState } from '../engine/step/until.js'
+import { inOwnContext } from '../util/async-context.js'
 import { admitReason, endCommand, type MessageOptions, messageCommand, startCommand } from './admission.js'
 import { callOptions } from './call-options.js'
 import { durableSnapshot, selected } from './durable-snapshot.js'
@@ -183,7 +184,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription {
-    const next = (committed: CommittedState) => listener(this.#toSnapshot(committed))
+    const next = inOwnContext((committed: CommittedState) => listener(this.#toSnapshot(committed)))
     return { unsubscribe: this.#service.watch(this.id, { next }).stop }
   }
 
@@ -202,8 +203,9 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     listener: (event: Extract<EmittedFrom<L>, { type: T }>) => void,
   ): Subscription {
     // A promise from an async listener is passed on, so that its rejection is reported. All listeners get the same event.
+    const notify = inOwnContext(listener)
     const unsubscribe = this.#service.followEvents(this.id, event =>
-      event.type === type ? listener(ownCopy(event) as Extract<EmittedFrom<L>, { type: T }>) : undefined,
+      event.type === type ? notify(ownCopy(event) as Extract<EmittedFrom<L>, { type: T }>) : undefined,
     )
     return { unsubscribe }
   }

@@ -2,7 +2,9 @@
  * The real clock. `now` follows the wall clock forwards. If the wall clock is set back, `now` continues on the
  * monotonic clock, so that waits do not get longer, and runs 0.1% slow until the two agree again.
  */
+
 import type { Clock } from '../../actors/ports/clock.js'
+import { inEmptyContext } from './async-context.js'
 
 /**
  * Longer delays are split into steps, because Node's timers are limited to 2^31 ms and pause while the machine sleeps.
@@ -87,7 +89,7 @@ export class SystemClock implements Clock {
   }
 
   inBackground(delayMs: number, task: () => void): () => void {
-    const timer = setTimeout(task, Math.min(TIMER_STEP_MS_MAX, delayMs)).unref()
+    const timer = setTimeout(inEmptyContext, Math.min(TIMER_STEP_MS_MAX, delayMs), task).unref()
     return () => clearTimeout(timer)
   }
 
@@ -104,7 +106,8 @@ export class SystemClock implements Clock {
 
   #arm(list: AlarmList, leftMs: number): void {
     const waitMs = Math.min(TIMER_STEP_MS_MAX, Math.max(EARLY_MS, leftMs))
-    list.timer = setTimeout(() => this.#fire(list), waitMs)
+    // The timer has the context of one caller, and serves all.
+    list.timer = setTimeout(inEmptyContext, waitMs, () => this.#fire(list))
   }
 
   /** Fires the due alarms of a list and rearms its timer. */

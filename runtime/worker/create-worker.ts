@@ -23,6 +23,7 @@ import { taskSource } from '../engine/step/policies.js'
 import { EngineObserver, tracingFor } from '../observe/engine-observer.js'
 import { CONNECTION_NAMES } from '../transports/cluster/connection-options.js'
 import { Reconnecting } from '../transports/remote/reconnecting.js'
+import { inEmptyContext } from '../util/async-context.js'
 import { mintCommandId } from '../util/command-id.js'
 import { type HostLogger, processName, quietLogger } from '../util/default-logger.js'
 import { SystemClock } from '../util/system-clock.js'
@@ -86,7 +87,11 @@ export interface Worker extends AsyncDisposable {
  * Starts a worker that runs the activities of a queue.
  * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime responds.
  */
-export async function createWorker(options: WorkerOptions): Promise<Worker> {
+export function createWorker(options: WorkerOptions): Promise<Worker> {
+  return inEmptyContext(() => startWorker(options))
+}
+
+async function startWorker(options: WorkerOptions): Promise<Worker> {
   const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options
   WORKER_OPTIONS.assertForSetup(options, logger)
   if (typeof queue !== 'string' || queue === '') refuseOption('queue', 'a name', queue)

@@ -1,4 +1,5 @@
 /** The outside world: a gateway that deduplicates by key and also serves the stock, the mail of consumer groups, and their faults. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActivityArguments, Client } from 'perdure'
 import { isPartOf } from './actors/programs.js'
 
@@ -31,7 +32,12 @@ export interface Mail {
 
 export const receiptOf = (step: string): string => `receipt of ${step}`
 
+/** Names the move of a client or an operator that is being made. */
+export const clientContext = new AsyncLocalStorage<string>()
+
 export class Outside {
+  /** Activities and consumers that ran in the async context of a client. */
+  readonly inheritedContexts: string[] = []
   readonly calls: Call[] = []
   readonly mails: Mail[] = []
   /** The names of events that are or may be dead letters of a group. A retry delivers them out of order. */
@@ -54,6 +60,7 @@ export class Outside {
 
   /** @param key differs at every call for an activity with `once`, whose service has no keys */
   async call(step: string, key: string, attempt: ActivityArguments<unknown>): Promise<string> {
+    this.#noteContext(`the activity of ${step}`)
     const found = this.#faults.find(({ name }) => isPartOf(step, name))
     const fault = found?.fault
     if (fault !== 'down') this.#faults = this.#faults.filter(one => one !== found)
@@ -69,7 +76,14 @@ export class Outside {
     return attempt.elsewhere()
   }
 
+  #noteContext(who: string): void {
+    const move = clientContext.getStore()
+    if (move !== undefined)
+      this.inheritedContexts.push(`${who} ran in the async context of the move '${move}'`)
+  }
+
   mail(mail: Mail): void {
+    this.#noteContext(`the consumer of ${mail.group}`)
     if (!this.isMailDown) return void this.mails.push(mail)
     this.deadMails.add(mail.name)
     throw new Error('the mail server is down')

@@ -3,7 +3,7 @@ import { stopwatch, TIMEOUT_MS } from '../support/timeouts.js'
 import { ACCOUNT } from './actors/parts.js'
 import { ClusterHost, DirectoryHost, VirtualHost } from './hosts.js'
 import { deadLettersOf, outcomeOf, retryAll } from './operator.js'
-import { Outside } from './outside.js'
+import { clientContext, Outside } from './outside.js'
 import type { Move, Plan } from './plan.js'
 import { judge, noteRemains } from './promises.js'
 import { ROWS } from './rows.js'
@@ -33,7 +33,7 @@ export async function play(plan: Plan, options: PlayOptions = {}): Promise<Resul
     await host.start()
     await scene.startConsumers()
     for (const move of plan.moves) {
-      const line = await playMove(scene, move)
+      const line = await clientContext.run(move.row, playMove, scene, move)
       if (line !== undefined) lines.push(line)
     }
     return { lines, findings: await finish(scene, plan, lines, options) }

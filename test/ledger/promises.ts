@@ -35,6 +35,7 @@ export async function judge(scene: Scene): Promise<Verdict> {
   return {
     broken: [
       ...scene.findings,
+      ...scene.outside.inheritedContexts,
       ...of(1, extraEffects(scene, view)),
       ...of(2, wrongKeys(scene)),
       ...of(3, wrongResults(scene, view)),

@@ -62,7 +62,7 @@ export class CompiledLogic extends Executor<MachineState> {
       if (before === undefined) taken.enter(this.#makeContext)
       else taken.processEvent()
     } finally {
-      closeWindow(window)
+      closeWindow(window, running)
       system.end()
     }
     const next =

@@ -45,10 +45,12 @@ export class ReferenceLogic extends Executor<OpenSnapshot> {
   ): OpenSnapshot {
     this.#scope.self = this.system.begin(context, before)
     const window = openWindow(context, context.self)
+    let next: OpenSnapshot | undefined
     try {
-      return run(this.#scope as never) as OpenSnapshot
+      next = run(this.#scope as never) as OpenSnapshot
+      return next
     } finally {
-      closeWindow(window)
+      closeWindow(window, [next?.context, next?.output, next?.error, this.system.recorded])
       this.system.end()
     }
   }

@@ -32,14 +32,8 @@ import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import type { CustomAction } from '../step/application.js'
 
-const running = new AsyncLocalStorage<Sender | undefined>()
+const running = new AsyncLocalStorage<Sender>()
 senders.ofAction = () => running.getStore()
-
-/** Runs work of the engine without the context of an action that has caused it, which activities and listeners would inherit. */
-export function outsideActions(work: () => void): void {
-  if (running.getStore() === undefined) work()
-  else running.run(undefined, work)
-}
 
 interface ActionSendsDeps extends Pick<ShardOptions, 'clock' | 'limits' | 'time'> {
   submit(command: Command): void

@@ -22,6 +22,7 @@ import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { childLogger, type Logger } from '../../../actors/util/logger.js'
 import { NO_SERVICES } from '../../../machines/index.js'
+import { inEmptyContext } from '../../util/async-context.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { BlobUpload, blobsIn, withLoadedBlobs } from '../inbox/blobs.js'
 import type { ActivityHooks, ActivityInterceptor } from '../ports/hooks.js'
@@ -81,7 +82,12 @@ export class Attempt {
     return this.#ended
   }
 
+  /** A slot may be freed by another attempt or by a request, whose context this one must not inherit. */
   start(now: number): void {
+    inEmptyContext(() => this.#start(now))
+  }
+
+  #start(now: number): void {
     const { policy } = this.request.source
     const left = this.request.deadlineAt - now
     const attemptMs = Math.min(policy.attemptMs, left)
@@ -235,7 +241,8 @@ export class Attempt {
 
   #abortSignal(reason: Error): void {
     this.#aborted ??= reason
-    this.#abort?.abort(reason)
+    const abort = this.#abort
+    if (abort !== undefined) inEmptyContext(() => abort.abort(reason))
   }
 
   beat(details: unknown): void {

@@ -11,6 +11,8 @@ import type { LogLine } from '../../../actors/model/logic.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { childLogger } from '../../../actors/util/logger.js'
+import { PoolWarning } from '../../../machines/index.js'
+import { inEmptyContext } from '../../util/async-context.js'
 import type { Host } from '../commit/extension.js'
 import { actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { DueReply, OpenCommit } from '../commit/open-commit.js'
@@ -32,6 +34,7 @@ export class Dispatcher {
   readonly #runner: ActivityRunner
   readonly #actionSends: ActionSends
   readonly #waitingReplies: WaitingReplies
+  readonly #poolWarning = new PoolWarning((fields, message) => this.#options.logger.warn(fields, message))
   readonly #logged = new BoundedMap<string, true>(ONCE_LINES_MAX)
 
   constructor(options: RunnerOptions, host: Host, runner: ActivityRunner) {
@@ -55,6 +58,7 @@ export class Dispatcher {
     for (const failure of durable.failures) this.#report(failure)
     for (const act of durable.acts) this.#act(act)
     this.#actionSends.finish()
+    this.#poolWarning.check()
     for (const instance of durable.instances.values())
       this.#runner.reconcile(instance, now, durable.predecessors.get(instance.record.address))
     onCommitted?.(durable.instances.values())
@@ -134,7 +138,7 @@ export class Dispatcher {
 
 function callSafely(run: () => unknown, onError: (thrown: unknown) => void): void {
   try {
-    const result = run()
+    const result = inEmptyContext(run)
     if (types.isPromise(result)) result.catch(onError)
   } catch (thrown) {
     onError(thrown)

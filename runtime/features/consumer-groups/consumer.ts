@@ -10,6 +10,7 @@ import type { Address } from '../../../actors/model/address.js'
 import { within } from '../../../actors/ports/timers.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
 import type { CommittedState } from '../../handle/service.js'
+import { inEmptyContext } from '../../util/async-context.js'
 import { type DeliveryDeps, deliver, sendToGroup } from './delivery.js'
 import { EventBuffer } from './event-buffer.js'
 import {
@@ -77,7 +78,7 @@ export class GroupConsumer implements Consumer {
     this.closed = new Promise(resolve => {
       this.#close = resolve
     })
-    void this.#run().then(cause => this.#end(cause))
+    void inEmptyContext(() => this.#run()).then(cause => this.#end(cause))
   }
 
   stop(): Promise<void> {

@@ -10,6 +10,7 @@ import { onAbort } from '../../../actors/util/listeners.js'
 import { failureOf } from '../../engine/dispatch/thrown-failure.js'
 import { backoffMs } from '../../engine/step/apply-result.js'
 import type { ActorService, CommittedState } from '../../handle/service.js'
+import { inEmptyContext } from '../../util/async-context.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { EventResult, GroupEvent, GroupSource, PendingEvent } from './group-actor.js'
 import type { EventDelivery } from './types.js'
@@ -97,13 +98,13 @@ async function callHandler(
     await new Promise((resolve, reject) => {
       const abort = (reason: unknown) => {
         reject(reason)
-        controller.abort(reason)
+        inEmptyContext(() => controller.abort(reason))
       }
       stops.push(
         onAbort(lease, () => abort(lease.reason)),
         service.clock.after(attemptMs, () => abort(new TimeoutError(address, 'the handler', attemptMs))),
       )
-      Promise.resolve(handler(delivery)).then(resolve, reject)
+      Promise.resolve(inEmptyContext(() => handler(delivery))).then(resolve, reject)
     })
   } finally {
     for (const stop of stops) stop()

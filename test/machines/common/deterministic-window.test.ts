@@ -55,8 +55,8 @@ test('getRandomValues accepts and refuses the same arrays as the platform', () =
     const words = new Uint32Array(4)
     assert.equal(crypto.getRandomValues(words), words)
     assert.ok(words.some(word => word > 0xffff))
-    assert.throws(() => crypto.getRandomValues(new Float64Array(1) as never), TypeError)
-    assert.throws(() => crypto.getRandomValues(new Uint8Array(65_537)), RangeError)
+    assert.throws(() => crypto.getRandomValues(new Float64Array(1) as never), { name: 'TypeMismatchError' })
+    assert.throws(() => crypto.getRandomValues(new Uint8Array(65_537)), { name: 'QuotaExceededError' })
   })
 })
 
@@ -134,4 +134,29 @@ test('clock and random functions captured in a step return real values after the
   assert.notEqual(kept.random(), kept.random())
   assert.notEqual(kept.uuid(), kept.uuid())
   assert.ok(kept.values(new Uint8Array(64)).some(byte => byte !== 0))
+})
+
+test('the constructor of a date is the global Date, except in steps that ran by an older format', () => {
+  const outside = new Date(0)
+  const areDates = () => [outside, new Date(), structuredClone(outside)].map(one => one.constructor === Date)
+  assert.deepEqual(inside(areDates), [true, true, true])
+  assert.deepEqual(areDates(), [true, true, true])
+  assert.deepEqual(runDeterministically({ ...context, rules: 5 }, areDates), [false, false, false])
+  const formats = { mayUse: (format: number) => format <= 5, adoptsChange: () => true }
+  assert.deepEqual(runDeterministically({ ...context, formats }, areDates), [false, false, false])
+})
+
+test('the replacements look like the originals, and leave nothing behind', t => {
+  Object.assign(Date, { epoch: () => 0 })
+  t.after(() => Reflect.deleteProperty(Date, 'epoch'))
+  const looks = () => [
+    [Date, Date.now, Math.random, performance.now, crypto.randomUUID, crypto.getRandomValues].map(
+      ({ name, length }) => [name, length],
+    ),
+    Reflect.ownKeys(Date),
+    String(Date).includes('[native code]'),
+  ]
+  assert.deepEqual(inside(looks), looks())
+  assert.equal(Object.hasOwn(performance, 'now'), false)
+  assert.equal(Object.hasOwn(crypto, 'randomUUID'), false)
 })

@@ -1,0 +1,115 @@
+/**
+ * Libraries such as nanoid fill a large buffer with random bytes, and hand them out piece by piece. If a step makes them fill it, the
+ * rest of the process would get that step's bytes, and the same again after each replay. So a large buffer gets real bytes when the
+ * step ends.
+ *
+ * Invariant: an actor that keeps such a buffer for itself always sees the bytes of its step. What a step's result refers to is left as
+ * it is. A workflow's variables cannot be seen, so its buffers get their bytes back whenever its body runs.
+ */
+import { randomFillSync } from 'node:crypto'
+import { types } from 'node:util'
+
+/** Larger than keys and ids; the smallest pool of nanoid. */
+const POOL_BYTES_MIN = 128
+/** Buffers of one workflow that are exchanged. Older ones are taken to be its own, since pools are few and filled again and again. */
+const BUFFERS_MAX = 16
+
+/** Read before it is wrapped. */
+const fillReally = randomFillSync
+
+interface Exchanged {
+  readonly bytes: Uint8Array
+  readonly inStep: Uint8Array
+  readonly outside: Uint8Array
+}
+
+/** By the body of a workflow. */
+let exchanged: WeakMap<object, readonly Exchanged[]> | undefined
+let firstStack: string | undefined
+let refills = 0
+
+/** The large buffers that have the bytes of the running step. */
+export class FilledBuffers {
+  #all: Uint8Array[] = []
+
+  /** Adds a buffer that a step has filled to its list, if it is large. */
+  static noting(list: FilledBuffers | undefined, bytes: Uint8Array): FilledBuffers | undefined {
+    if (bytes.length < POOL_BYTES_MIN) return list
+    firstStack ??= new Error('a large buffer was filled here').stack
+    const filled = list ?? new FilledBuffers()
+    const isSame = (one: Uint8Array) =>
+      one.buffer === bytes.buffer && one.byteOffset === bytes.byteOffset && one.length <= bytes.length
+    if (filled.#all.length <= BUFFERS_MAX) filled.#all = filled.#all.filter(one => !isSame(one))
+    filled.#all.push(bytes)
+    return filled
+  }
+
+  /** Gives the buffers of a workflow the bytes that it has last seen, unless somebody has written to them since. */
+  static resuming(list: FilledBuffers | undefined, body: object): FilledBuffers | undefined {
+    const kept = exchanged?.get(body)
+    if (kept === undefined) return list
+    exchanged?.delete(body)
+    const filled = list ?? new FilledBuffers()
+    // Buffers may overlap, so the exchanges are undone from the last.
+    for (const { bytes, inStep, outside } of kept.toReversed()) {
+      if (bytes.length === 0 || Buffer.compare(bytes, outside) !== 0) continue
+      bytes.set(inStep)
+      filled.#all.unshift(bytes)
+    }
+    return filled
+  }
+
+  /** At the end of the step. @param body of the workflow that has run, if any */
+  refill(result: unknown, body: object | undefined): void {
+    const held = viewsIn(result).map(view => [view, view.slice()] as const)
+    const pools = body === undefined ? this.#all : this.#all.slice(-BUFFERS_MAX)
+    const changes = pools.flatMap(bytes => {
+      if (bytes.length === 0) return []
+      const inStep = new Uint8Array(bytes)
+      fillReally(bytes)
+      for (const [view, content] of held) if (view.buffer === bytes.buffer) view.set(content)
+      return Buffer.compare(bytes, inStep) === 0 ? [] : [{ bytes, inStep, outside: new Uint8Array(bytes) }]
+    })
+    if (changes.length === 0) return
+    refills++
+    if (body === undefined) return
+    exchanged ??= new WeakMap()
+    exchanged.set(body, changes)
+  }
+}
+
+/** The bytes that can be reached from a value, without calling its getters. */
+function viewsIn(value: unknown): Uint8Array[] {
+  const views: Uint8Array[] = []
+  const found = new Set([value])
+  for (const one of found) {
+    if (typeof one !== 'object' || one === null) continue
+    if (ArrayBuffer.isView(one)) {
+      if (one.byteLength > 0) views.push(new Uint8Array(one.buffer, one.byteOffset, one.byteLength))
+    } else if (types.isArrayBuffer(one)) {
+      if (one.byteLength > 0) views.push(new Uint8Array(one))
+    } else if (types.isMap(one) || types.isSet(one)) for (const entry of one.entries()) found.add(entry)
+    else for (const { value } of Object.values(Object.getOwnPropertyDescriptors(one))) found.add(value)
+  }
+  return views
+}
+
+/** Calls `warn` once, at the first `check` after a buffer was refilled. */
+export class PoolWarning {
+  readonly #before = refills
+  #warn: ((fields: object, message: string) => void) | undefined
+
+  constructor(warn: (fields: object, message: string) => void) {
+    this.#warn = warn
+  }
+
+  check(): void {
+    if (refills === this.#before) return
+    this.#warn?.(
+      { stack: firstStack },
+      'a step has filled a large buffer with random bytes. If that is the pool of a library such as nanoid, its ids differ in a replay: ' +
+        'use crypto.randomUUID() in steps, or make the id in an activity. Outside of steps the buffer has real random bytes',
+    )
+    this.#warn = undefined
+  }
+}

@@ -1,0 +1,110 @@
+import assert from 'node:assert/strict'
+import { randomBytes, randomFillSync } from 'node:crypto'
+import { test } from 'node:test'
+import { assign, createMachine } from 'xstate'
+import { runDeterministically } from '../../../machines/index.js'
+import { defineActor, workflow } from '../../../runtime/index.js'
+import { createTestRuntime } from '../../../runtime/testing/index.js'
+
+const FILLS: Record<string, (size: number) => Buffer> = {
+  getRandomValues: size => crypto.getRandomValues(Buffer.alloc(size)),
+  randomFillSync: size => randomFillSync(Buffer.alloc(size)),
+  randomBytes: size => randomBytes(size),
+}
+
+/** Hands out ids as nanoid does. */
+function library(fill: (size: number) => Buffer): () => string {
+  let pool: Buffer | undefined
+  let used = 0
+  return () => {
+    pool ??= fill(16 * 128)
+    used += 16
+    return pool.toString('hex', used - 16, used)
+  }
+}
+
+function warnings() {
+  const messages: string[] = []
+  return {
+    messages,
+    logger: { warn: (_: object, message: string) => void messages.push(message), error() {} },
+  }
+}
+
+for (const [name, fill] of Object.entries(FILLS))
+  test(`a pool that a step has filled by ${name} has other bytes after each run of the step`, () => {
+    const [first, second] = [library(fill), library(fill)].map(newId => ({
+      inStep: runDeterministically({ at: 1, seed: 1 }, newId),
+      after: newId(),
+    }))
+    assert.equal(first?.inStep, second?.inStep)
+    assert.notEqual(first?.after, second?.after)
+  })
+
+test('a service gets other ids from the pool after a workflow was replayed, with one warning', async () => {
+  let newId = library(FILLS.getRandomValues!)
+  const order = workflow({
+    type: 'order',
+    version: '1',
+    types: { events: {} as { type: 'GO' } },
+    *run({ receive }) {
+      const id = newId()
+      yield* receive('GO')
+      yield* receive('GO')
+      return id
+    },
+  })
+  const { messages, logger } = warnings()
+  await using runtime = await createTestRuntime({ actors: [order], logger })
+  await runtime.actor(order, 'o').start()
+  const tokens = [newId()]
+  await runtime.actor(order, 'o').send({ type: 'GO' })
+  tokens.push(newId())
+  assert.equal(messages.filter(message => message.includes('nanoid')).length, 1)
+  await runtime.crash()
+  newId = library(FILLS.getRandomValues!)
+  await runtime.actor(order, 'o').send({ type: 'GO' })
+  tokens.push(newId(), newId())
+  assert.equal(new Set([...tokens, await runtime.actor(order, 'o').output()]).size, 5)
+})
+
+test('a workflow that keeps large buffers of its own sees the same bytes in every step and in a replay', async () => {
+  const keys = workflow({
+    type: 'keys',
+    version: '1',
+    types: { events: {} as { type: 'GO' } },
+    context: { seen: [] as string[] },
+    *run({ receive, context }) {
+      const own = Array.from({ length: 20 }, () => randomBytes(256))
+      own.push(randomFillSync(own[19]!.subarray(64)))
+      for (;;) {
+        context.seen.push(Buffer.concat(own).toString('hex'))
+        yield* receive('GO')
+      }
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [keys], logger: warnings().logger })
+  await runtime.actor(keys, 'k').start()
+  await runtime.actor(keys, 'k').send({ type: 'GO' })
+  const { snapshot: live } = await runtime.actor(keys, 'k').ask({ type: 'GO' })
+  await runtime.crash()
+  const { snapshot: replayed } = await runtime.actor(keys, 'k').ask({ type: 'GO' })
+  assert.equal(replayed.context.seen.length, 4)
+  assert.equal(new Set([...live.context.seen, ...replayed.context.seen]).size, 1)
+})
+
+test("a large buffer in a machine's context keeps the bytes of its step, without a warning", async () => {
+  const machine = createMachine({
+    context: {} as { keys?: Map<string, Uint8Array>; hex?: string },
+    entry: assign(() => {
+      const key = crypto.getRandomValues(new Uint8Array(512))
+      return { keys: new Map([['a', key]]), hex: Buffer.from(key).toString('hex') }
+    }),
+  })
+  const vault = defineActor({ type: 'vault', version: '1', machine })
+  const { messages, logger } = warnings()
+  await using runtime = await createTestRuntime({ actors: [vault], logger })
+  const { context } = (await runtime.actor(vault, 'v').start(undefined)).snapshot
+  assert.equal(Buffer.from(context.keys!.get('a')!).toString('hex'), context.hex)
+  assert.deepEqual(messages, [])
+})
