@@ -224,10 +224,12 @@ function isCorrected(step: ReplayedStep, last: ReplayedStep): boolean {
 
 /** Tries the commands that the retry will apply. If the actor failed on one, those behind it would be lost. */
 function failsAgain(
-  { before, entry }: ReplayedStep,
+  { before, after, entry }: ReplayedStep,
   commands: readonly Command[],
   { bindings, limits }: History,
 ): string | undefined {
+  if (before === undefined && after?.record.status === 'error')
+    return `it failed in its start, entry ${entry.seq}, and its code still fails there`
   const unlimited = { sendsMax: Number.POSITIVE_INFINITY, sendsBytesMax: Number.POSITIVE_INFINITY }
   const deps = {
     now: entry.at,

@@ -473,6 +473,7 @@ test('a child that failed in its first step begins again', async t => {
   })
   const runtime = runtimeFor(t, [order], { isCodeChanged: true })
   await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+  assert.match((await retryAll(runtime, order)).reason!, /its code still fails there/)
   isWrong = false
   assert.deepEqual(await retryAll(runtime, order), RESUMED)
   assert.equal(await runtime.actor(order, 'o').output(), 900)
