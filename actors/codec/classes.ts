@@ -8,7 +8,7 @@
  */
 import { SetupError, UnserialisableError } from '../errors/errors.js'
 import { OptionNames, warnOnce } from '../options/option-names.js'
-import { read } from './error-value.js'
+import { hasLegacyValues } from './legacy.js'
 
 /** How the instances of a class are stored. All three functions must be synchronous and deterministic. */
 export interface ClassOptions<Instance, Encoded> {
@@ -51,7 +51,7 @@ export function defineClass<Instance, Encoded>(name: string, options: ClassOptio
     )
   CLASS_OPTIONS.assertForSetup(options)
   for (const option of CLASS_OPTIONS.names) {
-    const found = typeof read(options, option)
+    const found = typeof Object(options)[option]
     if (found !== 'function')
       throw new SetupError(
         'InvalidDefinition',
@@ -62,14 +62,51 @@ export function defineClass<Instance, Encoded>(name: string, options: ClassOptio
   classes.set(name, [options as AnyClass, ...earlier.slice(0, DEFINITIONS_PER_NAME_MAX - 1)])
 }
 
-/** Undefined if the value is not an instance of a defined class. @throws UnserialisableError if its `encode` fails */
+/**
+ * Undefined if the value is not an instance of a defined class. Of several classes that match, the nearest to the value's own is taken,
+ * and among equally near ones the first.
+ * @throws UnserialisableError if its `encode` fails
+ */
 export function encodeInstance(value: object): OpaqueEntries | undefined {
+  let nearest: { readonly name: string; readonly definition: AnyClass } | undefined
+  let distance: number | undefined
   for (const [name, definitions] of classes) {
-    const found = definitions.find(one => isInstance(one, value))
-    if (found === undefined) continue
-    return opaqueEntries(name, encoded(name, found, value))
+    const definition = definitions.find(one => isInstance(one, value))
+    if (definition === undefined) continue
+    if (nearest !== undefined) {
+      distance ??= distanceOf(nearest.definition, value)
+      if (distance === 0) break
+      const other = distanceOf(definition, value)
+      if (other >= distance) continue
+      distance = other
+    }
+    nearest = { name, definition }
+    if (hasLegacyValues()) break
   }
-  return undefined
+  return nearest && opaqueEntries(nearest.name, encoded(nearest.name, nearest.definition, value))
+}
+
+/** How many base classes lie between the value and what the definition restores. A definition does not name its class, so it is tried. */
+function distanceOf(definition: AnyClass, value: object): number {
+  try {
+    const restored: unknown = Object.getPrototypeOf(definition.decode(definition.encode(value)))
+    let distance = 0
+    for (let of = Object.getPrototypeOf(value); of !== null; of = Object.getPrototypeOf(of), distance++)
+      if (of === restored) return distance
+  } catch {
+    // It cannot store this value.
+  }
+  return Number.POSITIVE_INFINITY
+}
+
+/** The opaque form of an instance of a defined class. @throws as `encodeInstance` */
+export function opaqueFormOf(value: object): object | undefined {
+  const entries = encodeInstance(value)
+  return entries && Object.setPrototypeOf(Object.fromEntries(entries), null)
+}
+
+export function isOpaque(value: object): boolean {
+  return Object.getPrototypeOf(value) === null && hasOpaqueKeys(Object.entries(value))
 }
 
 /** A predicate may throw on the objects of other classes. */

@@ -430,14 +430,9 @@ function copyItems(items: readonly unknown[]): unknown[] {
   return copied
 }
 
-function storable(details: unknown, bytesMax: number): PayloadCopy {
-  try {
-    const bytes = encodePayload(details)
-    if (bytes.length <= bytesMax) return { value: decode(bytes), bytes: bytes.length }
-    return { value: `${bytes.length} bytes of details, left out`, bytes: 0 }
-  } catch {
-    return { value: describe(details), bytes: 0 }
-  }
+function storable(value: unknown): PayloadCopy {
+  const bytes = encodePayload(value)
+  return { value: decode(bytes), bytes: bytes.length }
 }
 
 function refuse(found: string): never {

@@ -4,7 +4,12 @@
  *
  * Invariant: nothing here throws. A property whose getter throws counts as missing.
  */
-import type { ErrorValue } from '../errors/errors.js'
+import { type ErrorValue, PerdureError, SetupError, UnserialisableError } from '../errors/errors.js'
+import { isError } from '../util/objects.js'
+import { opaqueFormOf } from './classes.js'
+import { CLASS_INSTANCE, restoredFrom } from './error-class.js'
+import { type FieldSearch, fieldsOf, isPlainObject, isWithheld, keptPart, read } from './error-fields.js'
+import { hasLegacyValues } from './legacy.js'
 
 /** Bounds of one stored error. Longer parts are cut or left out. */
 const ERROR_MESSAGE_CHARS_MAX = 8 * 1024
@@ -14,29 +19,32 @@ const ERROR_STACK_CHARS_MAX = 8 * 1024
 const ERROR_PARTS_MAX = 32
 export const ERROR_DEPTH_MAX = 8
 export const ERROR_BYTES_MAX = 128 * 1024
+/** Values that are visited for one field. */
+const FIELD_VALUES_MAX = 10_000
+const FIELDS_MAX = 100
+
+/** Fields with a meaning of their own. */
+const STANDARD_FIELDS = ['name', 'message', 'code', 'details', 'cause', 'errors', 'stack']
 
 /** Length of name and message in summaries, and when the budget is used up. */
 const HEAD_CHARS_MAX = 200
 
-/** Returns details in storable form, within a number of bytes. */
-export type TakeDetails = (
-  details: unknown,
-  bytesMax: number,
-) => { readonly value: unknown; readonly bytes: number }
+/** Returns a value as it is restored, and its size. @throws if it cannot be stored */
+export type TakeValue = (value: unknown) => { readonly value: unknown; readonly bytes: number }
 
 /** The remaining budget of an error and its nested errors. */
 interface Budget {
   parts: number
   bytes: number
-  readonly takeDetails: TakeDetails
-  readonly visited: Set<unknown>
+  readonly take: TakeValue
+  visited: Set<unknown>
 }
 
-export function errorValueOf(thrown: unknown, takeDetails: TakeDetails): ErrorValue {
+export function errorValueOf(thrown: unknown, take: TakeValue): ErrorValue {
   const budget: Budget = {
     parts: ERROR_PARTS_MAX,
     bytes: ERROR_BYTES_MAX,
-    takeDetails,
+    take,
     visited: new Set(),
   }
   try {
@@ -51,7 +59,7 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
   if (typeof thrown !== 'object' || thrown === null)
     return { name: 'Error', message: cut(thrownText(thrown), budget) }
   budget.visited.add(thrown)
-  const name = read(thrown, 'name')
+  const name = nameOf(thrown)
   const code = read(thrown, 'code')
   const value: { -readonly [Field in keyof ErrorValue]: ErrorValue[Field] } = {
     name: typeof name === 'string' && name !== '' ? cut(name, budget) : 'Error',
@@ -60,7 +68,7 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
   value.message = cut(messageOf(thrown), budget)
   if (typeof code === 'string' || typeof code === 'number') value.code = cut(String(code), budget)
   const details = detailsOf(thrown)
-  if (details !== undefined) value.details = storedDetails(details, budget)
+  if (details !== undefined) value.details = storedDetails(details, budget, depth)
   const cause = part(read(thrown, 'cause'), budget, depth)
   if (cause !== undefined) value.cause = cause
   const errors = partsOf(thrown, budget, depth)
@@ -70,7 +78,96 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
     const left = { ...budget, bytes: Math.max(budget.bytes, HEAD_CHARS_MAX) }
     value.message = cut((errors ?? []).map(one => one.message).join('; '), left)
   }
-  return value
+  return hasLegacyValues() ? value : { ...value, ...ownFields(thrown, value.name, budget, depth) }
+}
+
+/** A class that sets no name inherits 'Error', which says nothing. Any other name stays, since code compares it. */
+function nameOf(thrown: object): unknown {
+  const name = read(thrown, 'name')
+  if (name !== 'Error' || Object.hasOwn(thrown, 'name') || hasLegacyValues()) return name
+  return classesOf(thrown)[0] ?? name
+}
+
+/** Perdure's own errors say everything in their codes and details. */
+function ownFields(thrown: object, name: string, budget: Budget, depth: number): object {
+  if ([PerdureError, SetupError, UnserialisableError].some(one => thrown instanceof one)) return {}
+  if (!isError(thrown)) return isPlainObject(thrown) ? storedFields(otherFields(thrown), budget, depth) : {}
+  const [className] = classesOf(thrown)
+  const isNamed = className === undefined || className === name || isBuiltInError(className)
+  const instance = definedInstance(thrown, budget)
+  // The definition of a class says which fields it has.
+  const isWhole = instance !== undefined && Object.getPrototypeOf(instance) === Object.getPrototypeOf(thrown)
+  const original = restoredFrom(thrown)
+  const fields = isWhole && original === undefined ? [] : otherFields(original ?? thrown)
+  const status = isWhole ? undefined : responseStatus(thrown)
+  return {
+    ...(!isNamed && original === undefined && { className: cut(className, budget) }),
+    ...(status !== undefined && { status }),
+    ...storedFields(fields, budget, depth),
+    ...(instance !== undefined && { [CLASS_INSTANCE]: instance }),
+  }
+}
+
+function isBuiltInError(className: string): boolean {
+  return /^(DOMException|(Aggregate|Eval|Range|Reference|Syntax|Type|URI)Error)$/.test(className)
+}
+
+function otherFields(error: object): [string, unknown][] {
+  return fieldsOf(error).filter(([name]) => !STANDARD_FIELDS.includes(name) && !(name in Object.prototype))
+}
+
+/** Some HTTP clients have the status only in the response, which is not kept. */
+function responseStatus(error: object): number | undefined {
+  const response = Object(read(error, 'response'))
+  const status = read(response, 'status') ?? read(response, 'statusCode')
+  return typeof status === 'number' ? status : undefined
+}
+
+/** A copy of the error by its `defineClass`. Undefined without one, or if that fails. */
+function definedInstance(error: object, budget: Budget): unknown {
+  try {
+    const opaque = opaqueFormOf(error)
+    return opaque && within(opaque, budget)
+  } catch {
+    return undefined
+  }
+}
+
+/** A field that cannot be stored, or is too large, is left out. */
+function storedFields(fields: readonly [string, unknown][], budget: Budget, depth: number): object {
+  const stored: [string, unknown][] = []
+  for (const [name, field] of fields.slice(0, FIELDS_MAX)) {
+    const kept = keptPart(field, fieldSearch(budget, depth))
+    const entry = kept === undefined ? undefined : within<[string, unknown]>([name, kept], budget)
+    if (entry !== undefined) stored.push(entry)
+  }
+  return Object.fromEntries(stored)
+}
+
+function fieldSearch(budget: Budget, depth: number): FieldSearch {
+  const special = (value: unknown): unknown => {
+    const isUndefinedError = isError(Object(value)) && opaqueFormOf(value as object) === undefined
+    if (!isUndefinedError) return budget.take(value).value
+    // The same error may still come as a cause.
+    const { visited } = budget
+    budget.visited = new Set(visited)
+    const error = part(value, budget, depth)
+    budget.visited = visited
+    return keptPart(error, { values: FIELD_VALUES_MAX, special })
+  }
+  return { values: FIELD_VALUES_MAX, special }
+}
+
+/** The value as it is restored; undefined if it exceeds the budget, or is nested too deeply. */
+function within<Value>(value: Value, budget: Budget): Value | undefined {
+  try {
+    const taken = budget.take(value)
+    if (taken.bytes > Math.min(ERROR_DETAILS_BYTES_MAX, budget.bytes)) return undefined
+    budget.bytes -= taken.bytes
+    return taken.value as Value
+  } catch {
+    return undefined
+  }
 }
 
 /** Without `details`, the list of issues from a validator is used. */
@@ -81,10 +178,24 @@ function detailsOf(thrown: object): unknown {
   return Array.isArray(issues) ? issues : undefined
 }
 
-function storedDetails(details: unknown, budget: Budget): unknown {
-  const taken = budget.takeDetails(details, Math.min(ERROR_DETAILS_BYTES_MAX, budget.bytes))
-  budget.bytes -= taken.bytes
-  return taken.value
+/** Details that can be stored stay as they are. Of others, the parts are kept that fields would keep. */
+function storedDetails(details: unknown, budget: Budget, depth: number): unknown {
+  let description: string
+  try {
+    const { value, bytes } = budget.take(details)
+    if (bytes <= Math.min(ERROR_DETAILS_BYTES_MAX, budget.bytes)) {
+      budget.bytes -= bytes
+      return value
+    }
+    description = `${bytes} bytes of details, left out`
+  } catch {
+    description = describe(details)
+  }
+  if (hasLegacyValues()) return description
+  const fields: [string, unknown][] = isPlainObject(details) ? fieldsOf(details) : [['all', details]]
+  const stored = storedFields(fields, budget, depth)
+  if (Object.keys(stored).length === 0) return description
+  return isPlainObject(details) ? stored : read(stored, 'all')
 }
 
 /** An error within another; undefined when there is none, when it was visited before (a cycle), or when the budget is used up. */
@@ -137,6 +248,11 @@ function framesOf(error: unknown): string {
   return at === -1 ? '' : stack.slice(at)
 }
 
+/** The fields of a stored error besides the standard ones. */
+export function ownFieldsIn(error: ErrorValue): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(error).filter(([name]) => !STANDARD_FIELDS.includes(name)))
+}
+
 /** Names of the classes of an error, the nearest first, without `Error` itself. */
 export function classesOf(error: object): string[] {
   const names: string[] = []
@@ -149,15 +265,6 @@ export function classesOf(error: object): string[] {
     // A revoked proxy, or one that throws.
   }
   return names
-}
-
-/** Reads a property of an object that may throw. */
-export function read(from: object, key: string): unknown {
-  try {
-    return (from as Record<string, unknown>)[key]
-  } catch {
-    return undefined
-  }
 }
 
 /** Describes an object in a message: `an instance of Actor`. */
@@ -179,7 +286,9 @@ function messageOf(thrown: object): string {
   if (typeof message === 'string') return message
   try {
     const isData = classOf(thrown) === 'Object' || Array.isArray(thrown)
-    const text: unknown = isData ? JSON.stringify(thrown) : undefined
+    const shown = (name: string, value: unknown) =>
+      isWithheld(name, value) && !hasLegacyValues() ? undefined : value
+    const text: unknown = isData ? JSON.stringify(thrown, shown) : undefined
     return typeof text === 'string' ? text : describe(thrown)
   } catch {
     return describe(thrown)

@@ -8,7 +8,8 @@ import { UnserialisableError } from '../errors/errors.js'
 import { Reference } from '../model/address.js'
 import { isError, NativeDate, prototypeHere, setOwn } from '../util/objects.js'
 import { assembleBlob, dismantleBlob } from './blob.js'
-import { decodeInstance, encodeInstance } from './classes.js'
+import { decodeInstance, encodeInstance, opaqueFormOf } from './classes.js'
+import { CLASS_INSTANCE, restoredFrom, withDefinedClass } from './error-class.js'
 import { SplitBytes } from './split-bytes.js'
 
 /** Converting a bigint to or from decimal takes time quadratic in its length. */
@@ -60,13 +61,15 @@ export function dismantle(value: object): Parts | undefined {
   if (how !== undefined) return how(value)
   // Subclasses of Reference (for a machine itself, or a child) are stored as plain references.
   if (value instanceof Reference) return dismantleReference(value)
+  const original = restoredFrom(value)
+  if (original !== undefined) return { kind: 'error', parts: restoredParts(value as Error, original) }
   const entries = encodeInstance(value)
   if (entries !== undefined) return { kind: 'bare', parts: entries }
   if (value instanceof Blob) {
     const parts = dismantleBlob(value)
     return parts && { kind: 'blob', parts }
   }
-  // The class of an error is not kept, only its contents.
+  // Of any other error only the contents are kept.
   if (isError(value)) return { kind: 'error', parts: errorParts(value) }
   return undefined
 }
@@ -151,6 +154,12 @@ function errorParts(error: Error): ErrorParts {
   }
 }
 
+function restoredParts(instance: Error, original: Error): ErrorParts {
+  const parts = errorParts(original)
+  const fields: ErrorParts['fields'] = [...parts.fields, [CLASS_INSTANCE, opaqueFormOf(instance)]]
+  return { ...parts, name: String(instance.name), message: String(instance.message), fields }
+}
+
 function isAggregate(error: Error): error is AggregateError {
   return (
     error instanceof AggregateError || (error.name === 'AggregateError' && Object.hasOwn(error, 'errors'))
@@ -169,7 +178,7 @@ function assembleError(parts: ErrorParts): Error {
   // The stack of this function would be misleading and differ between processes.
   Object.defineProperty(error, 'stack', { value: `${parts.name}: ${parts.message}`, ...hidden })
   for (const [key, value] of parts.fields) setOwn(error, key, value)
-  return error
+  return withDefinedClass(error)
 }
 
 function assembleBinary(kind: string, parts: Buffer): unknown {

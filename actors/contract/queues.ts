@@ -135,6 +135,10 @@ export const ReportedError = object(
     details: anything,
     /** Cause of the error, in the same form. */
     cause: anything,
+    /** The errors that it has collected, in the same form. */
+    errors: anything,
+    /** An object with its other fields, such as `status`. */
+    fields: anything,
     /** Whether the attempt may be repeated, if its policy allows it. Default: true. */
     retry: boolean,
     /** The minimum wait before the next attempt. */

@@ -564,6 +564,8 @@ export interface ErrorValue {
   readonly cause?: ErrorValue
   /** The errors that an `AggregateError` has collected. */
   readonly errors?: readonly ErrorValue[]
+  /** The name of its class, where that is not its `name`. Its other own fields are kept too, each under its name. */
+  readonly className?: string
 }
 
 /** An error with its stack: only in entries. */

@@ -1,7 +1,12 @@
 /** Converts errors to the form that is sent to other processes, and restores errors from their sent or stored form. */
 
-import { toErrorValue } from '../codec/codec.js'
+import { copyKnown, toErrorValue } from '../codec/codec.js'
+import { CLASS_INSTANCE, withDefinedClass } from '../codec/error-class.js'
+import { withoutUrlSecrets } from '../codec/error-fields.js'
+import { ownFieldsIn, stackOf } from '../codec/error-value.js'
+import { hasLegacyValues } from '../codec/legacy.js'
 import { defined } from '../util/defined.js'
+import { setOwn } from '../util/objects.js'
 import {
   type ErrorValue,
   PerdureError,
@@ -96,9 +101,28 @@ function isOneOf<Code extends string>(codes: readonly Code[], code: unknown): co
   return codes.includes(code as Code)
 }
 
+/** What an activity has thrown, without the credentials in URLs: HTTP clients put the URL of a request into their messages. */
+export function storedError(thrown: unknown): { readonly error: ErrorValue; readonly stack: string } {
+  return { error: withSafeMessages(toErrorValue(thrown)), stack: withoutUrlSecrets(stackOf(thrown)) }
+}
+
+function withSafeMessages(error: ErrorValue): ErrorValue {
+  const { message, cause, errors } = error
+  const parts = defined({ cause: cause && withSafeMessages(cause), errors: errors?.map(withSafeMessages) })
+  return { ...error, message: withoutUrlSecrets(message), ...parts }
+}
+
+/** An error as a worker reports it. Its own fields are apart, since the report has fields such as `retry`. */
+export function reportedError(error: ErrorValue): ErrorValue & { readonly fields?: object } {
+  const { name, message, code, details, cause, errors } = error
+  const fields = ownFieldsIn(error)
+  const hasFields = Object.keys(fields).length > 0
+  return { name, message, ...defined({ code, details, cause, errors }), ...(hasFields && { fields }) }
+}
+
 const HIDDEN = { writable: true, enumerable: false, configurable: true }
 
-/** Restores a stored error with its name, code, details, causes and, if known, its stack. Its class is not restored. */
+/** Restores a stored error with its fields, its causes, its stack if that is known, and its class if `defineClass` names it. */
 export function errorOf(value: TracedErrorValue): Error {
   const { name, message, code, details, cause, errors } = value
   const options = cause === undefined ? undefined : { cause: errorOf(cause) }
@@ -109,7 +133,16 @@ export function errorOf(value: TracedErrorValue): Error {
   Object.defineProperty(error, 'name', { value: name, ...HIDDEN })
   // The stack of this function would be misleading.
   Object.defineProperty(error, 'stack', { value: value.stack ?? `${name}: ${message}`, ...HIDDEN })
-  return Object.assign(error, defined({ code, details }))
+  Object.assign(error, defined({ code, details }))
+  if (hasLegacyValues()) return error
+  for (const [key, field] of Object.entries(ownFieldsIn(value)))
+    setOwn(error, key, key === CLASS_INSTANCE ? copyKnown(field) : field)
+  return withDefinedClass(error)
+}
+
+/** An error where actors get data, as in `onError` and the results of `each`. That is an instance only if `defineClass` names its class. */
+export function errorAsData(value: ErrorValue): ErrorValue | Error {
+  return Reflect.get(value, CLASS_INSTANCE) instanceof Error && !hasLegacyValues() ? errorOf(value) : value
 }
 
 /** An error and its causes in one line. */

@@ -145,6 +145,8 @@ export const FORMAT_OF = {
   resume: 6,
   /** `ActorRecord.undelivered`. The id of an event that a failed actor does not handle is not remembered. */
   undeliveredCommands: 6,
+  /** Steps see and store the class and the own fields of an error, and an instance as its nearest class (actors/codec/legacy.ts). */
+  wholeValues: 6,
 } as const
 
 export const FIRST_FORMAT = 1

@@ -74,10 +74,7 @@ async function callTool(given: Settings, call: ActivityCall): Promise<unknown> {
     if (call.signal.aborted) throw error
     const { parts } = progress
     const details = parts.length > 0 && hasRecords(call.input) && { details: { parts } }
-    const failed = Object.assign(new Error(errorText(error)), { name: 'ToolFailed', ...details })
-    // The log shows where the tool threw.
-    if (error instanceof Error) failed.stack = error.stack
-    throw failed
+    throw Object.assign(new Error(errorText(error), { cause: error }), { name: 'ToolFailed', ...details })
   } finally {
     progress.close()
   }

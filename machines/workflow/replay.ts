@@ -5,7 +5,9 @@
  * that names both. So does one that gives a step another input, unless its definition asks for a warning.
  */
 import { toErrorValue } from '../../actors/codec/codec.js'
+import { withLegacyValues } from '../../actors/codec/legacy.js'
 import type { Address } from '../../actors/model/address.js'
+import { FORMAT_OF } from '../../actors/model/formats.js'
 import type { LogLine, RecordedCalls, ReplayProblem } from '../../actors/model/logic.js'
 import { required } from '../../actors/util/invariant.js'
 import { runDeterministically } from '../common/deterministic-window.js'
@@ -97,7 +99,7 @@ function replay(
   const start = { input: inputIn(rows), key, mailbox: new Mailbox(mailbox), adopter }
   const oldest = rows.reduce((min, { rules }) => Math.min(min, rules) as Rules, nextRules)
   let body: Body | undefined
-  for (const row of rows)
+  const replayRow = (row: Recorded) =>
     runDeterministically(row, () => {
       // Within the first window, as in the live run: the defaults of `run`'s parameters may read the clock.
       body ??= newBody(definition, start, oldest)
@@ -106,6 +108,9 @@ function replay(
       if (id !== undefined && definition.changedInput !== 'warn') throw changedInput(id)
       if (unexpected !== undefined) throw changedStep(unexpected, body)
     })
+  for (const row of rows)
+    if (row.rules < FORMAT_OF.wholeValues) withLegacyValues(replayRow, row)
+    else replayRow(row)
   return required(body, 'a workflow has recorded its start')
 }
 

@@ -1,9 +1,8 @@
 /** What a client can do with dead letters, and with an attempt of which it has the token. */
 
-import { toErrorValue } from '../../actors/codec/codec.js'
-import { stackOf } from '../../actors/codec/error-value.js'
 import type { Api } from '../../actors/contract/contract.js'
 import { type ErrorValue, InvalidEventError } from '../../actors/errors/errors.js'
+import { reportedError, storedError } from '../../actors/errors/wire-error.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import { defined } from '../../actors/util/defined.js'
@@ -96,10 +95,11 @@ export function attemptOf(token: string, api: Api, service: ActorService): Attem
     complete: given => sendWith('a result', given, output => api.complete({ token, output })),
     async fail(thrown, options = {}) {
       FAIL_OPTIONS.assertForCall(options, actor, logger)
-      const error = typeof thrown === 'string' ? { message: thrown } : toErrorValue(thrown)
+      const { error, stack } = storedError(thrown)
+      const reported = typeof thrown === 'string' ? { message: thrown } : reportedError(error)
       const { retryAfterMs } = Object(thrown) as { retryAfterMs?: number }
-      const more = defined({ retry: options.retry, retryAfterMs, stack: stackOf(thrown) })
-      return api.complete({ token, error: { ...error, ...more } })
+      const more = defined({ retry: options.retry, retryAfterMs, stack })
+      return api.complete({ token, error: { ...reported, ...more } })
     },
     heartbeat: given =>
       sendWith('the details of a heartbeat', given, details => api.beat({ token, details })),

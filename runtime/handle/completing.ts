@@ -1,7 +1,8 @@
 /** Turns what an outside worker reports about an attempt (its result, or a heartbeat) into a command for the actor. */
 
 import { toErrorValue } from '../../actors/codec/codec.js'
-import { ERROR_BYTES_MAX } from '../../actors/codec/error-value.js'
+import { isPlainObject } from '../../actors/codec/error-fields.js'
+import { ERROR_BYTES_MAX, ownFieldsIn } from '../../actors/codec/error-value.js'
 import type { Input } from '../../actors/contract/contract.js'
 import { AttemptOverError, type ErrorValue, InvalidEventError } from '../../actors/errors/errors.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
@@ -68,7 +69,7 @@ function outcomeOf(actor: string, { output, error }: Input<'complete'>, { limits
   if (output !== undefined) throw new InvalidEventError(actor, 'an output or an error', 'both')
   if (typeof error !== 'object' || error === null || typeof error.message !== 'string')
     throw new InvalidEventError(actor, "an error with a string as its 'message'", typeof error)
-  const { message, name = 'Error', code, details, retry = true, retryAfterMs } = error
+  const { message, name = 'Error', code, details, fields = {}, retry = true, retryAfterMs } = error
   if (
     typeof name !== 'string' ||
     !['string', 'undefined'].includes(typeof code) ||
@@ -81,7 +82,17 @@ function outcomeOf(actor: string, { output, error }: Input<'complete'>, { limits
     )
   if (retryAfterMs !== undefined && !isWait(retryAfterMs))
     throw new InvalidEventError(actor, "'retryAfterMs' as a number of milliseconds", String(retryAfterMs))
-  const value = { name, message, ...defined({ code, details, cause: toErrorValue(error).cause }) }
+  if (!isPlainObject(fields))
+    throw new InvalidEventError(actor, "an object as the error's 'fields'", typeof fields)
+  const bounded = toErrorValue({
+    ...fields,
+    message: '',
+    details: undefined,
+    cause: error.cause,
+    errors: error.errors,
+  })
+  const { cause, errors } = bounded
+  const value = { name, message, ...defined({ code, details, cause, errors }), ...ownFieldsIn(bounded) }
   const taken = admitPayload(actor, 'an error', value, limits) as ErrorValue
   const stack = typeof error.stack === 'string' ? error.stack.slice(0, ERROR_BYTES_MAX) : undefined
   return { status: 'error', error: taken, retry, ...defined({ retryAfterMs, stack }) }

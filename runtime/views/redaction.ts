@@ -5,8 +5,9 @@
  * Invariant: what cannot be searched, such as an encoded state, is left out.
  */
 
-import { encodeInstance, hasOpaqueKeys } from '../../actors/codec/classes.js'
+import { isOpaque, opaqueFormOf } from '../../actors/codec/classes.js'
 import { toErrorValue } from '../../actors/codec/codec.js'
+import { restoredFrom } from '../../actors/codec/error-class.js'
 import { type Api, type VerbName, verbOf } from '../../actors/contract/contract.js'
 import { NO_USER_DATA, type Schema } from '../../actors/contract/schema.js'
 import { STATE_FIELD } from '../../actors/contract/views.js'
@@ -140,9 +141,8 @@ export function redacted(value: unknown, names: Names): unknown {
     return new Map([...value].map(([key, item]) => [redacted(key, names), field(key, item)]))
   if (value instanceof Set) return new Set([...value].map(item => redacted(item, names)))
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return REDACTED
-  const instance = encodeInstance(value)
-  if (instance !== undefined)
-    return redacted(Object.setPrototypeOf(Object.fromEntries(instance), null), names)
+  const opaque = restoredFrom(value) === undefined ? opaqueFormOf(value) : undefined
+  if (opaque !== undefined) return redacted(opaque, names)
   return value instanceof Error ? redacted({ ...toErrorValue(value) }, names) : value
 }
 
@@ -172,9 +172,9 @@ function inText(text: string, names: Names): string {
 
 function mapFields(value: Fields, map: (name: string, field: unknown) => unknown): Fields {
   const entries = Object.entries(value)
-  const isOpaque = Object.getPrototypeOf(value) === null && hasOpaqueKeys(entries)
+  const isInstance = isOpaque(value)
   const copy = Object.fromEntries(
-    entries.map(([name, field], index) => [name, isOpaque && index !== 1 ? field : map(name, field)]),
+    entries.map(([name, field], index) => [name, isInstance && index !== 1 ? field : map(name, field)]),
   )
   return Object.setPrototypeOf(copy, Object.getPrototypeOf(value))
 }

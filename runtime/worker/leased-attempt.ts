@@ -5,6 +5,7 @@
 
 import { takePayload } from '../../actors/codec/codec.js'
 import type { LeasedTask, ReportResult, WorkerReport } from '../../actors/contract/queues.js'
+import { reportedError } from '../../actors/errors/wire-error.js'
 import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../actors/limits/limits.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { ActorEvent, InvocationToken, Outcome } from '../../actors/model/command.js'
@@ -139,7 +140,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
     else if (outcome.status === 'error') {
       const { error, retry, retryAfterMs, stack, heartbeat } = outcome
       if (heartbeat !== undefined) this.#report({ token, type: 'beat', details: heartbeat })
-      this.#report({ token, type: 'done', error: { ...error, retry, retryAfterMs, stack } })
+      this.#report({ token, type: 'done', error: { ...reportedError(error), retry, retryAfterMs, stack } })
     }
   }
 

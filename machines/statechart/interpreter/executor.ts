@@ -1,5 +1,8 @@
 /** What the two executors of machines share: all of `ActorLogic` but the computation of a step, and the decoding of a state. */
 
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { restoredFrom } from '../../../actors/codec/error-class.js'
+import { errorAsData } from '../../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { FormatGate } from '../../../actors/model/formats.js'
 import type {
@@ -68,6 +71,8 @@ export abstract class Executor<State extends OpenSnapshot> implements ActorLogic
       if (spawns !== undefined) release = resolveSpawnedChildren(system.recorded, spawns, next, self, epochs)
       if (spawns !== undefined || before?.[home] !== undefined) next[home] = self
       if (next.status !== 'active') next.children = {}
+      // The error of an actor is data, also if its event had an instance.
+      if (next.error instanceof Error && restoredFrom(next.error)) next.error = toErrorValue(next.error)
     }
     let effects: Step<State>['effects'] = NONE
     if (system.recorded.length > 0) {
@@ -123,10 +128,14 @@ function eventOf(stimulus: Stimulus): ActorEvent {
       return { type: done.get(id) ?? done.keep(id, `xstate.done.actor.${id}`), output, actorId: id }
     }
     case 'error':
-      return { type: `xstate.error.actor.${stimulus.id}`, error: stimulus.error, actorId: stimulus.id }
+      return {
+        type: `xstate.error.actor.${stimulus.id}`,
+        error: errorAsData(stimulus.error),
+        actorId: stimulus.id,
+      }
     case 'fatal':
       // The error belongs to no actor that the machine knows, so that only a wildcard handles it.
-      return { type: 'xstate.error.actor.', error: stimulus.error, actorId: '' }
+      return { type: 'xstate.error.actor.', error: errorAsData(stimulus.error), actorId: '' }
     case 'snapshot':
       return { type: `xstate.snapshot.${stimulus.id}`, snapshot: stimulus.snapshot }
     default:

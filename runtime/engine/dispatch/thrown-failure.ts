@@ -2,8 +2,9 @@
  * Converts an error that an activity threw to the outcome of its attempt. The error's class is known only here, so this
  * decides whether the policy allows a retry and reads the delay that the error asks for.
  */
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import { classesOf, ERROR_DEPTH_MAX, read, stackOf } from '../../../actors/codec/error-value.js'
+import { read } from '../../../actors/codec/error-fields.js'
+import { classesOf, ERROR_DEPTH_MAX } from '../../../actors/codec/error-value.js'
+import { storedError } from '../../../actors/errors/wire-error.js'
 import type { Failure } from '../../../actors/model/command.js'
 import type { ActivityPolicy, ErrorClass } from '../../../actors/model/logic.js'
 import { toMs } from '../../../actors/options/duration.js'
@@ -15,13 +16,16 @@ export function failureOf(
 ): Failure {
   const causes = causesOf(thrown)
   const retryAfterMs = causes.map(one => toMs(read(one, 'retryAfterMs'))).find(isWait)
+  // The stored error may have the name of its class instead.
+  const isPlainError = nonRetryable.includes('Error') && read(Object(thrown), 'name') === 'Error'
   return {
     status: 'error',
-    error: toErrorValue(thrown),
-    retry: !causes.some(one => isNamed(one, nonRetryable) || isInstance(one, nonRetryableClasses)),
+    ...storedError(thrown),
+    retry:
+      !isPlainError &&
+      !causes.some(one => isNamed(one, nonRetryable) || isInstance(one, nonRetryableClasses)),
     ...(heartbeat === undefined ? {} : { heartbeat }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-    stack: stackOf(thrown),
   }
 }
 

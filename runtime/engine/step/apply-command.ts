@@ -7,6 +7,7 @@
 
 import { normalize, toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
 import { stackOf } from '../../../actors/codec/error-value.js'
+import { hasLegacyValues, withLegacyValues } from '../../../actors/codec/legacy.js'
 import {
   type ErrorValue,
   InvalidEventError,
@@ -44,6 +45,9 @@ const DROPPED: Application = { kind: 'dropped' }
 
 /** @param before the actor at the command's target, if there is one */
 export function applyCommand(before: ActorInstance | undefined, sent: Command, deps: StepDeps): Application {
+  if (deps.format < FORMAT_OF.wholeValues && !hasLegacyValues())
+    return withLegacyValues(applyCommand, before, sent, deps)
+
   // Is there a step to take, and of which actor?
   const repeated = before && repetition(before, sent, deps.olderId)
   if (repeated !== undefined) return repeated

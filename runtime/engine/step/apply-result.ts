@@ -5,6 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
+import { errorAsData } from '../../../actors/errors/wire-error.js'
 import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActivityPolicy, Source, Stimulus } from '../../../actors/model/logic.js'
@@ -182,7 +183,7 @@ function applyItem(
 
 function settledResult(task: Task): PromiseSettledResult<unknown> {
   return task.state === 'failed'
-    ? { status: 'rejected', reason: task.error }
+    ? { status: 'rejected', reason: task.error && errorAsData(task.error) }
     : { status: 'fulfilled', value: task.output }
 }
 

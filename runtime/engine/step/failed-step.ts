@@ -101,7 +101,7 @@ function followWithError(draft: Draft, { token, outcome, redriven }: ResultComma
 
 /** The error as machines receive it. If it already has a code, the original error becomes its cause. */
 function asStepFailed(error: ErrorValue): ErrorValue {
-  const { name, message, details } = error
+  const { cause: _, errors: __, ...own } = error
   if (error.code === undefined) return { ...error, code: 'StepFailed' }
-  return { name, message, code: 'StepFailed', ...(details === undefined ? {} : { details }), cause: error }
+  return { ...own, code: 'StepFailed', cause: error }
 }

@@ -191,7 +191,7 @@ describe('toErrorValue', () => {
     assert.deepStrictEqual(toErrorValue('text'), { name: 'Error', message: 'text' })
     assert.deepStrictEqual(toErrorValue(undefined), { name: 'Error', message: 'undefined' })
     assert.deepStrictEqual(toErrorValue(Symbol('x')), { name: 'Error', message: 'Symbol(x)' })
-    assert.deepStrictEqual(toErrorValue({ a: 1 }), { name: 'Error', message: '{"a":1}' })
+    assert.deepStrictEqual(toErrorValue({ a: 1 }), { name: 'Error', message: '{"a":1}', a: 1 })
     assert.deepStrictEqual(
       toErrorValue(Object.assign(new Error('x'), { details: () => 1 })).details,
       'a function',

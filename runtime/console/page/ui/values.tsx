@@ -1,7 +1,7 @@
 /** Shows values of actors, and errors. */
 import './values.css'
 import { useState } from 'preact/hooks'
-import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import type { ErrorValue, TracedErrorValue } from '../../../../actors/errors/errors.js'
 import { visible } from '../../../util/visible-text.js'
 import { Button } from './controls.js'
 import { plural, Text } from './text.js'
@@ -137,7 +137,8 @@ function Frame({ line }: { line: string }) {
 }
 
 function Cause({ error, isInner }: { error: ErrorValue; isInner?: boolean }) {
-  const { name, code, message, details, cause, errors = [] } = error
+  const { name, code, message, details, cause, errors = [], stack: _, ...own } = error as TracedErrorValue
+  const data = details === undefined ? own : { details, ...own }
   return (
     <>
       <p>
@@ -147,7 +148,7 @@ function Cause({ error, isInner }: { error: ErrorValue; isInner?: boolean }) {
         </strong>{' '}
         <Shortened text={message} />
       </p>
-      {details !== undefined && <Json value={{ details }} depth={1} />}
+      {Object.keys(data).length > 0 && <Json value={data} depth={1} />}
       {[...(cause === undefined ? [] : [cause]), ...errors].map((inner, index) => (
         <Cause key={index} error={inner} isInner />
       ))}

@@ -1,0 +1,27 @@
+/**
+ * Values before `FORMAT_OF.wholeValues`: an error is stored without the name of its class and without its own fields, and an instance
+ * as the first class that matches. Steps and rows of those formats run by these rules, so that they give the results of their releases.
+ */
+
+/** Global, because the command line and a program may each load a copy of Perdure, and a step runs code of both. */
+const RULES = Symbol.for('perdure.valueRules')
+const rules: { isLegacy: boolean } = Reflect.get(globalThis, RULES) ?? { isLegacy: false }
+Reflect.defineProperty(globalThis, RULES, { value: rules })
+
+export function hasLegacyValues(): boolean {
+  return rules.isLegacy
+}
+
+/** @param run synchronous */
+export function withLegacyValues<Values extends unknown[], Result>(
+  run: (...values: Values) => Result,
+  ...values: Values
+): Result {
+  const was = rules.isLegacy
+  rules.isLegacy = true
+  try {
+    return run(...values)
+  } finally {
+    rules.isLegacy = was
+  }
+}
