@@ -345,6 +345,8 @@ export interface ActivityPolicy {
     readonly concurrency?: number
     readonly perSecond?: number
     readonly key?: string | InputFunction
+    /** The activities of one group share the limits of each key that their functions compute. */
+    readonly group?: string
   }
 }
 

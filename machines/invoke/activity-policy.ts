@@ -50,6 +50,8 @@ export interface ActivityOptions<Input = never> {
   readonly perSecond?: number
   /** Activities with the same key are counted together for `concurrency` and `perSecond`. Default: the activity's name in `actors`. With a function, each key that it returns has these limits to itself, and the keys take turns. */
   readonly limitKey?: OrComputed<string, Input, string | number | bigint>
+  /** With a function as `limitKey`: the activities of one group are counted together for each key, as for the quota that an API gives each tenant. */
+  readonly limitGroup?: string
   /** Among attempts that wait in a queue or for a limit, lower numbers begin first. Default: 0. */
   readonly priority?: OrComputed<number, Input>
 }
@@ -83,6 +85,7 @@ const ACTIVITY_OPTIONS = new OptionNames<ActivityOptions>(
     concurrency: true,
     perSecond: true,
     limitKey: true,
+    limitGroup: true,
     priority: true,
   },
   { others: 'refuse' },
@@ -136,14 +139,23 @@ function throttleOf({
   concurrency,
   perSecond,
   limitKey,
+  limitGroup: group,
   queue,
 }: AnyActivityOptions): Pick<ActivityPolicy, 'throttle'> {
   assertThrottle({ concurrency, perSecond })
   const key = optionalName('limitKey', limitKey)
+  if (group !== undefined && (typeof group !== 'string' || group === ''))
+    refuseOption('limitGroup', 'a name', group)
+  if (group !== undefined && typeof key !== 'function')
+    refuseOption(
+      'limitGroup',
+      `a function as limitKey with it (for one common limit, write limitKey: '${group}')`,
+      key ?? 'none',
+    )
   // In a queue, computed keys take turns even without limits of their own.
   const takesTurns = typeof key === 'function' && queue !== undefined
   if (concurrency !== undefined || perSecond !== undefined || takesTurns)
-    return { throttle: { concurrency, perSecond, key } }
+    return { throttle: { concurrency, perSecond, key, ...(group !== undefined && { group }) } }
   if (key !== undefined) refuseOption('limitKey', 'concurrency or perSecond with it', 'neither')
   return {}
 }

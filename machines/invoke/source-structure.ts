@@ -35,7 +35,7 @@ function callOf(run: (call: unknown) => unknown): (call: unknown) => unknown {
 
 function policyStructure(options: AnyActivityOptions): object {
   const { retry = {}, attemptMs, overallMs, heartbeatMs, once, queue, ...later } = options
-  const { concurrency, perSecond, limitKey: _, priority: __, onStop, ...newer } = later
+  const { concurrency, perSecond, limitKey: _, limitGroup: __, priority: ___, onStop, ...newer } = later
   const { attempts, initialMs, factor, maxMs, nonRetryable, ...newerOfRetry } = retry
   const known = { attemptMs, overallMs, heartbeatMs, once, queue }
   const policy = activityPolicy(

@@ -22,6 +22,8 @@ export interface QueuedActivity {
   readonly queueOptions: QueueOptions
   /** `isPerKey`: the limits hold for each key that `limitKey` computes. */
   readonly throttle: (Throttle & { readonly key: string; readonly isPerKey?: true }) | undefined
+  /** What those keys belong to. A member of a release that counts them by `src` does not send it. */
+  readonly scope?: string
   /** Absent: 0, or a function of the input. */
   readonly priority?: number
   /** Whether its attempts are reported and granted by key, because `limitKey` or `priority` is a function. */

@@ -24,7 +24,7 @@ export function comparePrecedence(a: Precedence, b: Precedence): number {
   return a.priority - b.priority || a.joinedAt - b.joinedAt || a.turn - b.turn || a.since - b.since
 }
 
-/** A key of an activity, over all shards, queues and versions. */
+/** A key in its scope (limit-scopes.ts), over all shards and queues. */
 interface Key {
   readonly id: string
   running: number
@@ -68,6 +68,8 @@ export class KeyTurns {
   /** By shard, then by the id of the activity. */
   readonly #lines: readonly Map<string, Line>[]
   readonly #wakes = new TinyQueue<{ readonly at: number; readonly key: Key }>([], (a, b) => a.at - b.at)
+  /** Shards whose owners report no scopes. While there is one, all keys belong to the names of their activities, as its release has it. */
+  readonly #legacyShards = new Set<number>()
   #turn = 0
 
   constructor(shards: number) {
@@ -86,6 +88,11 @@ export class KeyTurns {
   /** Takes in the reply of a shard. */
   update(shard: number, { backlogs, isReset }: Omit<SyncReply, 'tasks'>, now: number): void {
     const lines = this.#lines[shard]!
+    const wasByName = this.#legacyShards.size > 0
+    if (backlogs.some(({ activity }) => activity.throttle?.isPerKey && activity.scope === undefined))
+      this.#legacyShards.add(shard)
+    else this.#legacyShards.delete(shard)
+    if (wasByName !== this.#legacyShards.size > 0) this.#countAgain(now)
     if (isReset === true)
       for (const line of lines.values())
         for (const key of [...line.keys.keys()])
@@ -97,6 +104,15 @@ export class KeyTurns {
       for (const backlog of keys) this.#set(line, backlog, now)
     }
     for (const [id, line] of lines) if (line.keys.size === 0) lines.delete(id)
+  }
+
+  #countAgain(now: number): void {
+    for (const lines of this.#lines)
+      for (const line of lines.values())
+        for (const { name: key, waiting, running, since, priorities } of [...line.keys.values()]) {
+          this.#set(line, { key, waiting: 0, running: 0, waitedMs: 0 }, now)
+          this.#set(line, { key, waiting, running, waitedMs: now - since, priorities }, now)
+        }
   }
 
   /** Returns the keys whose rates allow a start again to their lines, and forgets idle keys. */
@@ -167,7 +183,8 @@ export class KeyTurns {
   }
 
   #add(line: Line, name: string, now: number): ShardKey {
-    const id = JSON.stringify([line.activity.src, name])
+    const { src, scope = src } = line.activity
+    const id = JSON.stringify([this.#legacyShards.size > 0 ? src : scope, name])
     const key = this.#keys.get(id) ?? {
       id,
       running: 0,

@@ -30,6 +30,7 @@ import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
 import { ByTask } from '../../util/by-task.js'
 import { Queue } from '../../util/queue.js'
 import { KeyedOffers, type Offer } from './keyed-offers.js'
+import { limitScopes } from './limit-scopes.js'
 import { type Route, routeOf } from './route.js'
 
 /** Records read in one turn of the event loop. */
@@ -82,6 +83,7 @@ export class QueueIndex {
   readonly #overfull = new Set<Group>()
   readonly #counts = noAttempts()
   readonly #actors = new Map<Address, ByTask<IndexedAttempt>>()
+  #scopes: ReadonlyMap<ActivityPolicy, string> | undefined
   #firstScan: WorkCursor | undefined
   /** Calls of `note`. */
   #passes = 0
@@ -356,6 +358,7 @@ export class QueueIndex {
     const isPerKey = typeof own?.key === 'function'
     const hasPriorities = typeof priority === 'function'
     const order = {
+      ...(isPerKey && { scope: this.#scopeOf(src, policy) }),
       ...(typeof priority === 'number' && { priority }),
       ...((isPerKey || hasPriorities) && { takesTurns: true as const }),
       ...(typeof policy.queue === 'function' && { isQueueComputed: true as const }),
@@ -387,6 +390,12 @@ export class QueueIndex {
     }
     this.#lastGroups.set(policy, group)
     return group
+  }
+
+  #scopeOf(src: string, policy: ActivityPolicy): string {
+    // Versions may be registered later.
+    if (this.#scopes?.has(policy) !== true) this.#scopes = limitScopes(this.#options.bindings.defined)
+    return this.#scopes.get(policy) ?? src
   }
 
   get wantsScan(): boolean {

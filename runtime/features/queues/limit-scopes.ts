@@ -1,0 +1,42 @@
+/**
+ * Names what the keys of a function as `limitKey` belong to. That is the activity under all its names, together with whatever has one of
+ * those names in another version of the same type; or else its `limitGroup`.
+ *
+ * Invariant: a scope depends only on the definitions, so all members with the same ones agree on it.
+ */
+import type { Behavior } from '../../../actors/model/definition.js'
+import type { ActivityPolicy, ActorLogic } from '../../../actors/model/logic.js'
+import { taskSource } from '../../engine/step/policies.js'
+
+/** The scope of each activity with such a function. An activity has one policy, wherever it is used. */
+export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<ActivityPolicy, string> {
+  const scopes = new Map<ActivityPolicy, string>()
+  const usedAt = new Map<string, ActivityPolicy>()
+  for (const [place, policy] of versions.flatMap(({ type, logic }) => placesIn(logic, [type], []))) {
+    const group = policy.throttle?.group
+    if (group !== undefined) {
+      scopes.set(policy, `group ${group}`)
+      continue
+    }
+    const joined = [place, scopes.get(policy) ?? place, scopes.get(usedAt.get(place) ?? policy) ?? place]
+    const scope = joined.reduce((first, one) => (one < first ? one : first))
+    for (const [other, its] of scopes) if (joined.includes(its)) scopes.set(other, scope)
+    scopes.set(policy, scope)
+    usedAt.set(place, policy)
+  }
+  return scopes
+}
+
+/** The place is the type, the names of the children that lead to the activity, and its own name. */
+type Use = readonly [place: string, policy: ActivityPolicy]
+
+function placesIn(logic: ActorLogic, path: readonly string[], parents: readonly ActorLogic[]): Use[] {
+  if (parents.includes(logic)) return []
+  return (logic.sourceNames ?? []).flatMap((name): Use[] => {
+    const source = logic.source(name)
+    if (source?.kind === 'child') return placesIn(source.logic, [...path, name], [...parents, logic])
+    const task = taskSource(source)
+    const isPerKey = task?.kind === 'activity' && typeof task.policy.throttle?.key === 'function'
+    return isPerKey ? [[JSON.stringify([...path, name]), task.policy]] : []
+  })
+}
