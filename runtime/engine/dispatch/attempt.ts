@@ -335,7 +335,7 @@ export class Attempt {
   }
 }
 
-/** The argument of the activity function. */
+/** The argument of the activity function. All that its type lists are own properties, so that `{ ...call }` has them. */
 class Call implements ActivityCall {
   /** A copy: the function may change it, which must affect neither the record nor the next attempt. */
   readonly input: unknown
@@ -349,6 +349,8 @@ class Call implements ActivityCall {
   readonly heartbeat: ActivityCall['heartbeat']
   readonly lastHeartbeat?: unknown
   readonly emit: ActivityCall['emit']
+  declare readonly token: string
+  readonly elsewhere: ActivityCall['elsewhere']
   readonly #of: Attempt
   #log: Logger | undefined
 
@@ -365,39 +367,40 @@ class Call implements ActivityCall {
     this.heartbeat = details => of.beat(details)
     if (task.heartbeat !== undefined) this.lastHeartbeat = task.heartbeat
     this.emit = event => of.emit(event)
+    Object.defineProperty(this, 'token', Call.#tokenProperty)
+    this.elsewhere = () => of.handOff()
     this.#of = of
-  }
-
-  /** Computed on each use, since most functions do not need it. */
-  get token(): string {
-    return attemptToken(this.#of.request.token, this.#of.idempotencyKey)
   }
 
   storedState(address: Address): Uint8Array | undefined {
     return this.#of.storedState(address)
   }
 
-  get elsewhere(): ActivityCall['elsewhere'] {
-    return () => this.#of.handOff()
-  }
-
   /** Shared by all calls: defining a getter for each would cost as much as the rest of the attempt. */
-  static readonly #signalProperty = {
-    get(this: Call): AbortSignal {
-      return this.#of.signal
-    },
-    enumerable: true,
-  }
+  static readonly #signalProperty = computedOnUse('signal', call => call.#of.signal)
+  static readonly #tokenProperty = computedOnUse('token', call =>
+    attemptToken(call.#of.request.token, call.#of.idempotencyKey),
+  )
+  static readonly #logProperty = computedOnUse('log', call => {
+    call.#log ??= call.#of.createLogger()
+    return call.#log
+  })
+}
 
-  static readonly #logProperty = {
-    get(this: Call): Logger {
-      this.#log ??= this.#of.createLogger()
-      return this.#log
+/** For an argument that most functions do not need. An interceptor may replace it. */
+function computedOnUse(
+  name: keyof Call,
+  compute: (call: Call) => unknown,
+): PropertyDescriptor & ThisType<Call> {
+  return {
+    get() {
+      return compute(this)
     },
-    set(this: Call, log: Logger) {
-      this.#log = log
+    set(value: unknown) {
+      Object.defineProperty(this, name, { value, writable: true })
     },
     enumerable: true,
+    configurable: true,
   }
 }
 
