@@ -1,6 +1,6 @@
 /** A handle on one actor: turns calls into commands, waits for their results, and streams its published events. It keeps no state of the actor. */
 
-import type { AnyActorLogic, EmittedFrom, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
+import type { AnyActorLogic, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
 import { ownCopy, toErrorValue } from '../../actors/codec/codec.js'
 import type { AskReply, EraseReply } from '../../actors/contract/views.js'
 import {
@@ -198,14 +198,11 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     return eventsOf(this.id, this.#service, options) as ReturnType<ActorHandle<L, S>['events']>
   }
 
-  on<T extends EmittedFrom<L>['type']>(
-    type: T,
-    listener: (event: Extract<EmittedFrom<L>, { type: T }>) => void,
-  ): Subscription {
+  on(type: string, listener: (event: never) => void): Subscription {
     // A promise from an async listener is passed on, so that its rejection is reported. All listeners get the same event.
     const notify = inOwnContext(listener)
     const unsubscribe = this.#service.followEvents(this.id, event =>
-      event.type === type ? notify(ownCopy(event) as Extract<EmittedFrom<L>, { type: T }>) : undefined,
+      type === '*' || event.type === type ? notify(ownCopy(event) as never) : undefined,
     )
     return { unsubscribe }
   }

@@ -159,10 +159,10 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription
   /** Each state after entry `afterSeq` (default: the current one), without gaps, until the signal aborts. */
   changes(options?: { afterSeq?: number; signal?: AbortSignal }): AsyncIterable<DurableSnapshot<L>>
-  /** Calls the listener for each event of that type that the actor or one of its running activities emits from now on. */
-  on<T extends EmittedFrom<L>['type']>(
+  /** Calls the listener for each event of that type (`'*'`: of any) that the actor or one of its running activities emits from now on. */
+  on<T extends EmittedFrom<L>['type'] | '*'>(
     type: T,
-    listener: (event: Extract<EmittedFrom<L>, { type: T }>) => void,
+    listener: (event: '*' extends T ? EmittedFrom<L> : Extract<EmittedFrom<L>, { type: T }>) => void,
   ): Subscription
   /** Each event that the actor publishes after the one with that id (default: from now on; `'0'`: all), without gaps, until the signal aborts. */
   events(options?: {
