@@ -1,5 +1,6 @@
 /** The logger that activities and workflows get: a child of the application's logger, with pino's methods. */
 import { format, types } from 'node:util'
+import { prototypeHere } from './objects.js'
 
 interface LogMethod {
   (message: string, ...values: unknown[]): void
@@ -32,8 +33,8 @@ export function childLogger(parent: ParentLogger, fields: Record<string, unknown
     (level: Level): LogMethod =>
     (first: unknown, ...rest: unknown[]) => {
       if (typeof first !== 'object') return parent[level]?.({ ...fields }, format(first, ...rest))
-      if (!types.isNativeError(first)) return parent[level]?.({ ...fields, ...first }, format(...rest))
-      parent[level]?.({ ...fields, err: first }, format(...rest) || first.message)
+      const message = format(...rest) || (types.isNativeError(first) ? first.message : '')
+      parent[level]?.({ ...fields, ...fieldsOfLine(first) }, message)
     }
   return {
     trace: method('trace'),
@@ -43,5 +44,19 @@ export function childLogger(parent: ParentLogger, fields: Record<string, unknown
     error: method('error'),
     fatal: method(parent.fatal === undefined ? 'error' : 'fatal'),
     child: more => childLogger(parent, { ...fields, ...more }),
+  }
+}
+
+/** The fields for the first argument of a log method. An error is `err`, and what has no fields of its own, such as a list, is `value`. */
+export function fieldsOfLine(first: object | null): object {
+  if (types.isNativeError(first)) return { err: first }
+  try {
+    const fields = { ...first }
+    const isPlain = first === null || prototypeHere(first) === Object.prototype
+    return isPlain || (Object.keys(fields).length > 0 && !(Symbol.iterator in first))
+      ? fields
+      : { value: first }
+  } catch {
+    return { value: first }
   }
 }

@@ -2,12 +2,13 @@
 
 import { createRequire } from 'node:module'
 import { hostname } from 'node:os'
-import { inspect } from 'node:util'
+import { types } from 'node:util'
 import { isMainThread } from 'node:worker_threads'
 import type * as Pino from 'pino'
 import { toReplyJson } from '../../actors/codec/codec.js'
 import { here } from '../../actors/util/here.js'
-import { childLogger } from '../../actors/util/logger.js'
+import { childLogger, fieldsOfLine } from '../../actors/util/logger.js'
+import { loggable } from './loggable.js'
 import { SystemClock } from './system-clock.js'
 import { visibleLines } from './visible-text.js'
 
@@ -43,27 +44,47 @@ function pinoLogger(): HostLogger | undefined {
   const clock = new SystemClock()
   // Synchronous: it needs no thread, and a line that is logged just before the process ends is not lost.
   const direct = pino.destination({ dest: 2, sync: true })
-  const root = pino(
-    {
-      name: NAME,
-      level: 'warn',
-      timestamp: () => `,"time":${clock.now()}`,
-      // Errors, maps and big integers at any depth are written as in replies.
-      formatters: { log: fields => JSON.parse(toReplyJson(fields)) },
-      serializers: { err: value => value },
-    },
-    { write: line => void (isRedirected() ? process.stderr : direct).write(visibleLines(line)) },
-  )
-  // The application's own lines are written from `info` up, and may hold any value.
-  const options = {
-    level: 'info',
-    formatters: { log: (fields: object) => fields },
-    serializers: { err: pino.stdSerializers.err },
+  const stream = {
+    write: (line: string) => void (isRedirected() ? process.stderr : direct).write(visibleLines(line)),
   }
+  const common = {
+    name: NAME,
+    timestamp: () => `,"time":${clock.now()}`,
+    serializers: { err: (value: unknown) => value },
+  }
+  const own = pino(
+    { ...common, level: 'warn', formatters: { log: fields => JSON.parse(jsonOf(fields)) } },
+    stream,
+  )
+  // The application's own lines are written from `info` up, as plain JSON.
+  const application = pino({ ...common, level: 'info', hooks: { logMethod: logAnyValue } }, stream)
   return {
-    warn: (fields, message) => root.warn(fields, message),
-    error: (fields, message) => root.error(fields, message),
-    child: fields => root.child(fields, options),
+    warn: (fields, message) => own.warn(fields, message),
+    error: (fields, message) => own.error(fields, message),
+    child: fields => application.child(fields),
+  }
+}
+
+function logAnyValue(
+  this: Pino.Logger,
+  [first, ...rest]: unknown[],
+  method: (...values: never[]) => void,
+): void {
+  if (typeof first !== 'object') {
+    const text = typeof first === 'symbol' || typeof first === 'function' ? loggable(first) : first
+    return Reflect.apply(method, this, [text, ...rest])
+  }
+  const fields = loggable(fieldsOfLine(first)) as { readonly err?: { readonly message?: unknown } }
+  const isUnexplained = rest.length === 0 && types.isNativeError(first)
+  Reflect.apply(method, this, isUnexplained ? [fields, fields.err?.message] : [fields, ...rest])
+}
+
+/** Errors, maps and big integers at any depth are written as in replies, if all values can be. */
+function jsonOf(fields: object): string {
+  try {
+    return toReplyJson(fields)
+  } catch {
+    return toReplyJson(loggable(fields))
   }
 }
 
@@ -77,18 +98,13 @@ function plainLogger(): HostLogger {
   const clock = new SystemClock()
   const at = (level: number) => (fields: object, msg: string) => {
     const head = { level, time: clock.now(), pid: process.pid, hostname: hostname(), name: NAME }
-    process.stderr.write(visibleLines(`${lineOf(head, fields, msg)}\n`))
+    process.stderr.write(visibleLines(`${jsonOf({ ...head, ...fields, msg })}\n`))
   }
   const levels = { info: at(30), warn: at(40), error: at(50) }
-  return levels
-}
-
-function lineOf(head: object, fields: object, msg: string): string {
-  try {
-    return toReplyJson({ ...head, ...fields, msg })
-  } catch {
-    return toReplyJson({ ...head, fields: inspect(fields), msg })
-  }
+  const plain = (write: typeof levels.info) => (fields: object, msg: string) =>
+    write(loggable(fields) as object, msg)
+  const application = { info: plain(levels.info), warn: plain(levels.warn), error: plain(levels.error) }
+  return { ...levels, child: fields => childLogger(application, fields) }
 }
 
 export interface HostLogger {

@@ -3,13 +3,20 @@
  * Pure: side effects are derived from the committed record later.
  */
 
-import { copyKnown, toErrorValue } from '../../../actors/codec/codec.js'
+import { copyKnown, ownCopy, toErrorValue } from '../../../actors/codec/codec.js'
 import { isQueued } from '../../../actors/contract/queues.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { type Address, childAddress, type InstanceId } from '../../../actors/model/address.js'
 import type { ActorEvent, MessageCommand, Outcome } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import type { ActorSnapshot, Effect, Step, Stimulus, TaskSource } from '../../../actors/model/logic.js'
+import type {
+  ActorSnapshot,
+  Effect,
+  LogLine,
+  Step,
+  Stimulus,
+  TaskSource,
+} from '../../../actors/model/logic.js'
 import type { Child, Invocation, Task, Timer } from '../../../actors/model/record.js'
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { carried } from '../../../actors/model/trace-context.js'
@@ -17,7 +24,7 @@ import { appended } from '../../../actors/util/appended.js'
 import { required } from '../../../actors/util/invariant.js'
 import { itemIn, itemsOf, withItem, withoutItem } from '../../../actors/util/shared-list.js'
 import type { Writable } from './application.js'
-import { type Draft, nextCommandId, send, sendOperation, sendResult, tokenOf } from './draft.js'
+import { type Draft, log, nextCommandId, send, sendOperation, sendResult, tokenOf } from './draft.js'
 import { ask, cancelLinked, isCancelled, startLinked } from './linked-actors.js'
 import { taskSource } from './policies.js'
 
@@ -116,8 +123,14 @@ function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefin
     case 'upgrade':
       return required(draft.upgrader, 'a logic changes its version only if it was offered one').apply()
     case 'log':
-      return
+      return log(draft, lineOf(effect))
   }
+}
+
+/** For XState's `log` action. */
+function lineOf({ label, value }: Extract<Effect, { type: 'log' }>): LogLine {
+  if (label === undefined && typeof value === 'string') return { level: 'info', fields: {}, message: value }
+  return { level: 'info', fields: { value: ownCopy(value) }, message: label ?? 'log' }
 }
 
 export function sendEvent(

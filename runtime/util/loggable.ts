@@ -1,0 +1,47 @@
+/**
+ * Converts any value into one that JSON can show in a line of the log. An error has the fields that it would be stored with, so the
+ * request that an HTTP client has attached is not logged.
+ *
+ * Invariant: nothing here throws.
+ */
+import { inspect, types } from 'node:util'
+import { CLASS_INSTANCE } from '../../actors/codec/error-class.js'
+import { read } from '../../actors/codec/error-fields.js'
+import { classesOf } from '../../actors/codec/error-value.js'
+import { storedError } from '../../actors/errors/wire-error.js'
+import { isError } from '../../actors/util/objects.js'
+
+const DEPTH_MAX = 32
+const VALUES_MAX = 100_000
+
+export function loggable(value: unknown): unknown {
+  return converted(value, [], { values: VALUES_MAX })
+}
+
+function converted(value: unknown, parents: readonly object[], left: { values: number }): unknown {
+  if (typeof value === 'function' || typeof value === 'symbol') return inspect(value, { depth: -1 })
+  if (typeof value !== 'object' || value === null) return value
+  if (parents.includes(value)) return '[Circular]'
+  if (parents.length >= DEPTH_MAX || left.values < 0) return '[left out]'
+  const path = [...parents, value]
+  const inner = (part: unknown) => {
+    left.values--
+    return converted(part, path, left)
+  }
+  try {
+    if (isError(value)) return inner(errorFields(value))
+    if (Array.isArray(value) || types.isMap(value) || types.isSet(value)) return [...value].map(inner)
+    const toJSON = read(value, 'toJSON')
+    if (typeof toJSON === 'function') return inner(toJSON.call(value))
+    if (types.isRegExp(value) || types.isPromise(value)) return inspect(value, { depth: 0 })
+    return Object.fromEntries(Object.keys(value).map(name => [name, inner(read(value, name))]))
+  } catch {
+    return '[cannot be read]'
+  }
+}
+
+/** `type`, `message` and `stack` are the fields that pino gives an error. */
+function errorFields(error: Error): object {
+  const { error: fields, stack } = storedError(error)
+  return { ...fields, [CLASS_INSTANCE]: undefined, type: classesOf(error)[0] ?? 'Error', stack }
+}
