@@ -17,7 +17,7 @@ import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features
 import { admitReason, endCommand, messageCommand, startCommand } from '../handle/admission.js'
 import { completed, recordHeartbeat } from '../handle/completing.js'
 import { Condition, firstSince, replyToCall } from '../handle/first-state.js'
-import { inOrder, STORED, submitInOrder } from '../handle/send-order.js'
+import { afterReplies, inOrder, STORED, submitInOrder } from '../handle/send-order.js'
 import type { CommittedState, Recipient } from '../handle/service.js'
 import { Deadline } from '../handle/wait.js'
 import { eraseActor } from '../shard/erasure.js'
@@ -112,7 +112,7 @@ export function operationVerbs(deps: CommandDeps) {
     return receipt(deps, await submitInOrder({ address, service }, { ...command, ...defined({ caller }) }))
   }
   const ordered = <Result>({ address }: { readonly address: Address }, run: () => Promise<Result>) =>
-    inOrder({ address, service }, undefined, run)
+    afterReplies({ address, service }, run)
   return {
     async quarantine({ address, reason, caller }) {
       const to = root(service, address, QUARANTINE_IS_FOR_ROOTS)
@@ -126,12 +126,14 @@ export function operationVerbs(deps: CommandDeps) {
       ),
     async retry({ address, ...request }) {
       assertKnown(service, address)
-      const instance = deps.shard().host.read(address)
-      if (instance === undefined) throw new NotStartedError(address)
-      const attempts = earlyRetries(instance)
-      const caller = callerOf(request) ?? PROGRAM
-      await Promise.all(attempts.map(attempt => service.submit({ ...attempt, caller })))
-      return { begun: attempts.length }
+      return ordered({ address }, async () => {
+        const instance = deps.shard().host.read(address)
+        if (instance === undefined) throw new NotStartedError(address)
+        const attempts = earlyRetries(instance)
+        const caller = callerOf(request) ?? PROGRAM
+        await Promise.all(attempts.map(attempt => service.submit({ ...attempt, caller })))
+        return { begun: attempts.length }
+      })
     },
     reset: async request =>
       askReply(deps, request.address, await ordered(request, () => revisions.reset(request))),
@@ -143,7 +145,7 @@ export function operationVerbs(deps: CommandDeps) {
       askReply(deps, request.address, await ordered(request, () => revisions.upgrade(request))),
     /** The type need not be known: its definition may be retired. */
     async erase({ address, wait, ...request }) {
-      const reply = await ordered({ address }, async () => {
+      const reply = await inOrder({ address, service }, undefined, async () => {
         const { blobs } = service
         const erased = await eraseActor(address, deps.shard(), service, callerOf(request))
         // Other shards may not respond. The collector logs that and retries.

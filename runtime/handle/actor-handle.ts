@@ -29,7 +29,7 @@ import { durableSnapshot, selected } from './durable-snapshot.js'
 import { committedIn } from './encoded-state.js'
 import { eventsOf } from './events.js'
 import { Condition, ENDED, firstFromNow, firstSince, isErased, replyToCall } from './first-state.js'
-import { inOrder, STORED, submitInOrder } from './send-order.js'
+import { afterReplies, inOrder, STORED, submitInOrder } from './send-order.js'
 import { type ActorService, type CommittedState, outlineOf, type Recipient } from './service.js'
 import { changesOf } from './states.js'
 import type {
@@ -228,7 +228,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   async retry(): Promise<number> {
-    return (await inOrder(this.#to, { address: this.id }, request => this.#service.api.retry(request))).begun
+    return (await afterReplies(this.#to, () => this.#service.api.retry({ address: this.id }))).begun
   }
 
   async quarantine(reason: string): Promise<Receipt> {
@@ -262,13 +262,13 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   async reset(to: Parameters<ActorHandle<L, S>['reset']>[0]): Promise<Applied<L>> {
     this.#assertNames(callOptions.reset, to)
     const request = { ...to, address: this.#root }
-    return this.#revised(await inOrder(this.#to, request, given => this.#service.api.reset(given)))
+    return this.#revised(await afterReplies(this.#to, () => this.#service.api.reset(request)))
   }
 
   async fork(key: string, from?: Parameters<ActorHandle<L, S>['fork']>[1]): Promise<Applied<L>> {
     this.#assertNames(callOptions.fork, from)
     const request = { ...from, key, address: this.#root }
-    return this.#revised(await inOrder(this.#to, request, given => this.#service.api.fork(given)))
+    return this.#revised(await afterReplies(this.#to, () => this.#service.api.fork(request)))
   }
 
   async upgrade(options: { timeoutMs?: Duration; id?: string } = {}): Promise<Applied<L>> {
@@ -279,7 +279,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     // The owner waits only a few seconds for each request.
     for (;;) {
       try {
-        return this.#revised(await inOrder(this.#to, undefined, upgrade, deadline))
+        return this.#revised(await afterReplies(this.#to, upgrade, deadline))
       } catch (error) {
         if (!isWorkInProgress(error) || deadline.leftMs() === 0) throw error
       }

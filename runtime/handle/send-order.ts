@@ -26,6 +26,8 @@ export interface Submitter extends Waiter {
    * @throws PerdureError
    */
   submit(command: Command, until?: SubmitUntil): Promise<AppliedCommand>
+  /** Resolves once the commands that were sent to the actor so far have their replies; undefined if they have. Absent: the verbs wait for that. */
+  whenAnswered?(address: Address): Promise<unknown> | undefined
 }
 
 /** Sends a command in its order, and waits for its reply. With a deadline, for at most that long. @throws TimeoutError, and what `submit` throws */
@@ -80,6 +82,19 @@ export function inOrder<Checked, Result>(
   return sendOrder.send(checking, deadline ?? new Deadline(to), submit)
 }
 
+/** Like `inOrder`, for an operation that reads its actor before it sends anything: the earlier commands must be committed by then. */
+export function afterReplies<Result>(
+  to: Reached<Submitter>,
+  operate: () => Promise<Result>,
+  deadline?: Deadline,
+): Promise<Result> {
+  const { address, service } = to
+  const { sendOrder } = service
+  const answered = () => service.whenAnswered?.(address)
+  if (sendOrder.isSending(address) || (!sendOrder.delays(address) && answered() === undefined)) return operate()
+  return sendOrder.send(undefined, deadline ?? new Deadline(to), operate, answered)
+}
+
 const SCHEMA = { what: 'the wait for an asynchronous schema, before anything was sent,', isReply: true }
 
 export class SendOrder {
@@ -101,15 +116,21 @@ export class SendOrder {
     return root !== this.#sending && this.#last.has(root)
   }
 
+  isSending(address: Address): boolean {
+    return this.#sending === rootOf(address)
+  }
+
   /**
    * Calls `submit` once the command is checked and all earlier ones are sent.
    * @param deadline limits the wait until then
+   * @param answered is awaited after that
    * @throws OverloadedError, TimeoutError, and what the check or `submit` throws
    */
   async send<Checked, Result>(
     checking: Checked | Promise<Checked>,
     deadline: Deadline,
     submit: (checked: Checked) => Promise<Result>,
+    answered?: () => Promise<unknown> | undefined,
   ): Promise<Result> {
     const { address } = deadline.to
     const root = rootOf(address)
@@ -129,6 +150,7 @@ export class SendOrder {
         ready.then(resolve, reject)
         return nothing
       })
+      if (answered !== undefined) await answered()
       this.#sending = root
       // Not awaited: the next command does not wait for the reply.
       return submit(checked as Checked)

@@ -34,6 +34,7 @@ import { awaitSchemas } from '../engine/step/parse-command.js'
 import { rememberedCommand } from '../engine/step/recent-commands.js'
 import { SendOrder, STORED, type SubmitUntil } from '../handle/send-order.js'
 import type { ActorService, CommittedState, StateListener, Watch } from '../handle/service.js'
+import { nothing } from '../handle/wait.js'
 import type { Load } from '../observe/load.js'
 import type { Tracing } from '../observe/tracing.js'
 import {
@@ -97,6 +98,9 @@ export class ShardService implements ActorService {
   readonly #blobGate: BlobGate
   /** Resolves when all readers that wait for a turn have had it. */
   #turns = Promise.resolve()
+  /** The newest command in the inbox and its reply, until that has come. Commands are committed in the order of the inbox. */
+  #lastCommand: Command | undefined
+  #lastReply: Promise<unknown> | undefined
 
   constructor(deps: ShardServiceDeps) {
     this.#deps = deps
@@ -147,6 +151,11 @@ export class ShardService implements ActorService {
     }
   }
 
+  whenAnswered(address: Address): Promise<unknown> | undefined {
+    const last = () => this.#lastReply?.catch(nothing)
+    return this.#blobGate.passed(address)?.then(last) ?? last()
+  }
+
   /** @throws UnavailableError once the shard has ended */
   get blobs(): BlobStore {
     const { blobs, journal } = this.#open()
@@ -183,17 +192,21 @@ export class ShardService implements ActorService {
     holdIfFailed: boolean,
   ): Promise<Results[Kind]> {
     const { host, inbox } = this.#deps.shard()
-    return new Promise((resolve, reject) => {
+    const reply = new Promise<Results[Kind]>((resolve, reject) => {
       const { refusal } = host
       if (refusal !== undefined) throw refusal
       const settle = (outcome: CommandOutcome) => {
+        if (this.#lastCommand === command) this.#lastCommand = this.#lastReply = undefined
         const result = (outcome as Partial<Results>)[kind]
         if (!outcome.ok) reject(outcome.error)
         else if (result !== undefined) resolve(result)
         else reject(new Error(`internal error: command ${command.commandId} got a reply of the wrong kind`))
       }
       inbox.offer({ command, bytes: encodedLength(command), holdIfFailed, settle })
+      this.#lastCommand = command
     })
+    if (this.#lastCommand === command) this.#lastReply = reply
+    return reply
   }
 
   /** Without the commands that wait for their actor's code. */

@@ -61,4 +61,25 @@ export async function assertSendOrder(client: Pick<Client, 'actor'>, key: string
   const other = handle(`${key}-other`)
   await Promise.all([other.send({ type: 'CHECKED', item: 'last' }), other.terminate('done')])
   assert.deepEqual((await other.getSnapshot())!.context.items, ['not held up', 'last'])
+  await assertOperationsFollow(client, `${key}-operated`)
+}
+
+/** Operations read their actor before they send anything. Each comes after commands that were not awaited. */
+async function assertOperationsFollow(client: Pick<Client, 'actor'>, key: string): Promise<void> {
+  const handle = client.actor(basket, key)
+  const add = (item: string, type: 'PLAIN' | 'CHECKED' = 'PLAIN') => handle.send({ type, item })
+  const [, , forked] = await Promise.all([handle.start({ first: 'a' }), add('b'), handle.fork(`${key}-1`)])
+  assert.deepEqual(forked.snapshot.context.items, ['a', 'b'])
+  const [, second] = await Promise.all([add('c', 'CHECKED'), handle.fork(`${key}-2`)])
+  assert.deepEqual(second.snapshot.context.items, ['a', 'b', 'c'])
+  const [, , reset] = await Promise.all([add('d'), add('e'), handle.reset({ toSeq: 4, reason: 'undo e' })])
+  assert.deepEqual(reset.snapshot.context.items, ['a', 'b', 'c', 'd'])
+  await Promise.all([add('f'), handle.quarantine('after f')])
+  assert.equal((await handle.getSnapshot())!.context.items.at(-1), 'f')
+
+  for (const operation of ['upgrade', 'retry', 'erase'] as const) {
+    const fresh = client.actor(basket, `${key}-${operation}`)
+    await Promise.all([fresh.start({ first: 'a' }), fresh[operation]()])
+    assert.equal((await fresh.getSnapshot()) === undefined, operation === 'erase')
+  }
 }

@@ -49,7 +49,7 @@ export interface RemoteDeps {
 const UPLOADS_MAX = 3
 
 /** They do not queue with this client's commands, so they would overtake those that wait. */
-const AFTER_COMMANDS: ReadonlySet<VerbName> = new Set(['reset', 'fork', 'upgrade', 'erase'])
+const AFTER_COMMANDS: ReadonlySet<VerbName> = new Set(['reset', 'fork', 'upgrade', 'erase', 'retry', 'quarantine', 'release'])
 
 export class RemoteService implements ActorService {
   readonly clock: Clock

@@ -50,6 +50,18 @@ test('through the control socket, while the runtime is restarted', async t => {
   assert.deepEqual(await handle.output(), ['first', ...items])
 })
 
+test('a fork in this process has the sends before it, and not those after it', async () => {
+  await using runtime = await createTestRuntime({ actors: [basket] })
+  const handle = runtime.actor(basket, 'a')
+  await handle.start({ first: 'first' })
+  const [, { snapshot }] = await Promise.all([
+    handle.send({ type: 'PLAIN', item: 'before' }),
+    handle.fork('b'),
+    handle.send({ type: 'PLAIN', item: 'after' }),
+  ])
+  assert.deepEqual(snapshot.context.items, ['first', 'before'])
+})
+
 test('a check that never ends times out, and the next command is sent', async () => {
   await using runtime = await createTestRuntime({ actors: [basket] })
   const handle = runtime.actor(basket, 'a')
