@@ -35,6 +35,8 @@ export class Stepper {
   readonly #extensions: readonly Extension[]
   /** If set, collects the commands that an actor has held and a step releases, instead of stepping them at once. */
   released: Command[] | undefined
+  /** With `released`: a message has only reopened its actor, and must be taken again after those commands. */
+  isPostponed = false
 
   constructor(open: OpenCommit, extensions: readonly Extension[]) {
     this.open = open
@@ -127,7 +129,13 @@ export class Stepper {
       return open.reply(delivery, resolveDeadLetter(given, this))
     const command = this.observe(given.onlyIf ? withoutCondition(given) : given)
     const { position } = open
-    const application = this.step(command, version)
+    const stepped = this.#stepOrReopen(command, version)
+    if ('held' in stepped && this.released !== undefined) {
+      this.released.push(...stepped.held)
+      this.isPostponed = true
+      return
+    }
+    const application = 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
     const isCreated = open.position > position
     const isHandled = application.kind === 'applied' && application.entry.outcome === 'applied'
     // A command that is held in quarantine keeps its condition, which is checked again at the release.
@@ -137,7 +145,13 @@ export class Stepper {
   }
 
   /** Applies a command. If that needs a start of its actor, the start is added to the commit; the command's own result is not. */
-  step(command: Command, version?: string): Application {
+  step(command: Command): Application {
+    const stepped = this.#stepOrReopen(command, undefined)
+    return 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
+  }
+
+  /** If a message reopens an actor that has held events, only the start is applied, and those are returned. */
+  #stepOrReopen(command: Command, version: string | undefined): Application | { held: readonly Command[] } {
     const { open } = this
     const application = this.#apply(
       version !== undefined && command.kind === 'start' ? { ...command, version } : command,
@@ -146,6 +160,8 @@ export class Stepper {
     const start = this.#startImplicitly(command, version) ?? application
     // The dead letter holds the original message, not the start derived from it.
     if (start.kind === 'startFailed') return { ...start, deadLetter: { ...start.deadLetter, command } }
+    // A postponed message has reopened its actor already, and the held events have ended that again.
+    if (start.kind === 'repeated' && command.attempts !== undefined) return this.#stepAfter([], command)
     if (start.kind !== 'applied') return start
     const result = this.#apply(command, open.stepDeps(start), start.instance)
     // A refused message does not create its actor.
@@ -158,8 +174,12 @@ export class Stepper {
     // the discarded step may have changed it in place.
     const { record, binding } = start.instance
     this.record({ ...start, instance: revive(record, binding), released: [] }, start.entry.command)
-    this.#takeReleased(start.released)
-    return this.#apply(command, { ...open.stepDeps(), isJustStarted: true })
+    return { held: start.released }
+  }
+
+  #stepAfter(held: readonly Command[], command: Command): Application {
+    this.#takeReleased(held)
+    return this.#apply(command, { ...this.open.stepDeps(), isJustStarted: true })
   }
 
   /** Undefined if neither message nor definition provides an input. */

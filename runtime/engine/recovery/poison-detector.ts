@@ -24,7 +24,7 @@ import type { Delivery } from '../../../actors/ports/inbox.js'
 import { required } from '../../../actors/util/invariant.js'
 import type { Extension } from '../commit/extension.js'
 import { ENDED, failWithUnknownOutcome } from '../commit/lost-commits.js'
-import type { Stepper } from '../commit/stepper.js'
+import { type Stepper, withoutDeployFields } from '../commit/stepper.js'
 import type { CommandSources } from '../inbox/command-sources.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type PoisonLetters, poisonError } from './poison-letters.js'
@@ -192,12 +192,16 @@ export class PoisonDetector implements Extension {
       stepper.abandon(head, poisonError(head))
       this.#letters.forget()
     }
-    // Commands released from quarantine are suspects too. No client waits for them.
-    progress.suspects += released.length - 1
-    const pending = [
-      ...released.map((one): Command => ({ ...one, unheard: true })),
-      ...open.pending.toArray(),
-    ]
+    // Commands that the actor has held are suspects too. No client waits for them.
+    const suspects = released.map((one): Command => ({ ...one, unheard: true }))
+    if (stepper.isPostponed) {
+      // The crashes so far were not its own.
+      const { attempts: _, ...postponed } = withoutDeployFields(head)
+      suspects.push(postponed)
+      if (delivery !== undefined) progress.deliveries.set(postponed, delivery)
+    }
+    progress.suspects += suspects.length - 1
+    const pending = [...suspects, ...open.pending.toArray()]
     const [next] = pending
     progress.isMarked = progress.suspects > 0 && next !== undefined && !this.#isExhausted(next)
     if (progress.isMarked && next !== undefined) pending[0] = this.#mark(next)

@@ -16,12 +16,21 @@ import { PoisonDetector } from '../../../../runtime/engine/recovery/poison-detec
 import { PoisonLetters } from '../../../../runtime/engine/recovery/poison-letters.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
-import { defineActor } from '../../../../runtime/index.js'
+import { defineActor, workflow } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { MemoryJournal } from '../../../support/memory-journal.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
-const bindings = new Bindings([counter])
+const fragile = workflow({
+  type: 'fragile',
+  version: '1',
+  reopen: 'failed',
+  types: { events: {} as { type: 'NOTE' | 'FAIL' } },
+  *run({ receive }) {
+    for (;;) if ((yield* receive(['NOTE', 'FAIL'])).type === 'FAIL') throw new Error('broken')
+  },
+})
+const bindings = new Bindings([counter, fragile])
 /** Command sources without any external command. */
 const nothing = { take: () => undefined } as unknown as CommandSources
 
@@ -314,6 +323,57 @@ suite('poison detection', () => {
     }
     assert.deepEqual(letters, ['add-0'])
     assert.equal(commits.applied.at(-1), 'add-1')
+  })
+})
+
+suite('a message that reopens an actor with a held event', () => {
+  const message = (commandId: string, type: string) =>
+    ({ kind: 'message', commandId, target: 'fragile/f', event: { type } }) as const
+  const start = { input: undefined }
+
+  /** Commits until the held event is the next to be stepped. */
+  function reopened(heldType: string) {
+    const commits = new Commits([], limits)
+    const open = commits.open()
+    for (const one of [{ ...message('fail', 'FAIL'), start }, message('held', heldType)])
+      new Stepper(open, []).take(one)
+    commits.take(open)
+    commits.applied.length = 0
+    commits.pending = [{ ...message('reopen', 'NOTE'), start }]
+    const detector = afterKill(commits.pending, limits)
+    for (let count = 0; count < 2; count++) commits.take(commits.next(detector, nothing))
+    assert.deepEqual(
+      commits.pending.map(({ commandId, attempts }) => [commandId, attempts]),
+      [
+        ['held', 1],
+        ['reopen', undefined],
+      ],
+    )
+    return { commits, detector }
+  }
+
+  function stepAll(commits: Commits, detector: PoisonDetector): string[] {
+    const letters: string[] = []
+    while (commits.pending.length > 0) {
+      const open = commits.next(detector, nothing)
+      letters.push(...open.toCommit().deadLetters.map(({ command }) => command.commandId))
+      commits.take(open)
+    }
+    return letters
+  }
+
+  test('is not blamed for the crashes of that event', () => {
+    const { commits } = reopened('NOTE')
+    for (let crash = 1; crash < limits.poisonAttemptsMax; crash++)
+      commits.take(commits.next(afterKill(commits.pending, limits), nothing))
+    assert.deepEqual(stepAll(commits, afterKill(commits.pending, limits)), ['held'])
+    assert.deepEqual(commits.applied.slice(1), ['held', 'reopen'])
+  })
+
+  test('is not lost if that event ends the actor again', () => {
+    const { commits, detector } = reopened('FAIL')
+    assert.deepEqual(stepAll(commits, detector), [])
+    assert.deepEqual(commits.applied.slice(1), ['held', 'reopen'])
   })
 })
 
