@@ -45,7 +45,7 @@ import { isFull, streamGone, streamInfo } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { type EncodedCommand, encodeCommand } from '../wire/command-message.js'
 import { readReply } from '../wire/reply.js'
-import { CommandReply, type CommandReplyDeps } from './command-reply.js'
+import { type CommandPlace, CommandReply, type CommandReplyDeps } from './command-reply.js'
 import { LiveEvents, PublishedEvents } from './events.js'
 import { type Outgoing, OutgoingCommands, type StoreError, type StoreFailure } from './outgoing-commands.js'
 import { assertConnected, Owners, OwnershipNotices } from './owners.js'
@@ -74,6 +74,7 @@ export interface CommandOptions {
   readonly acceptsHold?: boolean
   /** Whether an actor that has failed keeps the event. */
   readonly holdIfFailed?: boolean | undefined
+  readonly place?: CommandPlace | undefined
 }
 
 /** How many of an actor's published events are read ahead. */
@@ -152,7 +153,12 @@ export class ClusterClient {
     const startedMs = clock.elapsed()
     let waitMs = limits.clusterAnswerMs
     let bytes = 0
-    const pending = new CommandReply(this.#replyDeps, command.target, this.shardOf(command.target))
+    const pending = new CommandReply(
+      this.#replyDeps,
+      command.target,
+      this.shardOf(command.target),
+      options.place,
+    )
     const removeAbortListener = signal && onAbort(signal, () => pending.end())
     try {
       for (let tries = 0; ; tries++) {
@@ -238,10 +244,15 @@ export class ClusterClient {
     const { clock, connection } = this.#deps
     if (!connection.isConnected) return this.#pause()
     const until = clock.elapsed() + waitMs
-    const outgoing = this.#outgoing.add(this.shardOf(encoded.command.target), encoded, pending)
+    const outgoing = this.#outgoing.add(
+      this.shardOf(encoded.command.target),
+      encoded,
+      pending,
+      !isStored && pending.follows,
+    )
     return pending.within(waitMs, async why => {
       try {
-        pending.stored(await this.#retryStore(why, encoded, outgoing, until))
+        pending.stored(await outgoing.retrying(() => this.#retryStore(why, encoded, outgoing, until)))
       } catch (error) {
         // A stored command will be applied. That this copy could not be stored does not change that.
         if (!isStored) throw error

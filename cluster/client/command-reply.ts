@@ -20,6 +20,14 @@ export interface CommandReplyDeps {
   readonly clock: Clock
 }
 
+/** A command's place among those of its client to its actor. */
+export interface CommandPlace {
+  /** Whether an earlier one may not be stored yet. */
+  readonly follows: boolean
+  /** The stream has the command, so no later one can overtake it. */
+  stored(): void
+}
+
 type Received = Uint8Array | undefined | Promise<Uint8Array | undefined>
 
 const noop = () => {}
@@ -29,6 +37,7 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   readonly #deps: CommandReplyDeps
   readonly #what: string
   readonly #shard: number
+  readonly #place: CommandPlace | undefined
   readonly #slot: Slot<OwnershipListener>
   #feed: Feed | undefined
   #received: Uint8Array | undefined
@@ -41,11 +50,16 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   #resolve: ((received: Received) => void) | undefined
 
   /** @param what whose reply this is, for error messages. */
-  constructor(deps: CommandReplyDeps, what: string, shard: number) {
+  constructor(deps: CommandReplyDeps, what: string, shard: number, place?: CommandPlace) {
     this.#deps = deps
+    this.#place = place
     this.#what = what
     this.#shard = shard
     this.#slot = deps.ownershipNotices.on(shard, this)
+  }
+
+  get follows(): boolean {
+    return this.#place?.follows === true
   }
 
   /** Where the reply to the next copy is to be sent. It stays the same until a reply came, so that none is missed. @throws OverloadedError */
@@ -71,6 +85,7 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
 
   stored(sequence: number): void {
     this.#sequence = sequence
+    this.#place?.stored()
     // Releases the message that was kept to be sent again.
     this.#onFailed = noRetry
     if (this.#resolve === undefined) return

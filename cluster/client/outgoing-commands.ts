@@ -2,9 +2,11 @@
  * Sends commands to their stream. Commands to actors of one type in one shard that are given in one turn of the event loop
  * are sent as one message, in order; a single one is sent as an ordinary message.
  *
- * Invariant: whatever is sent again is the identical message, so the stream stores it once.
+ * Invariants: whatever is sent again is the identical message, so the stream stores it once. A message with a command that follows
+ * another is sent only after the earlier messages of its type and shard are stored, and takes further commands meanwhile.
  */
 
+import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { rootOf } from '../../actors/model/address.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -53,6 +55,8 @@ export interface Outgoing {
    * @throws UnavailableError when there is no reply in time; what publishing throws.
    */
   stored(): Promise<StoreReply>
+  /** Runs the retries of one command after a failure. Later messages wait for this one until no command retries it. */
+  retrying(retry: () => Promise<number>): Promise<number>
 }
 
 /** Types of actors for which lists are kept from turn to turn. Clients may name any type, so they are bounded. */
@@ -65,39 +69,99 @@ class OutgoingBatch implements Outgoing {
   readonly items: GroupedCommand[] = []
   readonly listeners: StoreListener[] = []
   bytes = 0
+  /** The messages that it must not overtake. */
+  earlier: readonly OutgoingBatch[] | undefined
   /** Kept as it was sent, so that each repetition is identical. */
   #message: WireMessage | undefined
   readonly #send: Send
   /** Reply to the sending that is in progress or has succeeded. */
   #stored: Promise<StoreReply> | undefined
+  /** Whether it is stored, or refused for good. */
+  #isSettled = false
+  #retrying = 0
+  readonly #unstored: OutgoingBatch[]
+  readonly #clock: Clock
 
-  constructor(first: EncodedCommand, send: Send) {
+  /** @param unstored the list that it is in while it may yet be stored */
+  constructor(first: EncodedCommand, send: Send, unstored: OutgoingBatch[], clock: Clock) {
     this.first = first
     this.#send = send
+    this.#unstored = unstored
+    this.#clock = clock
+    unstored.push(this)
+  }
+
+  /** Whether it takes more commands. */
+  get isOpen(): boolean {
+    return this.#message === undefined
   }
 
   /** Sends the message at the end of the turn. */
   flushAfter(turn: Promise<void>, message: () => WireMessage): void {
+    const close = () => (this.#message = message())
     const sent = this.#sending(
-      turn.then(() => {
-        this.#message = message()
-        return this.#send(this.#message)
-      }),
+      turn.then(() =>
+        this.earlier === undefined
+          ? this.#send(close())
+          : this.#afterEarlier()
+              .finally(close)
+              .then(() => this.#send(this.#message!)),
+      ),
     )
     sent.then(
       ({ seq = 0, error }) => {
-        for (const listener of this.listeners.splice(0))
-          if (error === undefined) listener.stored(seq)
-          else listener.failed({ refusal: error })
+        if (error !== undefined) return this.#failed({ refusal: error })
+        for (const listener of this.listeners.splice(0)) listener.stored(seq)
       },
-      (thrown: unknown) => {
-        for (const listener of this.listeners.splice(0)) listener.failed({ thrown })
-      },
+      (thrown: unknown) => this.#failed({ thrown }),
     )
   }
 
   stored(): Promise<StoreReply> {
-    return this.#stored ?? this.#sending(this.#send(this.#message!))
+    return this.#stored ?? this.#sending(this.#afterEarlier().then(() => this.#send(this.#message!)))
+  }
+
+  async retrying(retry: () => Promise<number>): Promise<number> {
+    this.#retrying++
+    try {
+      return await retry()
+    } catch (error) {
+      // After any other error no caller sends the command again.
+      if (!(error instanceof UnavailableError && error.retryable)) this.#settle()
+      throw error
+    } finally {
+      this.#retrying--
+      this.#leaveIfGivenUp()
+    }
+  }
+
+  /** @throws Error if one of them is not stored */
+  async #afterEarlier(): Promise<void> {
+    for (const one of this.earlier ?? []) {
+      await one.#stored?.catch(() => {})
+      if (!one.#isSettled) throw new Error('an earlier command is not stored')
+    }
+    this.earlier = undefined
+  }
+
+  #failed(why: StoreFailure): void {
+    for (const listener of this.listeners.splice(0)) listener.failed(why)
+    this.#leaveIfGivenUp()
+  }
+
+  /** Not at once: its callers must have got their errors, so that they hold back their next commands. */
+  #leaveIfGivenUp(): void {
+    if (this.#retrying === 0 && !this.#isSettled) this.#clock.soon(() => this.#leave())
+  }
+
+  #settle(): void {
+    this.#isSettled = true
+    this.#leave()
+  }
+
+  #leave(): void {
+    const index = this.#unstored.indexOf(this)
+    if (index >= 0) this.#unstored.splice(index, 1)
   }
 
   #sending(sent: Promise<StoreReply>): Promise<StoreReply> {
@@ -105,7 +169,7 @@ class OutgoingBatch implements Outgoing {
     const reset = () => {
       this.#stored = undefined
     }
-    sent.then(({ error }) => error && reset(), reset)
+    sent.then(({ error }) => (error === undefined ? this.#settle() : reset()), reset)
     return sent
   }
 }
@@ -113,10 +177,10 @@ class OutgoingBatch implements Outgoing {
 export class OutgoingCommands {
   readonly #deps: OutgoingCommandsDeps
   /**
-   * Messages that may take more commands in this turn, by type and shard. The map is not cleared after each turn: the tables
+   * Messages that may yet be stored, oldest first, by type and shard. The map is not cleared after each turn: the tables
    * that a map discards would keep later ones, and the promises in them, alive until the next full collection.
    */
-  readonly #open = new Map<string, (OutgoingBatch | undefined)[]>()
+  readonly #unstored = new Map<string, (OutgoingBatch[] | undefined)[]>()
   #batches = 0
   #turnEnd: Promise<void> | undefined
   /** When the oldest message was sent that no server has stored yet. */
@@ -131,31 +195,37 @@ export class OutgoingCommands {
     return this.#sentAt ?? this.#deps.clock.elapsed()
   }
 
-  /** The command is sent at the end of this turn. */
-  add(shard: number, encoded: EncodedCommand, listener: StoreListener): Outgoing {
+  /** The command is sent at the end of this turn. @param follows whether an earlier command to its actor may not be stored yet */
+  add(shard: number, encoded: EncodedCommand, listener: StoreListener, follows = false): Outgoing {
     const { clusterParcelCommandsMax } = this.#deps.limits
     const { target } = encoded.command
     const type = target.slice(0, target.indexOf('/'))
     const item = groupedCommand(rootOf(target), encoded)
     const bytes = itemBytes(item)
-    let batch = this.#open.get(type)?.[shard]
+    const unstored = this.#unstored.get(type)?.[shard] ?? this.#newList(type, shard)
+    let batch = unstored.at(-1)
     if (
-      batch === undefined ||
+      batch?.isOpen !== true ||
       batch.items.length >= clusterParcelCommandsMax ||
       batch.bytes + bytes > COMMAND_BATCH_BYTES_MAX
     )
-      batch = this.#openBatch(type, shard, encoded)
+      batch = this.#openBatch(type, shard, encoded, unstored)
+    if (follows && unstored.length > 1) batch.earlier ??= unstored.slice(0, -1)
     batch.items.push(item)
     batch.listeners.push(listener)
     batch.bytes += bytes
     return batch
   }
 
-  #openBatch(type: string, shard: number, first: EncodedCommand): OutgoingBatch {
-    const batch = new OutgoingBatch(first, this.#send)
-    const ofType = this.#open.get(type) ?? []
-    ofType[shard] = batch
-    this.#open.set(type, ofType)
+  #newList(type: string, shard: number): OutgoingBatch[] {
+    const ofType = this.#unstored.get(type) ?? []
+    this.#unstored.set(type, ofType)
+    ofType[shard] = []
+    return ofType[shard]
+  }
+
+  #openBatch(type: string, shard: number, first: EncodedCommand, unstored: OutgoingBatch[]): OutgoingBatch {
+    const batch = new OutgoingBatch(first, this.#send, unstored, this.#deps.clock)
     batch.flushAfter(this.#endOfTurn(), () => this.#messageOf(type, shard, batch))
     return batch
   }
@@ -165,8 +235,9 @@ export class OutgoingCommands {
     this.#turnEnd ??= new Promise(resolve => {
       this.#deps.clock.soon(() => {
         this.#turnEnd = undefined
-        if (this.#open.size > TYPES_MAX) this.#open.clear()
-        for (const ofType of this.#open.values()) ofType.fill(undefined)
+        if (this.#unstored.size > TYPES_MAX)
+          for (const [type, ofType] of this.#unstored)
+            if (!ofType.some(list => list?.length)) this.#unstored.delete(type)
         resolve()
       })
     })

@@ -91,7 +91,8 @@ export function afterReplies<Result>(
   const { address, service } = to
   const { sendOrder } = service
   const answered = () => service.whenAnswered?.(address)
-  if (sendOrder.isSending(address) || (!sendOrder.delays(address) && answered() === undefined)) return operate()
+  if (sendOrder.isSending(address) || (!sendOrder.delays(address) && answered() === undefined))
+    return operate()
   return sendOrder.send(undefined, deadline ?? new Deadline(to), operate, answered)
 }
 

@@ -111,10 +111,11 @@ function commandsThrough(
     return { id, position, durability: 'replicated', duplicate, handled, created, snapshot }
   }
   return {
-    submit: (command, until) =>
+    submit: (command, until, place) =>
       send(command, {
         timeoutMs: limits.askTimeoutMs,
         isCompact: true,
+        place,
         ...(typeof until === 'string'
           ? { until }
           : { acceptsHold: until !== undefined, holdIfFailed: until !== undefined }),

@@ -50,11 +50,24 @@ export class Slot {
     if (isReceived) this.#queue.turns?.notify()
   }
 
+  /** Whether the command could overtake an earlier one that the runtime may not have yet. */
+  get follows(): boolean {
+    if (this.isAlone) return false
+    for (const slot of this.#queue.inFlight) if (slot === this || !slot.#isReceived) return slot !== this
+    return false
+  }
+
+  /** A cluster's stream has the command. */
+  stored(): void {
+    this.#isReceived = true
+    this.#queue.turns?.notify()
+  }
+
   /** Resolves once the command can overtake no earlier one: with the error of the last of them, if that was given up meanwhile. */
   async turn(): Promise<unknown> {
     const queue = this.#queue
     let away: unknown
-    while ([...queue.inFlight].find(slot => slot === this || !slot.#isReceived) !== this) {
+    while (this.follows) {
       queue.turns ??= new Wakeup()
       await queue.turns.wait()
       away = queue.away

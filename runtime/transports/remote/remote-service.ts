@@ -49,7 +49,15 @@ export interface RemoteDeps {
 const UPLOADS_MAX = 3
 
 /** They do not queue with this client's commands, so they would overtake those that wait. */
-const AFTER_COMMANDS: ReadonlySet<VerbName> = new Set(['reset', 'fork', 'upgrade', 'erase', 'retry', 'quarantine', 'release'])
+const AFTER_COMMANDS: ReadonlySet<VerbName> = new Set([
+  'reset',
+  'fork',
+  'upgrade',
+  'erase',
+  'retry',
+  'quarantine',
+  'release',
+])
 
 export class RemoteService implements ActorService {
   readonly clock: Clock
@@ -179,7 +187,7 @@ export class RemoteService implements ActorService {
     const condition = slot.isAlone || until === STORED ? until : undefined
     slot.awaitsState = typeof condition === 'string' && this.#deps.transport.isCluster === true
     const sentAt = this.clock.elapsed()
-    return this.#submitOnce(command, condition).then(
+    return this.#submitOnce(command, condition, slot).then(
       result => {
         slot.leave()
         return new EncodedApplied(command.target, result, this.bindings)
@@ -215,24 +223,24 @@ export class RemoteService implements ActorService {
         slot.doubt()
         await outage.waitOut(error).catch(giveUp)
         // Each command has pauses of its own, so a later one could be the first to find the runtime back.
-        const stillAway = transport.isCluster === true ? undefined : await slot.turn()
+        const stillAway = await slot.turn()
         if (stillAway !== undefined) return recover(stillAway)
       }
       assertMayResend(command.target, command.commandId, this.clock.elapsed() - sentAt)
     }
     try {
       await recover(firstError)
-      const result = await reconnecting.retry(() => transport.submit(command, until), recover)
+      const result = await reconnecting.retry(() => transport.submit(command, until, slot), recover)
       return new EncodedApplied(command.target, result, this.bindings)
     } finally {
       slot.leave(away)
     }
   }
 
-  #submitOnce(command: Command, until: SubmitUntil | undefined): ReturnType<Transport['submit']> {
+  #submitOnce(command: Command, until: SubmitUntil | undefined, slot: Slot): ReturnType<Transport['submit']> {
     const { transport, reconnecting } = this.#deps
     return reconnecting.over === undefined
-      ? transport.submit(command, until)
+      ? transport.submit(command, until, slot)
       : Promise.reject(reconnecting.over)
   }
 

@@ -9,6 +9,7 @@ import type { Command } from '../../../actors/model/command.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import { type CommandResult, resultIn, type StateView } from '../../handle/encoded-state.js'
 import { STORED, type SubmitUntil } from '../../handle/send-order.js'
+import type { Slot } from './per-actor-limiter.js'
 import { streamEnded } from './reconnecting.js'
 
 /** Its streams report when they are established. */
@@ -21,8 +22,8 @@ export interface Transport extends Api {
   readonly isCluster?: boolean
   /** For an error that says that the runtime is away: whether it may have received the request. Absent: that is not known. */
   mayHaveArrived?(error: PerdureError): boolean
-  /** Sends a command. With `until` the result may be the first state at or after the command that matches. */
-  submit(command: Command, until?: SubmitUntil): Promise<CommandResult>
+  /** Sends a command. With `until` the result may be the first state at or after the command that matches. Only a cluster needs its slot. */
+  submit(command: Command, until?: SubmitUntil, slot?: Slot): Promise<CommandResult>
   /** Opens a feed of an actor's states. Returns a function that closes it. */
   watch(request: FeedRequest, listener: FeedListener): () => void
 }
