@@ -51,6 +51,8 @@ import { OwnerRevisions } from './revisions.js'
 /** Rounds of the event loop between two time slices of a scan while there are commands to step. */
 const TURNS_BETWEEN_SLICES = 4
 
+const NONE: readonly Command[] = []
+
 /** An inbox that accepts commands from this process. */
 export interface OpenInbox {
   /** @throws OverloadedError when it is full, in commands or bytes. */
@@ -132,9 +134,19 @@ export class ShardService implements ActorService {
   }
 
   #submit(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
-    return this.#blobGate.delays(command)
+    return this.#blobGate.delays(command) || this.#releasedBy(command).length > 0
       ? this.#submitAfterBlobs(command, holdIfFailed)
       : this.#offer(command, 'applied', holdIfFailed)
+  }
+
+  /** The commands that an actor with schemas holds, if this one releases them. Their step cannot wait for a schema. */
+  #releasedBy(command: Command): readonly Command[] {
+    if (command.kind !== 'operator' || (command.order.type !== 'reset' && command.order.type !== 'release'))
+      return NONE
+    const { host } = this.#deps.shard()
+    const actor = host.isOver ? undefined : host.read(command.target)
+    if (actor?.binding.parser === undefined) return NONE
+    return [...(actor.record.undelivered ?? []), ...(actor.record.quarantine?.held ?? [])]
   }
 
   async #submitAfterBlobs(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
@@ -143,9 +155,10 @@ export class ShardService implements ActorService {
     const submit = (stored: Command) =>
       host.isOver ? Promise.reject(host.refusal) : this.#offer(stored, 'applied', holdIfFailed)
     try {
-      return await this.#blobGate.send(command, this.blobs, submit, stored =>
-        awaitSchemas(stored, this.bindings, false),
-      )
+      return await this.#blobGate.send(command, this.blobs, submit, async stored => {
+        await awaitSchemas(stored, this.bindings, false)
+        await Promise.all(this.#releasedBy(stored).map(held => awaitSchemas(held, this.bindings, true)))
+      })
     } catch (error) {
       throw host.isOver && !(error instanceof PerdureError) ? host.refusal : error
     }

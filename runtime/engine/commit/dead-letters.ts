@@ -17,6 +17,7 @@ import { defined } from '../../../actors/util/defined.js'
 import type { Application } from '../step/application.js'
 import { isDeadLetterOperation } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
+import { repetition } from '../step/recent-commands.js'
 import type { OpenCommit } from './open-commit.js'
 import { orHeld, refusedBy } from './unapplied.js'
 
@@ -50,6 +51,11 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Redriver)
   }
   // Its count of crashes begins again.
   const { attempts: _, unheard: __, callerVersion: ___, ...original } = letter.command
+  if (wasAppliedSince(original, open)) {
+    open.resolvedLetters.set(id, { id, how: 'redriven' })
+    open.addToAuditLog(request)
+    return { ok: true, letter: { commandId, position: open.position, handled: true } }
+  }
   const command = stepper.observe({ ...original, redriven: letter.id })
   const stepped = stepAgain(command, stepper)
   const application = stepped.kind === 'refused' ? stepped : orHeld(open, stepped, command)
@@ -66,6 +72,13 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Redriver)
     return { ok: false, error: stepFailed(target, application.entry.seq, application.thrown) }
   const handled = application.kind === 'applied' && application.entry.outcome === 'applied'
   return { ok: true, letter: { commandId, position: open.position, handled } }
+}
+
+/** A refused event leaves its id free, so its sender may have repeated it with success. */
+function wasAppliedSince({ redriven: _, ...command }: Command, open: OpenCommit): boolean {
+  const actor = command.kind === 'message' ? open.tryActor(command.target) : undefined
+  const repeated = actor && repetition(actor, command, open.olderId)
+  return repeated?.kind === 'repeated' && repeated.recent.handled && repeated.recent.error === undefined
 }
 
 function stepAgain(command: Command, stepper: Redriver): Application {
