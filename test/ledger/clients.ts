@@ -37,9 +37,9 @@ export async function make(scene: Scene, request: Request, isHasty = false): Pro
   return answer.told
 }
 
-async function submit(scene: Scene, { actor, verb, name: id }: Request): Promise<Answer> {
+async function submit(scene: Scene, { actor, verb, name: id, isSlow }: Request): Promise<Answer> {
   const handle = scene.handle(actor)
-  const event = { type: 'NOTE', name: id, secret: secretOf(actor) }
+  const event = { type: 'NOTE', name: id, secret: secretOf(actor), ...(isSlow && { isSlow }) }
   if (verb === 'call') return { told: 'acknowledged', reply: await handle.call(event, { id, timeoutMs }) }
   if (verb === 'ask') return { told: (await handle.ask(event, { id })).handled ? 'acknowledged' : 'refused' }
   await (verb === 'start' ? handle.start(inputOf(actor), { id }) : handle.send(event, { id }))

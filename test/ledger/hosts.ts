@@ -23,6 +23,7 @@ export interface Setup extends Pick<Settings, 'hasOneSlot' | 'hasRetention'> {
 
 const logger = { warn() {}, error() {} }
 const COMMAND_LINE = fileURLToPath(new URL('../../runtime/cli/main.js', import.meta.url))
+const VERIFIED = fileURLToPath(new URL('./actors/verified.js', import.meta.url))
 /** The real clock never reaches a deadline. */
 const REAL_TIMES = { sleepMs: 2, attemptMs: '30d' } as const
 /** The runtime counts as quiet once it has committed nothing for that many pauses. No verdict depends on this. */
@@ -52,6 +53,11 @@ export abstract class Host {
   /** Ends the process that runs the actors, as abruptly as this host can, and goes on in another. */
   abstract crash(): Promise<void>
   protected abstract end(): Promise<void>
+
+  /** The differences that `perdure verify` finds, on a host with a data directory of its own. */
+  async verify(): Promise<string[]> {
+    return []
+  }
 
   /** Lets a duration pass in virtual time, and a moment in real time. */
   async pass(_ms: number): Promise<void> {
@@ -110,7 +116,11 @@ export class VirtualHost extends Host {
   declare client: TestRuntime
 
   async start(): Promise<void> {
-    this.definitions = definitions(this.outside, this.code, { ...this.setup, sleepMs: '1m', attemptMs: '1d' })
+    this.definitions = definitions(this.outside, this.code, {
+      ...this.setup,
+      sleepMs: 60_000,
+      attemptMs: '1d',
+    })
     const limits = { retentionSweepMs: '12h', askTimeoutMs: '1d', ...this.setup.limits } as const
     this.client = await createTestRuntime({ actors: Object.values(this.definitions), logger, limits })
   }
@@ -169,6 +179,17 @@ export class DirectoryHost extends Host {
   async crash(): Promise<void> {
     await this.client.stop()
     await this.#open(this.code)
+  }
+
+  override async verify(): Promise<string[]> {
+    const LEDGER_CODE = JSON.stringify({ code: this.code, settings: { ...this.setup, ...REAL_TIMES } })
+    const words = [COMMAND_LINE, 'verify', this.#path, '--actors', VERIFIED, '--json']
+    const { stdout } = await promisify(execFile)(process.execPath, words, {
+      env: { ...process.env, LEDGER_CODE },
+    }).catch(error => (error.stdout ? error : Promise.reject(error)))
+    const { differences }: { differences: { actor: string; seq: number; what: string }[] } =
+      JSON.parse(stdout)
+    return differences.map(({ actor, seq, what }) => `${actor} at entry ${seq}: ${what}`)
   }
 
   async restore(backup: string, code: Code): Promise<void> {

@@ -82,6 +82,11 @@ export class Outside {
       this.inheritedContexts.push(`${who} ran in the async context of the move '${move}'`)
   }
 
+  /** What a custom action does: it has no key and no result. */
+  act(step: string): void {
+    this.calls.push({ step, key: `none-${this.calls.length}`, isDone: true })
+  }
+
   mail(mail: Mail): void {
     this.#noteContext(`the consumer of ${mail.group}`)
     if (!this.isMailDown) return void this.mails.push(mail)

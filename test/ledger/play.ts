@@ -71,7 +71,10 @@ async function finish(
     await host.pass(600_000)
     const { broken, open } = await judge(scene)
     if (broken.length > 0) return broken
-    if (open.length === 0 && !hasActed) return []
+    if (open.length === 0 && !hasActed)
+      return scene.hasRunChanges
+        ? []
+        : (await host.verify()).map(one => `promise 3: the code is unchanged, but verify names ${one}`)
     if (host.kind === 'virtual' ? round >= ROUNDS_MAX : elapsed() > (options.timeoutMs ?? TIMEOUT_MS))
       return open.length > 0 ? open : ['promise 4: actors fail again and again, although nothing is broken']
   }

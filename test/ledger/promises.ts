@@ -37,6 +37,7 @@ export async function judge(scene: Scene): Promise<Verdict> {
       ...scene.findings,
       ...scene.outside.inheritedContexts,
       ...of(1, extraEffects(scene, view)),
+      ...of(1, overtaken(scene, view)),
       ...of(2, wrongKeys(scene)),
       ...of(3, wrongResults(scene, view)),
       ...of(5, mailsOutOfOrder(scene)),
@@ -59,6 +60,16 @@ function* extraEffects({ requests }: Scene, { states }: View): Generator<string>
       if (request && isRefused(request)) yield `${name} was refused, but ${idOf(actor)} has booked it`
       if (request && times > 1) yield `${idOf(actor)} has booked ${name} ${times} times`
     }
+}
+
+/** A request that is repeated, or held again after a reset, takes a new place. */
+function* overtaken({ requests }: Scene, { states }: View): Generator<string> {
+  for (const { actor, name, follows } of requests) {
+    if (follows === undefined || follows.answers.length > 1 || follows.isUndone) continue
+    const booked = states.get(actor)?.context.booked ?? []
+    if (booked.includes(name) && booked.indexOf(name) < booked.indexOf(follows.name))
+      yield `${idOf(actor)} has booked ${name} before ${follows.name}`
+  }
 }
 
 async function* lostCommands(scene: Scene, { states, letters }: View): AsyncGenerator<string> {

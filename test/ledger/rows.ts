@@ -74,6 +74,15 @@ const floods: Row['run'] = async (scene, { actor }) => {
   return `clients flood ${idOf(actor)}`
 }
 
+/** One client makes several requests, and waits for none. A schema takes its time with the first. */
+const sendsSeveral: Row['run'] = async (scene, { actor, pick }) => {
+  const verb = actor.type === 'order' || actor.type === 'wallet' ? pick(['call', 'send'] as const)! : 'ask'
+  const requests = ([verb, verb, 'send'] as const).map(one => newRequest(scene, actor, one))
+  for (const [index, request] of requests.entries())
+    await make(scene, Object.assign(request, { isSlow: index === 0, follows: requests[index - 1] }), true)
+  return `a client sends ${idOf(actor)} ${requests.map(({ verb, name }) => `the ${verb} ${name}`).join(', ')} without waiting`
+}
+
 function timePasses(choices: readonly number[]): Row['run'] {
   return async (scene, { pick }) => {
     const hours = pick(choices)!
@@ -118,6 +127,10 @@ function gateway(weight: number, fault: Fault, text: string, hosts?: Row['hosts'
   return { weight, run, ...(hosts && { hosts }) }
 }
 
+function forActor(run: Row['run']): Row['run'] {
+  return (scene, draw) => run(scene, { ...draw, step: draw.actor.key })
+}
+
 /** An operation on an actor other than the account, which others rely on. */
 function operation(weight: number, verb: string, act: (scene: Scene, actor: Actor) => Promise<string>): Row {
   const run: Row['run'] = async (scene, { actor }) =>
@@ -139,6 +152,7 @@ function retryAll(weight: number, kind: Parameters<typeof operator.retryAll>[1],
 async function deploy(scene: Scene, what: string, code: Partial<Code>): Promise<string> {
   const isAccepted = await scene.withoutConsumers(() => scene.host.deploy({ ...scene.host.code, ...code }))
   if (scene.host.code.version > scene.version) scene.version = scene.host.code.version
+  scene.hasRunChanges ||= Object.keys(scene.host.code.changes).length > 0
   return `a deploy of ${what}: ${isAccepted ? 'accepted' : 'refused'}`
 }
 
@@ -159,6 +173,23 @@ function changed(weight: number, change: Code['changes'][string]): Row {
 
 const isChanged = ({ host }: Scene) => Object.keys(host.code.changes).length > 0
 
+/** No step of an active order replays, so a deploy that tries its code is refused. */
+const breaksOrder: Row['run'] = async (scene, { actor }) => {
+  const [first] = actor.program
+  if (actor.type !== 'order' || first === undefined || isChanged(scene)) return undefined
+  if ((await scene.stateOf(actor))?.status !== 'active') return undefined
+  return deploy(scene, `a new first step in ${idOf(actor)}`, { changes: { [first.name]: 'first' } })
+}
+
+/** The code takes the same steps as before unless one fails, so any run may meet it. */
+const yieldsTwice: Row['run'] = async (scene, { actor, pick }) => {
+  const node = pick(nodesOf(actor.program).filter(({ kind }) => kind === 'payout'))
+  if (node === undefined || isChanged(scene)) return undefined
+  scene.outside.inject(node.name, 'down')
+  const what = `a step that is yielded twice in ${node.name}, for which the gateway is down`
+  return deploy(scene, what, { changes: { [node.name]: 'twice' } })
+}
+
 const clients = {
   start: client(2, 'start', ['order', 'shipment', 'wallet']),
   send: client(12, 'send'),
@@ -177,6 +208,7 @@ const clients = {
       return `a client ${request.verb}s ${idOf(actor)} with ${request.name}, and does not wait`
     },
   },
+  sendSeveral: { weight: 2, run: sendsSeveral },
   flood: { weight: 0.3, run: floods },
   repeatAfterFlood: { weight: 0.7, run: inTurn(sends, floods, repeatsToActor) },
   repeatDaysLater: {
@@ -205,6 +237,15 @@ const outsideWorld = {
 const operators = {
   retryFailed: retryAll(2, 'failed'),
   recoverAndRetry: retryAll(3, 'failed', true),
+  retryWithMailbox: {
+    weight: 1,
+    run: inTurn(
+      forActor(outsideWorld.down.run),
+      sendsSeveral,
+      retryAll(0, 'failed', true).run,
+      repeatsToActor,
+    ),
+  },
   retryWaiting: retryAll(0.5, 'retrying'),
   retryDeadLetters: retryAll(1, 'deadLetter'),
   reset: {
@@ -265,6 +306,8 @@ const deploys = {
   changedList: changed(1.5, 'list'),
   changedFlag: changed(1, 'flag'),
   changedStep: changed(0.5, 'step'),
+  yieldedTwice: { weight: 1.5, run: yieldsTwice },
+  refused: { weight: 6, hosts: REAL, run: breaksOrder },
   newVersion: {
     weight: 8,
     hosts: REAL,
@@ -275,6 +318,23 @@ const deploys = {
     weight: 1.5,
     run: async scene =>
       isChanged(scene) ? deploy(scene, 'the code before the change', { changes: {} }) : undefined,
+  },
+} satisfies Record<string, Row>
+
+const upgradesWithMailbox = inTurn(
+  forActor(outsideWorld.late.run),
+  sends,
+  sends,
+  sends,
+  deploys.newVersion.run,
+  async (scene, draw) => draw.pick([operators.upgrade, outsideWorld.recover])!.run(scene, draw),
+)
+
+const combined = {
+  upgradeWithMailbox: {
+    weight: 12,
+    hosts: REAL,
+    run: async (scene, draw) => (draw.actor.type === 'wallet' ? upgradesWithMailbox(scene, draw) : undefined),
   },
 } satisfies Record<string, Row>
 
@@ -293,7 +353,7 @@ const machine = {
   timePasses: { weight: 3, hosts: ['virtual'], run: timePasses([1, 1, 30, 70]) },
 } satisfies Record<string, Row>
 
-const table = { ...clients, ...outsideWorld, ...operators, ...deploys, ...machine }
+const table = { ...clients, ...outsideWorld, ...operators, ...deploys, ...combined, ...machine }
 
 export type RowName = keyof typeof table
 export const ROWS: Readonly<Record<RowName, Row>> = table

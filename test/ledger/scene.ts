@@ -24,6 +24,10 @@ export interface Request {
   readonly name: string
   /** One for each time that it was made. */
   readonly answers: Answer[]
+  /** Whether an asynchronous schema checks its event. */
+  isSlow?: boolean
+  /** The request that its client made just before, and did not wait for. */
+  follows?: Request | undefined
   /** Whether it was sent to a failed actor that no operator has touched since. */
   isToFailed?: boolean
   /** Whether an operator went back to a time before it. */
@@ -59,6 +63,8 @@ export class Scene {
   backup: { path: string; code: Code; calls: number; acknowledged: Request[]; erased: number } | undefined
   /** The newest version that was deployed. */
   version: Code['version'] = 1
+  /** Whether a deploy of changed code was accepted. */
+  hasRunChanges = false
   passedMs = 0
   #consumers: Consumer[] = []
   #ids = 0

@@ -9,6 +9,7 @@ import {
   type Input,
   type Receipts,
   type Settings,
+  schemaAdding,
   types,
 } from './parts.js'
 import type { RootType } from './programs.js'
@@ -23,7 +24,9 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
   const shared = { types, context: emptyBooks(), run }
   const child = workflow({ ...shared, type: 'part', actors: calls })
   const linked = starts<Receipts, Input>('job')
-  const machine = shipmentMachine({ pay: calls.pay, payEach: calls.payEach, child: child.machine, linked })
+  const parts = { pay: calls.pay, payEach: calls.payEach, child: child.machine, linked }
+  const machine = shipmentMachine(parts, outside)
+  const schemas = { events: { NOTE: schemaAdding({}) } }
   const kept = settings.hasRetention
 
   function ofVersion(version: string, old?: Definitions): Definitions {
@@ -34,6 +37,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         ...shared,
         ...after('order'),
         type: 'order',
+        schemas,
         actors: { ...calls, child, children: each(child, { concurrency: 2 }), machine, linked },
       }),
       job: workflow({
@@ -49,14 +53,16 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         ...(old && { upgradeAt: 'continueAsNew' }),
         type: 'wallet',
         actors: { pay: calls.pay },
-        run: (steps: unknown, input: Input) => serve(steps as Steps, input),
+        events: { NOTE: schemaAdding(old ? { currency: 'EUR' } : {}) },
+        run: (steps: unknown, input: Input) => serve(steps as Steps, input, old !== undefined),
       }),
-      shipment: defineActor({ ...after('shipment'), ...migrate, machine }),
+      shipment: defineActor({ ...after('shipment'), ...migrate, machine, schemas }),
       account: defineActor({
         ...after('account'),
         ...migrate,
         ...(kept && { keep: { entries: 3 } }),
         machine: accountMachine,
+        schemas,
         create: () => undefined,
         selectors: { count: ({ context }) => context.booked.length },
       }),

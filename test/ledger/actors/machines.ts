@@ -1,6 +1,7 @@
 /** The machines. A shipment follows the program in its input, and an account only books events. */
 import type { AnyDefinition, starts } from 'perdure'
 import { type AnyEventObject, assign, emit, enqueueActions, sendTo, setup } from 'xstate'
+import type { Outside } from '../outside.js'
 import {
   account,
   type activities,
@@ -44,15 +45,16 @@ function toNext<Output>(receiptsOf: (node: Node, output: Output) => Receipts) {
 const afterPay = toNext(({ name }, receipt: string) => ({ [name]: receipt }))
 const afterChild = toNext((_, receipts: Receipts) => receipts)
 const afterSend = toNext(({ name }) => ({ [name]: 'sent' }))
-const byKind = ['pay', 'each', 'send', 'sendByRef', 'wait', 'child', 'linked'].map(kind => ({
+const byKind = ['pay', 'each', 'send', 'sendByRef', 'action', 'wait', 'child', 'linked'].map(kind => ({
   guard: (state: Arguments) => nodeOf(state).kind === kind,
   target: kind,
 }))
 
-export function shipmentMachine(actors: Parts) {
+export function shipmentMachine(actors: Parts, outside: Outside) {
   return setup({
     types: { ...types, context: {} as Context, input: {} as Input, output: {} as Receipts },
     actors,
+    actions: { act: (_, step: string) => outside.act(step) },
   }).createMachine({
     id: 'shipment',
     context: ({ input: { program, secret } }) => ({ ...emptyBooks(), program, secret, isClosed: !secret }),
@@ -85,6 +87,7 @@ export function shipmentMachine(actors: Parts) {
       },
       send: { entry: sendTo(account, noteOf), always: afterSend },
       sendByRef: { entry: assign(sendByRef), always: afterSend },
+      action: { entry: { type: 'act', params: state => nodeOf(state).name }, always: toNext(() => ({})) },
       wait: {
         always: {
           guard: ({ context }) => context.isClosed || context.booked.length % 2 === 1,

@@ -1,5 +1,7 @@
 /** What the workflows and machines share: their activities, their events, and the books that each keeps in its context. */
+import { setImmediate as turn } from 'node:timers/promises'
 import { type ActivityArguments, activity, asks, type Duration, each, ref } from 'perdure'
+import type { z } from 'zod'
 import type { Outside } from '../outside.js'
 import { ITEMS, type Node } from './programs.js'
 
@@ -8,8 +10,8 @@ export const ACCOUNT = 'acct'
 /** What a deploy can change. */
 export interface Code {
   version: 1 | 2
-  /** The changes of `payout` nodes, by their names, under the same version. */
-  changes: Record<string, 'list' | 'flag' | 'step'>
+  /** The changes of `payout` nodes, or for `first` of an order's first node, by their names, under the same version. */
+  changes: Record<string, 'list' | 'flag' | 'step' | 'twice' | 'first'>
 }
 
 export interface Settings {
@@ -17,7 +19,7 @@ export interface Settings {
   readonly hasOneSlot: boolean
   /** Whether the account's history is pruned, and linked actors are deleted after their end. */
   readonly hasRetention: boolean
-  readonly sleepMs: Duration
+  readonly sleepMs: number
   readonly attemptMs: Duration
 }
 
@@ -40,12 +42,23 @@ export interface Input {
 }
 
 /** After `CLOSE` an actor waits for no more events. */
-export type Incoming = { type: 'NOTE'; name: string; secret?: string } | { type: 'CLOSE' }
+export type Incoming =
+  | { type: 'NOTE'; name: string; secret?: string; isSlow?: boolean; currency?: string }
+  | { type: 'CLOSE' }
 export type Published = { type: 'booked'; name: string; secret: string | undefined }
 
 export const types = { events: {} as Incoming, emitted: {} as Published, context: {} as Books }
 export const emptyBooks = (): Books => ({ booked: [], receipts: {} })
 export const account = () => ref<Incoming>('account', ACCOUNT)
+
+/** A schema that adds fields. It is asynchronous for an event with `isSlow`. */
+export function schemaAdding(fields: object): z.ZodType<{ name: string }> {
+  const validate = (event: unknown) => {
+    const result = { value: { ...fields, ...(event as object) } }
+    return (event as { isSlow?: boolean }).isSlow ? turn(result) : result
+  }
+  return { '~standard': { version: 1, vendor: 'ledger', validate } } as never
+}
 
 export function activities(outside: Outside, { hasOneSlot, attemptMs }: Settings) {
   const call = (attempt: ActivityArguments<string>) =>

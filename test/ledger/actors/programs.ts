@@ -44,6 +44,10 @@ const KINDS = {
   sendByRef: { weight: 2, by: ['shipment'] },
   /** The same by `asks`. */
   ask: { weight: 1, by: WORKFLOWS },
+  /** A custom action. */
+  action: { weight: 3, by: ['shipment'] },
+  /** Sleeps until a date. */
+  until: { weight: 1.5, by: WORKFLOWS },
   /** Waits for a client's event where it can have one, and sleeps elsewhere. */
   wait: { weight: 6, by: ANY },
   /** Takes an item from the stock, and gives it back in a `finally` block. */

@@ -35,6 +35,16 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
     receipts[step] = yield* by(step)
   }
 
+  /** A retry loop that yields the same step again. */
+  function* payTwice(step: string): Step<void> {
+    const call = steps.pay(step)
+    try {
+      receipts[step] = yield* call
+    } catch {
+      receipts[step] = yield* call
+    }
+  }
+
   /** Only one branch receives, so that one `CLOSE` ends all waits. */
   function* wait(mayReceive: boolean): Step<void> {
     if (isClosed || !mayReceive) return yield* steps.sleep(sleepMs)
@@ -50,7 +60,8 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
     const change = code.changes[name]
     if (change === 'step') yield* pay(`${name}.audit`, steps.stock)
     for (const partner of change === 'list' ? ['ann', ...PARTNERS] : PARTNERS) {
-      yield* pay(change === 'flag' ? `${name}.${partner}.euros` : `${name}.${partner}`)
+      const step = change === 'flag' ? `${name}.${partner}.euros` : `${name}.${partner}`
+      yield* change === 'twice' ? payTwice(step) : pay(step)
       yield* wait(mayReceive)
     }
   }
@@ -81,6 +92,8 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
         return { [name]: 'sent' }
       case 'wait':
         return yield* wait(mayReceive)
+      case 'until':
+        return yield* steps.sleep(new Date(Date.now() + sleepMs))
       case 'hold':
         try {
           yield* pay(`${name}.take`, steps.stock)
@@ -110,15 +123,18 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
     }
   }
 
+  if (code.changes[program[0]?.name ?? ''] === 'first') yield* pay(`${program[0]!.name}.audit`)
   yield* inTurn(program, true)
   return receipts
 }
 
-export function* serve(steps: Steps, input: Input): Step<Receipts> {
+/** @param needsCurrency whether it relies on its schema for that, and overlooks other events */
+export function* serve(steps: Steps, input: Input, needsCurrency: boolean): Step<Receipts> {
   const { booked, receipts } = Object.assign(steps.context, structuredClone(input.books))
   for (let round = 0; round < 2; round++) {
     const event = yield* steps.receive(['NOTE', 'CLOSE'])
     if (event.type === 'CLOSE') return receipts
+    if (needsCurrency && event.currency === undefined) continue
     booked.push(event.name)
     steps.emit({ type: 'booked', name: event.name, secret: input.secret })
     const step = `${steps.key}.${event.name}`

@@ -1,0 +1,7 @@
+/** The module that `perdure verify --actors` loads. `LEDGER_CODE` holds the code and the settings of the run. */
+import { Outside } from '../outside.js'
+import { definitions } from './definitions.js'
+
+const { code, settings } = JSON.parse(process.env.LEDGER_CODE!)
+
+export const { order, job, wallet, shipment, account } = definitions(new Outside(), code, settings)
