@@ -60,7 +60,7 @@ export async function bundleConsole() {
   const html = readFileSync(`${PAGE}/index.html`, 'utf8')
     .replace('loader.ts', `?file=${add(basename(loader.path), loader.contents)}`)
     .replace('icon.svg', `?file=${add(...hashed(`${PAGE}/icon.svg`))}`)
-  const licenses = licensesOf([LAYOUT_WORKER, ...Object.keys(metafile.inputs)])
+  const licenses = licensesOf("Perdure's console contains", [LAYOUT_WORKER, ...Object.keys(metafile.inputs)])
   add('index.html', html)
   add('licenses.txt', licenses)
   const packed = [...files].map(([name, bytes]) => [name, gzipSync(bytes).toString('base64')])
@@ -76,13 +76,26 @@ function hashed(path) {
   return [basename(path).replace(/\.\w+$/, `-${hash}$&`), bytes]
 }
 
-function licensesOf(inputs) {
+/** The notices of the packages that those files belong to. */
+export function licensesOf(subject, inputs) {
   const folders = inputs.flatMap(path => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? [])
   const notices = [...new Set(folders)].sort().map(folder => {
-    const { name, version, license, repository } = JSON.parse(readFileSync(join(folder, 'package.json')))
+    const { name, version, license, repository, author } = JSON.parse(
+      readFileSync(join(folder, 'package.json')),
+    )
     const file = readdirSync(folder).find(one => /^(un)?licen[cs]e/i.test(one))
-    const text = file === undefined ? '' : readFileSync(join(folder, file), 'utf8').trim()
+    const text =
+      file === undefined ? standardText(license, author) : readFileSync(join(folder, file), 'utf8').trim()
     return `${name} ${version} (${license})\nSource: ${repository?.url ?? repository}\n\n${text}\n`
   })
-  return ["Perdure's console contains these libraries.\n", ...notices].join(`\n${'-'.repeat(80)}\n\n`)
+  return [`${subject} these libraries.\n`, ...notices].join(`\n${'-'.repeat(80)}\n\n`)
+}
+
+/** For a package without a license file. */
+function standardText(license, author) {
+  if (license === 'Unlicense') return 'This library is in the public domain: https://unlicense.org'
+  if (license !== 'MIT') throw new Error(`a bundled package has no text of its license ${license}`)
+  return readFileSync('LICENSE', 'utf8')
+    .replace(/^Copyright.*/m, `Copyright (c) ${author?.name ?? author}`)
+    .trim()
 }

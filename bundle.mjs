@@ -21,7 +21,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { rolldown } from 'rolldown'
 import { dts } from 'rolldown-plugin-dts'
-import { bundleConsole, PAGE_FILES } from './bundle-console.mjs'
+import { bundleConsole, licensesOf, PAGE_FILES } from './bundle-console.mjs'
 
 const OUT = 'dist/bundle'
 const PROGRAMS = {
@@ -55,6 +55,9 @@ const SOURCES = [
 /** Written last, with the build's start time: sources modified later may be missing from the bundle. */
 const MARK = join(OUT, '.made')
 const LICENSES = 'console-licenses.txt'
+const THREAD_LICENSES = 'thread-licenses.txt'
+/** The files that the programs of threads were made of. */
+const threadInputs = []
 const OPTIONS = { bundle: true, platform: 'node', target: 'node20', sourcemap: true, logLevel: 'warning' }
 /** Keeps an embedded program out of the source map. */
 const NO_SOURCE =
@@ -100,13 +103,18 @@ async function bundle() {
     splitting: true,
     packages: 'external',
     metafile: true,
-    plugins: [{ name: 'made here', setup: replaceModules }],
+    plugins: [
+      { name: 'made here', setup: replaceModules },
+      { name: 'checked XState', setup: checkXState },
+    ],
   })
+  writeFileSync(join(OUT, THREAD_LICENSES), licensesOf("Perdure's threads contain", threadInputs))
   const made = [
     ...Object.keys(metafile.outputs).map(path => basename(path)),
     ...Object.values(THREADS).map(name => `${name}.map`),
     ...(await bundleTypes()),
     LICENSES,
+    THREAD_LICENSES,
   ]
   for (const name of readdirSync(OUT)) if (!made.includes(name)) rmSync(join(OUT, name))
   writeFileSync(MARK, '')
@@ -128,6 +136,19 @@ async function bundleTypes() {
   const { output } = await types.write({ dir: OUT, chunkFileNames: 'types-[hash].d.ts' })
   await types.close()
   return output.map(({ fileName }) => fileName)
+}
+
+/** A named import that another release of XState lacks would fail before any code runs, and so before the check of its version. */
+function checkXState({ onLoad, onResolve }) {
+  onResolve({ filter: /^xstate$/ }, ({ path, namespace }) =>
+    namespace === 'checked' ? { path, external: true } : { path, namespace: 'checked' },
+  )
+  onLoad({ filter: /./, namespace: 'checked' }, async () => ({
+    resolveDir: '.',
+    contents: `import './machines/common/xstate-version.ts'
+import * as xstate from 'xstate'
+export const { ${Object.keys(await import('xstate'))} } = xstate`,
+  }))
 }
 
 function replaceModules({ onLoad, onResolve }) {
@@ -196,9 +217,10 @@ export const program = [
 
 /** Bundles a worker thread into one string, with all dependencies except native modules. */
 async function codeOfThread(name, entry) {
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     ...OPTIONS,
     entryPoints: [entry],
+    metafile: true,
     outfile: join(OUT, name),
     format: 'iife',
     sourcemap: 'external',
@@ -208,6 +230,7 @@ async function codeOfThread(name, entry) {
     logOverride: { 'empty-import-meta': 'silent' },
     write: false,
   })
+  threadInputs.push(...Object.keys(metafile.inputs))
   const [map, program] = outputFiles
   writeFileSync(map.path, map.contents)
   return program.text

@@ -2,6 +2,8 @@
  * Exports of this folder: behaviors for the runtime, and the functions that machine files use.
  */
 
+import './common/xstate-version.js'
+
 export type { ActorDefinition, AnyDefinition, Searchable, Selectors } from './common/definition-types.js'
 export { isInWindow, runDeterministically, type WindowContext } from './common/deterministic-window.js'
 export { seedWithActor } from './common/random.js'

@@ -49,7 +49,9 @@ import { httpHandler } from './transports/http/handler.js'
 import { inEmptyContext } from './util/async-context.js'
 import { mintCommandId, mintLocalCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
+import { beforeTakeover, noteStarted } from './util/hot-reload.js'
 import { packageVersion } from './util/package-version.js'
+import { assertSupportedPlatform } from './util/platform.js'
 import { SystemClock } from './util/system-clock.js'
 
 const CLUSTER_OPTIONS = new OptionNames<ClusterSettings>('cluster', {
@@ -166,6 +168,7 @@ export function createRuntime(options: RuntimeOptions & { readonly time: 'event'
 export function createRuntime(options: RuntimeOptions): Promise<Runtime>
 export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   const logger = options.logger ?? quietLogger()
+  assertSupportedPlatform()
   RUNTIME_OPTIONS.assertForSetup(options, logger)
   assertQueueSettings(options.queues)
   const { authorize, redact = [] } = accessOf(options)
@@ -184,7 +187,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
 
 async function startRuntime(options: RuntimeOptions): Promise<Runtime> {
   const { cluster, time, ifHeld = 'fail' } = options
-  if (ifHeld !== 'fail') return createSharedRuntime(options, ifHeld)
+  if (ifHeld !== 'fail') return createReloadedRuntime(options, ifHeld)
   if (cluster === undefined) return createEmbeddedRuntime(options, { ownThread: true })
   if (time === undefined) return createMemberRuntime(options, cluster)
   throw new SetupError(
@@ -200,7 +203,26 @@ const SHARED_LIMITS = {
   remoteRequestsMax: 20_000,
 }
 
-async function createSharedRuntime(given: RuntimeOptions, ifHeld: 'take' | 'share'): Promise<Runtime> {
+/** In production a second runtime of one process is no hot reload, but has the same code as the first. */
+async function createReloadedRuntime(options: RuntimeOptions, ifHeld: 'take' | 'share'): Promise<Runtime> {
+  const { path = DEFAULT_PATH, cluster, logger = quietLogger() } = options
+  const mayBeReload = ifHeld === 'take' && process.env.NODE_ENV !== 'production'
+  const stopOldCode = beforeTakeover(cluster === undefined ? [{ path }] : [{ path }, cluster])
+  const runtime = await createSharedRuntime(options, ifHeld)
+  const stopped = mayBeReload ? stopOldCode() : 0
+  if (stopped > 0)
+    logger.warn(
+      { path, stopped },
+      'a hot reload has stopped the consumers and workers of the old code: start them again after createRuntime',
+    )
+  runtime.handlerDeps.onEnd?.(noteStarted('runtime', { path }, () => runtime.groups.stopRunning()))
+  return runtime
+}
+
+async function createSharedRuntime(
+  given: RuntimeOptions,
+  ifHeld: 'take' | 'share',
+): Promise<Runtime & LocalClient> {
   if (ifHeld !== 'take' && ifHeld !== 'share') refuseOption('ifHeld', "'fail', 'take' or 'share'", ifHeld)
   if (given.control === false || given.time !== undefined) {
     const other = given.control === false ? 'control: false' : "time: 'event'"

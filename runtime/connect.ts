@@ -5,6 +5,7 @@ import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
+import type { LocalClient } from './client/local-client.js'
 import type { Client } from './client/types.js'
 import { clusterBackup } from './compose.js'
 import { Bindings } from './engine/step/bindings.js'
@@ -14,6 +15,7 @@ import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/ac
 import { inEmptyContext } from './util/async-context.js'
 import { mintCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
+import { noteStarted } from './util/hot-reload.js'
 import { SystemClock } from './util/system-clock.js'
 
 /** Selects the runtime: by a local data directory, or by the servers of a cluster. */
@@ -57,11 +59,13 @@ const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
  * @throws SetupError for invalid definitions, a definition whose structure differs from the runtime's under the same
  *   version, or a cluster that denies access or does not exist.
  */
-export function connect(options: ConnectOptions): Promise<Client> {
-  return inEmptyContext(() => openClient(options))
+export async function connect(options: ConnectOptions): Promise<Client> {
+  const client = await inEmptyContext(() => openClient(options))
+  client.handlerDeps.onEnd?.(noteStarted('client', options, () => client.groups.stopRunning()))
+  return client
 }
 
-async function openClient(options: ConnectOptions): Promise<Client> {
+async function openClient(options: ConnectOptions): Promise<Client & LocalClient> {
   const logger = options.logger ?? quietLogger()
   CONNECT_OPTIONS.assertForSetup(options, logger)
   const access = accessOf(options)

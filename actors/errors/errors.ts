@@ -505,6 +505,8 @@ export const setupErrorCodes = [
   'JournalFailed',
   /** SQLite's native module was not built when the package was installed. */
   'NativeModuleMissing',
+  /** The version of XState or Node.js, or an option of the process, is one that Perdure does not work with. */
+  'Unsupported',
   /** The inspector's server cannot listen on its port. */
   'PortTaken',
   /** A server of the cluster refused the credentials or the TLS connection. */

@@ -2,7 +2,7 @@ FROM node:24-slim
 WORKDIR /app
 # The file that `npm pack` makes in the checkout.
 COPY perdure-*.tgz ./
-RUN npm init --yes && npm pkg set type=module && npm install ./perdure-*.tgz xstate && install -d -o node -m 700 /data
+RUN npm init --yes && npm pkg set type=module && npm install ./perdure-*.tgz xstate@~5.33.3 && install -d -o node -m 700 /data
 COPY service.ts ./
 ENV NODE_ENV=production PERDURE_PATH=/data/orders HOST=0.0.0.0
 USER node

@@ -22,6 +22,7 @@ import { tagged } from '../invoke/source-tag.js'
 import { sourceOf } from '../statechart/interpreter/sources.js'
 import { machineLogic } from '../statechart/machine-logic.js'
 import { rememberMachine } from '../statechart/machine-of.js'
+import { COMPILED_GENERATOR } from '../workflow/steps.js'
 import type {
   NoEvent,
   StepRequest,
@@ -270,6 +271,9 @@ type UncheckedOptions = DefinitionOptions<never, EventObject> &
     readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
   }
 
+/** What TypeScript, SWC and Babel call in place of a generator. */
+const GENERATOR_HELPER = /\b(__generator|_ts_generator|_?regenerator(Runtime)?)\b/
+
 function checkWorkflow(options: UncheckedOptions): void {
   const { type, run, actors = {}, addedActors = [], events, replies, types: declared = {} } = options
   const problems = new Problems(`workflow '${type}'`)
@@ -279,6 +283,8 @@ function checkWorkflow(options: UncheckedOptions): void {
       'run',
       'expected a generator function, found an async function: write *run, and yield* in place of await',
     )
+  else if (!types.isGeneratorFunction(run) && GENERATOR_HELPER.test(String(run)))
+    problems.add('run', COMPILED_GENERATOR)
   if (options.upgradeAt !== undefined && options.upgradeAt !== 'continueAsNew')
     problems.add('upgradeAt', `expected 'continueAsNew', found ${inspect(options.upgradeAt)}`)
   for (const name of addedActors)

@@ -4,6 +4,7 @@
  *
  * Deterministic: an event is delivered only when all branches wait. So the same outcomes in the same order lead to the same state.
  */
+import { types } from 'node:util'
 import { normalize } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { Capacity } from '../../actors/model/formats.js'
@@ -16,7 +17,7 @@ import type { RecordedInputs } from './recorded-inputs.js'
 import { BEGINNING, CANCELLED, type Recorded, type Rules } from './recorded-steps.js'
 import { type Adopter, Recorder } from './recorder.js'
 import { Scheduler } from './scheduler.js'
-import { StepMaker, WorkflowMistake } from './steps.js'
+import { COMPILED_GENERATOR, StepMaker, WorkflowMistake } from './steps.js'
 import { toolsOf } from './tools.js'
 import type { StepRequest } from './types.js'
 import { Waits } from './waits.js'
@@ -68,6 +69,7 @@ export class Body {
       throw new WorkflowMistake(
         `run: expected a generator function (*run), found a function that returns ${typeof steps}`,
       )
+    if (!types.isGeneratorObject(steps)) throw new WorkflowMistake(COMPILED_GENERATOR)
     this.scheduler = new parts.Scheduler(steps, recorder, maker, this.waits)
   }
 

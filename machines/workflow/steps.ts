@@ -51,6 +51,10 @@ export class WorkflowMistake extends Error {
   override readonly name = 'WorkflowMistake'
 }
 
+/** A function that imitates a generator cannot be stopped from the innermost call outwards, so it would go on after a cancellation. */
+export const COMPILED_GENERATOR =
+  "expected a generator, found one that was compiled to a plain function: set the compiler's target to ES2015 or later"
+
 /** Whether a stored error is a WorkflowMistake. The workflow then waits until its code is fixed. */
 export function isWorkflowMistake({ name }: ErrorValue): boolean {
   return name === 'WorkflowMistake'
@@ -142,7 +146,8 @@ export class StepMaker implements GeneratorWatcher {
     const made = step[STARTED]
     const mistake = made && this.repeated(made)
     if (mistake !== undefined) throw mistake
-    if (made !== undefined || isPlain || !types.isGeneratorObject(step)) return
+    if (made !== undefined || isPlain) return
+    if (!types.isGeneratorObject(step)) throw new WorkflowMistake(COMPILED_GENERATOR)
     // The steps that were made here mark themselves.
     if (Object.getPrototypeOf(step) !== requesting.prototype) this.markOwn(step)
   }

@@ -6,8 +6,10 @@
  * had returned, and an error from a `finally` block can reach a `catch` block that forgets the stop. So each generator is
  * ended by itself, and an error is thrown into it only if its clean-up code handles that error.
  */
-import { WorkflowMistake } from './steps.js'
-import { contains, type GeneratorSource, sourceOfGenerator, type TryStatement } from './try-statements.js'
+
+import { type GeneratorSource, sourceOfGenerator } from './generator-source.js'
+import { COMPILED_GENERATOR, WorkflowMistake } from './steps.js'
+import { contains, type TryStatement } from './try-statements.js'
 import type { Step, StepRequest } from './types.js'
 
 export type Settled =
@@ -212,27 +214,36 @@ function frameOf(generator: Step<unknown>): Frame | Progress {
   while (!Object.hasOwn(prototype, 'return')) prototype = Object.getPrototypeOf(prototype)
   const original = prototype.return
   let frame: Frame | undefined
+  let callers: readonly NodeJS.CallSite[] = []
   // The generator itself gets the original method, and only what it calls gets this one.
   prototype.return = function intercept(this: Step<unknown>) {
-    frame = { generator, delegate: this, site: callerOf(intercept) }
+    callers = callersOf(intercept)
+    frame = { generator, delegate: this, site: callers[0] }
     return { done: false, value: PROBE }
   }
   try {
     const progress = attempt(() => original.call(generator, STOPPED))
+    if (isCompiledGenerator(callers)) throw new WorkflowMistake(COMPILED_GENERATOR)
     return 'request' in progress && progress.request === PROBE ? frame! : progress
   } finally {
     prototype.return = original
   }
 }
 
-function callerOf(callee: (...parameters: never[]) => unknown): NodeJS.CallSite | undefined {
+/** Whether a compiler's helper has passed the call on. In V8 a real generator is resumed by the built-in `return`, which has no line. */
+function isCompiledGenerator([caller, resumer]: readonly NodeJS.CallSite[]): boolean {
+  if (resumer === undefined || !('getScriptHash' in resumer) || resumer.getLineNumber() === null) return false
+  return /^(step|maybeInvokeDelegate)$/.test(caller?.getFunctionName() ?? '')
+}
+
+function callersOf(callee: (...parameters: never[]) => unknown): readonly NodeJS.CallSite[] {
   const { prepareStackTrace, stackTraceLimit } = Error
   const holder: { stack?: NodeJS.CallSite[] } = {}
   try {
     Error.prepareStackTrace = (_, sites) => sites
-    Error.stackTraceLimit = 1
+    Error.stackTraceLimit = 2
     Error.captureStackTrace(holder, callee)
-    return Array.isArray(holder.stack) ? holder.stack[0] : undefined
+    return Array.isArray(holder.stack) ? holder.stack : []
   } finally {
     Error.prepareStackTrace = prepareStackTrace
     Error.stackTraceLimit = stackTraceLimit

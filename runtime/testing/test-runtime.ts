@@ -30,6 +30,7 @@ import { BATCH_TYPE } from '../features/batches/batch-workflow.js'
 import { SCHEDULE_TYPE } from '../features/schedules/schedule-actor.js'
 import { openDataDirectory } from '../shard/data-directory.js'
 import { type HostLogger, quietLogger } from '../util/default-logger.js'
+import { assertSupportedPlatform } from '../util/platform.js'
 import {
   type ActivityReplacements,
   activityNames,
@@ -99,6 +100,7 @@ const ACTIVITY_WAITS_MAX = 10
 
 export async function createTestRuntime(options: TestRuntimeOptions): Promise<TestRuntime> {
   const logger = options.logger ?? quietLogger()
+  assertSupportedPlatform()
   TEST_RUNTIME_OPTIONS.assertForSetup(options, logger)
   assertQueueSettings(options.queues)
   if (typeof (options.skipTime ?? false) !== 'boolean')

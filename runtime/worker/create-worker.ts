@@ -26,6 +26,7 @@ import { Reconnecting } from '../transports/remote/reconnecting.js'
 import { inEmptyContext } from '../util/async-context.js'
 import { mintCommandId } from '../util/command-id.js'
 import { type HostLogger, processName, quietLogger } from '../util/default-logger.js'
+import { type Location, noteStarted } from '../util/hot-reload.js'
 import { SystemClock } from '../util/system-clock.js'
 import { QueueWorker, type WorkerApi } from './queue-worker.js'
 import type { WorkerUrl } from './url-api.js'
@@ -87,11 +88,21 @@ export interface Worker extends AsyncDisposable {
  * Starts a worker that runs the activities of a queue.
  * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime responds.
  */
-export function createWorker(options: WorkerOptions): Promise<Worker> {
-  return inEmptyContext(() => startWorker(options))
+export async function createWorker(options: WorkerOptions): Promise<Worker> {
+  const worker = await inEmptyContext(() => startWorker(options))
+  const stop = (how?: StopOptions) => {
+    forget()
+    return worker.stop(how)
+  }
+  const forget = noteStarted('worker', options as Location, () => {
+    // The runtime takes its attempts back in any case.
+    stop().catch(() => {})
+    return 1
+  })
+  return { stop, [Symbol.asyncDispose]: stop }
 }
 
-async function startWorker(options: WorkerOptions): Promise<Worker> {
+async function startWorker(options: WorkerOptions): Promise<{ stop(how?: StopOptions): Promise<void> }> {
   const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options
   WORKER_OPTIONS.assertForSetup(options, logger)
   if (typeof queue !== 'string' || queue === '') refuseOption('queue', 'a name', queue)
@@ -144,7 +155,7 @@ async function startWorker(options: WorkerOptions): Promise<Worker> {
     stopped ??= worker.stop(graceMsOf(how, logger)).finally(removeSource).then(close)
     return stopped
   }
-  return { stop, [Symbol.asyncDispose]: stop }
+  return { stop }
 }
 
 function sourcesOf({ activities }: WorkerOptions): Map<string, ActivitySource> {

@@ -141,7 +141,7 @@ async function install(folder: string, env: NodeJS.ProcessEnv): Promise<void> {
   for (const page of [MACHINE, WORKFLOW]) assert.equal(block(page, 'install'), lines.replace(' ai zod', ''))
   const commands = lines
     .replace('--install-links ../perdure', `./${stdout.trim()}`)
-    .replace(/ (xstate|ai|zod|tsx|@types\/node)\b/g, (_, name) => ` ${name}@${versionHere(name)}`)
+    .replace(/ (xstate|ai|zod|tsx|@types\/node)\b\S*/g, (_, name) => ` ${name}@${versionHere(name)}`)
   await shell(commands, folder, env)
   const options = { strict: true, target: 'es2023', module: 'nodenext', types: ['node'], skipLibCheck: false }
   writeFileSync(

@@ -88,6 +88,12 @@ export class ConsumerGroups {
     return Promise.all([...this.#consumers].map(consumer => consumer.stopWithin(graceMs)))
   }
 
+  /** Lets the running consumers take no more events, and returns their number. Others may be started later. */
+  stopRunning(): number {
+    for (const consumer of this.#consumers) void consumer.stop()
+    return this.#consumers.size
+  }
+
   #consume(group: Group, handler: DeliveryDeps['handler'], options: ConsumerOptions): Consumer {
     if (this.#isStopped) throw new UnavailableError('this client was closed', undefined, false)
     if (typeof handler !== 'function')

@@ -12,6 +12,7 @@ import {
   createRuntime,
   createWorker,
   defineActor,
+  type Runtime,
   type RuntimeOptions,
   workflow,
 } from '../../../runtime/index.js'
@@ -63,7 +64,55 @@ function directory() {
 }
 
 suite("ifHeld: 'take'", () => {
-  test('runs the new code, while waits, subscriptions, consumers and workers of the old runtime go on', async () => {
+  test('in a hot reload, stops the consumers and workers of the old code, unless the new code is refused', async () => {
+    await using data = directory()
+    const { path } = data
+    const logger = { warn() {}, error() {} }
+    const nameOf = (code: string) => activity(async () => code, { queue: 'names' })
+    const job = workflow({
+      type: 'job',
+      version: '1',
+      actors: { name: nameOf('none') },
+      *run({ name }) {
+        return yield* name()
+      },
+    })
+    const handledBy: string[] = []
+    const load = async (code: string) => {
+      const runtime = await data.start(code, 'take', { actors: [job], queues: 'elsewhere' })
+      const worker = await createWorker({ path, queue: 'names', activities: { name: nameOf(code) }, logger })
+      const client = await connect({ path, actors: [counter] })
+      const groups = await Promise.all([runtime, client].map(one => one.consumerGroup('sums', counter)))
+      const consumers = groups.map(group => group.consume(() => void handledBy.push(code)))
+      const close = async () => void (await Promise.all([worker.stop(), client.close()]))
+      return { runtime, consumers, [Symbol.asyncDispose]: close }
+    }
+    const work = async (runtime: Runtime, name: string) => {
+      const keys = Array.from({ length: 10 }, (_, n) => `${name}-${n}`)
+      await Promise.all(keys.map(key => runtime.actor(counter, key).send({ type: 'ADD', n: 1 })))
+      await Promise.all(keys.map(key => runtime.actor(job, key).start()))
+      const outputs = await Promise.all(keys.map(key => runtime.actor(job, key).output()))
+      await until(() => handledBy.length >= keys.length || undefined)
+      return new Set([...outputs, ...handledBy.splice(0)])
+    }
+    await using old = await load('old')
+    await assert.rejects(data.start('broken', 'take', { actors: [job, job] }))
+    assert.deepEqual(await work(old.runtime, 'before'), new Set(['old']))
+    const group = await old.runtime.consumerGroup('sums', counter)
+    await until(async () => (await group.status()).handled === 10 || undefined)
+
+    await using next = await load('new')
+    assert.deepEqual(await work(next.runtime, 'after'), new Set(['new']))
+    assert.deepEqual(await Promise.all(old.consumers.map(({ closed }) => closed)), [undefined, undefined])
+    assert.equal(data.logged.filter(message => message.includes('hot reload')).length, 1)
+  })
+
+  test('runs the new code, while waits, subscriptions, consumers and workers of the old runtime go on in production', async t => {
+    const { env } = process
+    process.env = { ...env, NODE_ENV: 'production' }
+    t.after(() => {
+      process.env = env
+    })
     await using data = directory()
     const double = activity(async ({ input }: ActivityArguments<number>) => 2 * input, { queue: 'math' })
     const job = workflow({

@@ -1,0 +1,120 @@
+/**
+ * Finds the source of a generator, for its `try` statements. A generator does not show whether the `catch` block that would take an
+ * error is inside the `finally` block that it is running, or around it; its source does.
+ *
+ * Only Node's inspector knows the function of a generator object. It is asked within the process, once for each function, and opens no
+ * port. Bun has no such inspector, but its positions refer to the file as it was written, so there the file is read.
+ */
+import { readFileSync } from 'node:fs'
+import type { Runtime, Session } from 'node:inspector'
+import { createRequire } from 'node:module'
+import { runInThisContext } from 'node:vm'
+import { BoundedMap } from '../../actors/util/bounded-map.js'
+import { here } from '../../actors/util/here.js'
+import { WorkflowMistake } from './steps.js'
+import { generatorAround, type TryStatement, tryStatementsIn } from './try-statements.js'
+
+export interface GeneratorSource {
+  /** Inner statements come before those around them. */
+  readonly statements: readonly TryStatement[]
+  offsetOf(site: NodeJS.CallSite): number
+}
+
+const FUNCTIONS_MAX = 1_000
+const sources = new BoundedMap<string, GeneratorSource>(FUNCTIONS_MAX)
+
+/**
+ * @param site a `yield*` in the generator's function. Undefined if Node's inspector is not available.
+ * @throws WorkflowMistake if Bun's file cannot be read
+ */
+export function sourceOfGenerator(generator: object, site: NodeJS.CallSite): GeneratorSource | undefined {
+  if (!('getScriptHash' in (site as object))) return sourceInFile(site)
+  const key = `${site.getScriptHash()}:${site.getEnclosingLineNumber()}:${site.getEnclosingColumnNumber()}`
+  const known = sources.get(key)
+  if (known !== undefined) return known
+  const text = functionTextOf(generator)
+  return text === undefined ? undefined : sources.keep(key, parsed(text))
+}
+
+function parsed(text: string): GeneratorSource {
+  const lineStarts = lineStartsIn(text)
+  return {
+    statements: tryStatementsIn(text),
+    offsetOf(site) {
+      const line = site.getLineNumber()! - site.getEnclosingLineNumber()!
+      const firstColumn = line === 0 ? site.getEnclosingColumnNumber()! : 1
+      return lineStarts[line]! + site.getColumnNumber()! - firstColumn
+    },
+  }
+}
+
+function lineStartsIn(text: string): readonly number[] {
+  const breaks = text.matchAll(/\r\n|[\n\r\u2028\u2029]/g)
+  return [0, ...Array.from(breaks, found => found.index + found[0].length)]
+}
+
+function sourceInFile(site: NodeJS.CallSite & { getScriptId?(): unknown }): GeneratorSource {
+  const file = site.getFileName() ?? ''
+  const key = `${file}:${site.getScriptId?.()}:${site.getLineNumber()}:${site.getColumnNumber()}`
+  const known = sources.get(key)
+  if (known !== undefined) return known
+  const text = fileText(file)
+  const lineStarts = lineStartsIn(text)
+  const offsetInFile = (at: NodeJS.CallSite) =>
+    (lineStarts[Number(at.getLineNumber()) - 1] ?? text.length) + Number(at.getColumnNumber()) - 1
+  const body = generatorAround(text, offsetInFile(site))
+  if (body === undefined)
+    throw new WorkflowMistake(
+      `under Bun, the finally blocks of a stopped workflow need its source, but ${file} is missing or has changed since it was loaded: deploy that file, and restart the process`,
+    )
+  return sources.keep(key, {
+    statements: tryStatementsIn(text.slice(body.start, body.end)),
+    offsetOf: at => offsetInFile(at) - body.start,
+  })
+}
+
+function fileText(file: string): string {
+  try {
+    return readFileSync(file, 'utf8')
+  } catch {
+    return ''
+  }
+}
+
+const HANDOVER = 'perdure.generator'
+
+function functionTextOf(generator: object): string | undefined {
+  // The inspector evaluates in the main context, which is not the one of this module under Jest.
+  const global: Record<symbol, unknown> = runInThisContext('globalThis')
+  let session: Session | undefined
+  try {
+    global[Symbol.for(HANDOVER)] = generator
+    const inspector: { Session: typeof Session } = createRequire(here)('node:inspector')
+    session = new inspector.Session()
+    session.connect()
+    const { result } = post<Runtime.EvaluateReturnType>(session, 'Runtime.evaluate', {
+      expression: `globalThis[Symbol.for('${HANDOVER}')]`,
+    })
+    const { internalProperties } = post<Runtime.GetPropertiesReturnType>(session, 'Runtime.getProperties', {
+      objectId: result.objectId,
+      ownProperties: true,
+    })
+    return internalProperties?.find(({ name }) => name === '[[GeneratorFunction]]')?.value?.description
+  } catch {
+    // Node was built without the inspector.
+    return undefined
+  } finally {
+    session?.disconnect()
+    delete global[Symbol.for(HANDOVER)]
+  }
+}
+
+/** A session with its own thread replies before `post` returns. */
+function post<Reply>(session: Session, method: string, parameters: object): Reply {
+  let reply: unknown
+  session.post(method, parameters, (_, result) => {
+    reply = result
+  })
+  if (reply === undefined) throw new Error(`the inspector did not reply to ${method}`)
+  return reply as Reply
+}

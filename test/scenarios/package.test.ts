@@ -1,0 +1,102 @@
+/** The package as it is installed: what it contains, and where it refuses to run. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { promisify } from 'node:util'
+import { root } from '../support/manual.js'
+
+const run = promisify(execFile)
+const bundle = join(root, 'dist/bundle')
+const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+const folder = mkdtempSync(join(tmpdir(), 'perdure-package-'))
+after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20 }))
+
+/** A project with a copy of the package, since a link would resolve to this checkout's dependencies. */
+function project(name: string, without?: string): string {
+  const modules = join(folder, name, 'node_modules')
+  cpSync(bundle, join(modules, 'perdure/dist/bundle'), {
+    recursive: true,
+    filter: file => !file.endsWith('.map'),
+  })
+  cpSync(join(root, 'package.json'), join(modules, 'perdure/package.json'))
+  for (const one of readdirSync(join(root, 'node_modules')))
+    if (one !== without && one !== 'perdure') symlinkSync(join(root, 'node_modules', one), join(modules, one))
+  writeFileSync(join(folder, name, 'package.json'), '{ "type": "module" }')
+  return join(folder, name)
+}
+
+const cwd = project('plain')
+
+test('it loads under node -e', async () => {
+  const program = "import('perdure').then(({ workflow }) => console.log(typeof workflow))"
+  assert.equal((await run(process.execPath, ['-e', program], { cwd })).stdout, 'function\n')
+})
+
+test('it has the license of each library that it bundles', () => {
+  const read = (ending: string) =>
+    readdirSync(bundle).flatMap(name =>
+      name.endsWith(ending) ? readFileSync(join(bundle, name), 'utf8') : [],
+    )
+  const sources: string[] = read('.js.map').flatMap(map => JSON.parse(map).sources)
+  const bundled = new Set(sources.flatMap(one => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(one)?.[1] ?? []))
+  assert.ok(bundled.has('msgpackr'))
+  const notices = read('.txt').flatMap(text => text.split(/^-{80}\n\n/m).slice(1))
+  assert.deepEqual(
+    [...bundled].filter(name => !notices.some(one => one.startsWith(`${name} `))),
+    [],
+  )
+  for (const notice of notices) assert.match(notice, /\nSource: .*\n\n\S/)
+})
+
+test("a runtime is refused under Node's permission model", async () => {
+  const known = process.allowedNodeEnvironmentFlags
+  const flags = [
+    known.has('--permission') ? '--permission' : '--experimental-permission',
+    '--allow-fs-read=*',
+  ]
+  const program = "import('perdure').then(({ createRuntime }) => createRuntime({ actors: [] }))"
+  await assert.rejects(run(process.execPath, [...flags, '-e', program], { cwd }), {
+    stderr: /SetupError: .*--permission.*code: 'Unsupported'/s,
+  })
+})
+
+test('an XState outside of the range is named with the command for the right one, even if it lacks all exports', async () => {
+  const other = project('other-xstate', 'xstate')
+  const xstate = join(other, 'node_modules/xstate')
+  mkdirSync(xstate)
+  writeFileSync(join(xstate, 'index.js'), '')
+  for (const version of ['5.33.2', '5.34.0', '6.0.0']) {
+    writeFileSync(join(xstate, 'package.json'), JSON.stringify({ version, type: 'module', main: 'index.js' }))
+    await assert.rejects(run(process.execPath, ['-e', "import('perdure')"], { cwd: other }), {
+      stderr: new RegExp(
+        `XState ${version} is installed.* npm install xstate@${manifest.peerDependencies.xstate}\n`,
+      ),
+    })
+  }
+})
+
+test('the commands of the manual install an XState within the range', () => {
+  const pages = readdirSync(join(root, 'docs'), { recursive: true }).flatMap(name =>
+    String(name).endsWith('.md') ? `docs/${name}` : [],
+  )
+  const named = ['README.md', 'examples/deploy/Dockerfile', ...pages].flatMap(file =>
+    [
+      ...readFileSync(join(root, file), 'utf8').matchAll(
+        /(?:npm install|pnpm add|yarn add) .*?\b(xstate[^\s`]*)/g,
+      ),
+    ].map(([, spec]) => spec),
+  )
+  assert.deepEqual(new Set(named), new Set([`xstate@${manifest.peerDependencies.xstate}`]))
+})
