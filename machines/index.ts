@@ -9,6 +9,7 @@ export { isInWindow, runDeterministically, type WindowContext } from './common/d
 export { seedWithActor } from './common/random.js'
 export { PoolWarning } from './common/random-pools.js'
 export { isReservedType } from './common/reserved-events.js'
+export { calls } from './define/calls.js'
 export {
   type DefinitionOptions,
   defineActor,
@@ -41,6 +42,8 @@ export { isWorkflowMistake } from './workflow/steps.js'
 export { readerOf } from './workflow/stored-workflow.js'
 export type {
   BackgroundTask,
+  Call,
+  CallLogic,
   NoEvent,
   ReplyFrom,
   Step,

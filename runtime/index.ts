@@ -19,6 +19,7 @@ export type {
   ActorDefinition as Definition,
   AnyDefinition,
   BackgroundTask,
+  CallLogic,
   Start,
   Step,
   StepRequest,
@@ -27,7 +28,7 @@ export type {
   WorkflowSteps as Steps,
   WorkflowSteps,
 } from '../machines/index.js'
-export { activity, asks, defineActor, each, ref, starts, workflow } from '../machines/index.js'
+export { activity, asks, calls, defineActor, each, ref, starts, workflow } from '../machines/index.js'
 export type { AttemptHandle, Backup, DeadLetter, DeadLetters } from './client/operations.js'
 export type { Client, EventTimeRuntime, Runtime } from './client/types.js'
 export { createRuntime, type RuntimeOptions } from './compose.js'

@@ -244,11 +244,11 @@ export class NotAcceptedError extends PerdureError {
 
 /** A call was stored, but has no reply and will get none. */
 export class NoReplyError extends PerdureError {
-  /** @param cause the error that ended the workflow */
-  constructor(actorId: string, commandId: string, why: string, status: string, cause?: unknown) {
+  /** @param details the workflow's status, and why it was stopped. @param cause the error that ended it */
+  constructor(actorId: string, commandId: string, why: string, details: object, cause?: unknown) {
     super('NotHandled', `${actorId}: call '${commandId}' has no reply: ${why}`, {
       actorId,
-      details: { commandId, status },
+      details: { commandId, ...details },
       cause,
     })
   }
@@ -380,6 +380,35 @@ export class StepFailedError extends PerdureError {
       details: { seq, reason },
       cause,
     })
+  }
+}
+
+/** Why an actor was stopped. It has both reasons if it was terminated during its clean-up. */
+export interface StopReasons {
+  readonly cancelled?: string | undefined
+  readonly terminated?: string | undefined
+}
+
+/** From a record or a view. The record of a cancelled actor without a clean-up has the reason twice. */
+export function stopReasonsOf({ cancelled, terminated }: StopReasons): StopReasons {
+  return defined({ cancelled, terminated: terminated === cancelled ? undefined : terminated })
+}
+
+/** The end of a sentence that says that an actor was stopped. */
+export function howStopped({ cancelled, terminated }: StopReasons): string {
+  if (terminated !== undefined) return ` (terminated: ${terminated})`
+  return cancelled === undefined ? '' : ` (cancelled: ${cancelled})`
+}
+
+/** The actor has no output, because it was cancelled or terminated. */
+export class StoppedError extends PerdureError {
+  constructor(actorId: string, seq: number, reasons: StopReasons) {
+    const reason = 'it was stopped'
+    super('StepFailed', `${actorId} has no output: ${reason}${howStopped(reasons)}`, {
+      actorId,
+      details: { seq, reason, status: 'stopped', ...reasons },
+    })
+    this.name = StepFailedError.name
   }
 }
 

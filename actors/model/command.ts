@@ -72,8 +72,12 @@ export interface MessageCommand extends ParsedEnvelope {
   readonly instance?: InstanceId
   /** See sort-key.ts. Set where the parent sets timers later in the same step. */
   readonly place?: TimerSortKey
-  /** Set by another actor's ask: the result of `selector` after the event is sent to `replyTo`. */
-  readonly ask?: { readonly selector: string; readonly replyTo: InvocationToken; readonly argument?: unknown }
+  /** Set by another actor's ask: the result of `selector` after the event is sent to `replyTo`. With `isCall` the reply is, and it has no selector. */
+  readonly ask?: {
+    readonly selector?: string
+    readonly replyTo: InvocationToken
+    readonly argument?: unknown
+  }
   /** The sender waits for the `reply` of a workflow, which keeps it under the id of this command. */
   readonly isCall?: true
 }
@@ -122,9 +126,9 @@ export type Operation =
       readonly place?: TimerSortKey
     }
   /** From a parent: end, if this is still the child of that epoch. `cleansUp`: like `cancel`; otherwise at once. */
-  | { readonly type: 'stop'; readonly epoch: number; readonly cleansUp?: true }
+  | ({ readonly type: 'stop'; readonly epoch: number; readonly cleansUp?: true } & PassedReason)
   /** From the actor that started this one: end, after any clean-up. */
-  | { readonly type: 'cancel'; readonly token: InvocationToken }
+  | ({ readonly type: 'cancel'; readonly token: InvocationToken } & PassedReason)
   /** The same from outside, for any actor. */
   | { readonly type: 'cancel'; readonly reason: string }
   /** From any actor: send a result without output to this invocation when this actor ends. Refused with `NotFound` if it is not active. */
@@ -167,11 +171,17 @@ export type Operation =
   | DeadLetterOperation
   | RevisionOperation
 
+export interface PassedReason {
+  /** Why the sender was cancelled or terminated, if it was. */
+  readonly senderReason?: string
+}
+
 export type OperationOf<Type extends Operation['type']> = Extract<Operation, { type: Type }>
 
 /** The operation that a batch applies to each actor. */
 export type BatchOperation =
   | { readonly send: ActorEvent }
+  | { readonly cancel: string }
   | { readonly terminate: string }
   /** Retries the actor's failed activities now. */
   | { readonly retry: true }

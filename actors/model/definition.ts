@@ -70,8 +70,8 @@ export interface Behavior {
   readonly keep?: { readonly entries?: number; readonly ms?: number }
   /** Whether it declares an input: by a schema, or by a parameter of its `run` or its `context`. */
   readonly readsInput?: boolean
-  /** Of a built-in type: the field of an input that members before format 5 would ignore, if it has one. */
-  newerInput?(input: unknown): string | undefined
+  /** Of a built-in type: the field of an input that members before a format would ignore, if it has one. */
+  newerInput?(input: unknown): { readonly field: string; readonly format: number } | undefined
   /** Turn the large parts of what a caller sends into Blobs, before its size is checked. */
   packInput?(input: unknown): unknown
   packEvent?(event: ActorEvent): ActorEvent

@@ -147,6 +147,12 @@ export const FORMAT_OF = {
   undeliveredCommands: 6,
   /** Steps see and store the class and the own fields of an error, and an instance as its nearest class (actors/codec/legacy.ts). */
   wholeValues: 6,
+  /** A message with `isCall` and `ask`, and `ActorRecord.callers`. */
+  actorCalls: 6,
+  /** `senderReason` of `stop` and `cancel`; the reason in a workflow's recorded cancellation and in a `cancelEvent`. */
+  passedReasons: 6,
+  /** The operation `cancel` of a batch. */
+  batchCancels: 6,
 } as const
 
 export const FIRST_FORMAT = 1

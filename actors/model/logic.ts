@@ -102,7 +102,7 @@ export interface ActorLogic<State = unknown> {
   initial(input: unknown, context: StepContext): Step<State>
   step(state: State, stimulus: Stimulus, context: StepContext): Step<State>
   /** Asks the actor to end after any clean-up. Without this method it ends at once. */
-  cancel?(state: State, context: StepContext): Step<State>
+  cancel?(state: State, context: StepContext, reason?: string): Step<State>
   /** Whether `cancel` was applied to that state or an earlier one. */
   isCancelled?(state: State): boolean
   /** Whether it runs the clean-up of a cancellation or of a stopped part, which an upgrade would drop. May run user code. */
@@ -118,6 +118,8 @@ export interface ActorLogic<State = unknown> {
   readonly calls?: RecordedCalls<State> | undefined
   /** Why an event must not be stored, if so. Not asked in a replay. Only a logic with this method takes calls. */
   refusal?(state: State, stimulus: EventStimulus, context: StepContext): PerdureError | undefined
+  /** A call that the state keeps, by its command id. Runs no user code. */
+  findCall?(state: State, id: string): CallState | undefined
   /** Only for an `each` of children: the ids of those that have failed, and the step that resumes them. */
   readonly items?: {
     failed(state: State): readonly string[]
@@ -212,7 +214,8 @@ export interface ActivitySource {
 export interface AskSource {
   readonly kind: 'ask'
   readonly actorType: string
-  readonly selector: string
+  /** Absent for `calls`, whose result is the reply of a workflow. */
+  readonly selector?: string
   readonly timeoutMs: number
 }
 

@@ -57,6 +57,8 @@ export interface ActorRecord {
   readonly link?: InvocationToken
   /** Invocations of other actors that wait for its end: the operation `watch`. */
   readonly watchers?: readonly InvocationToken[]
+  /** Invocations of other actors that wait for its replies, with the ids of their calls. */
+  readonly callers?: readonly { readonly id: string; readonly token: InvocationToken }[]
   /** Search attributes, as computed in its last step. They are not part of its state. */
   readonly attributes?: Attributes
   /** Of a child that cleans up: the operation `spawn` of the next child at its address, and the messages for that one. */
@@ -197,7 +199,7 @@ export interface Task {
   readonly begunWith?: number
   /** Of an attempt that a worker holds: the position of its claim, and the heartbeat timeout that the worker asked for (0: none). */
   readonly lease?: { readonly id: number; readonly ms: number }
-  /** Its idempotency key, if that is not the one that its invocation gives it (runtime/engine/step/attempt-commands.ts). */
+  /** Its idempotency key, if that is not the one that its invocation gives it (runtime/engine/step/attempt-commands.ts). Of a call, its id. */
   readonly key?: string
   /** Of a task that had started an actor: that actor is resumed instead of started. */
   readonly resumes?: true

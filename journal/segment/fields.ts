@@ -213,6 +213,7 @@ export const recordFields = fields<ActorRecord>()(
   'hasOlderIds',
   'undelivered',
   'resumePoint',
+  'callers',
 )
 
 export const TARGET_AT = head.indexOf('target')

@@ -319,7 +319,8 @@ function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean {
   const { terminated, quarantine, link, attributes, watchers, successor, generation, cancelled } = record
   const isUsual =
     (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor ?? generation ?? cancelled) ===
-      undefined && (record.hasOlderIds ?? record.undelivered ?? record.resumePoint) === undefined
+      undefined &&
+    (record.hasOlderIds ?? record.undelivered ?? record.resumePoint ?? record.callers) === undefined
   const length = isUsual ? RECENT_AT + 1 : lengthOf(recordFields, record)
   to.list(length)
   return (

@@ -208,9 +208,9 @@ class AgentActorLogic implements Logic {
     return handled ? stepOf(transition) : { state, effects: [], handled }
   }
 
-  cancel(state: WorkflowState, context: StepContext): Step<WorkflowState> {
+  cancel(state: WorkflowState, context: StepContext, reason?: string): Step<WorkflowState> {
     if (state.recorded.length > 0 || state.data.status !== 'active')
-      return this.#workflow.cancel!(state, context)
+      return this.#workflow.cancel!(state, context, reason)
     const data = { ...state.data, status: 'stopped', waits: [], receives: [] } as const
     return { state: { ...state, data }, effects: [], handled: true }
   }

@@ -91,7 +91,7 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
    */
   readonly unhandled?: 'ignore' | 'refuse'
   /**
-   * The event that cancels the actor, when the actor that started it no longer waits. Without it, a workflow runs its
+   * The event that cancels the actor, with the `reason` unless it has that field. Without it, a workflow runs its
    * `finally` blocks and any other actor is stopped.
    */
   readonly cancelEvent?: Event

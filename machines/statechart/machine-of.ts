@@ -62,6 +62,7 @@ export function wrapLogic(logic: ActorLogic, members: Partial<ActorLogic>): Acto
     cancel: logic.cancel?.bind(logic),
     isCancelled: logic.isCancelled?.bind(logic),
     refusal: logic.refusal?.bind(logic),
+    findCall: logic.findCall?.bind(logic),
     isCleaningUp: logic.isCleaningUp?.bind(logic),
     datedTimers: logic.datedTimers?.bind(logic),
     replayProblem: logic.replayProblem?.bind(logic),

@@ -41,7 +41,7 @@ export interface BodyStart {
 export type BodyInput =
   | Stimulus
   | { readonly type: 'received'; readonly event: ActorEvent; readonly call: StoredCall | undefined }
-  | { readonly type: 'cancel' }
+  | { readonly type: 'cancel'; readonly reason: string | undefined }
 
 /** The classes of a body's parts; legacy.ts has others. */
 const PARTS = { Scheduler, StepMaker, Waits }
@@ -54,6 +54,8 @@ export class Body {
   readonly recorder = new Recorder()
   readonly waits: Waits
   readonly scheduler: Scheduler
+  /** The reason of its first cancellation. */
+  cancelReason: string | undefined = undefined
 
   constructor(definition: BodyDefinition, { input, key, mailbox, adopter }: BodyStart, parts = PARTS) {
     const { recorder } = this
@@ -90,10 +92,16 @@ export class Body {
     else if (input.type === 'timer') waits.timeOut(input.id)
     else if (input.type === 'received') this.mailbox.add(input.event, input.call)
     else if (input.type === 'cancel') {
-      this.recorder.outcome({ id: CANCELLED, output: undefined })
-      this.scheduler.cancel()
+      this.recorder.outcome({ id: CANCELLED, output: input.reason })
+      this.#cancel(input.reason)
     }
     this.scheduler.run()
+  }
+
+  /** Earlier formats record no reason. */
+  #cancel(reason: string | undefined): void {
+    this.cancelReason ??= reason ?? 'it was cancelled'
+    this.scheduler.cancel()
   }
 
   /** Ends one `receive`: the first with an event for it, or else the oldest that does not wait. Returns which, if any. */
@@ -108,7 +116,7 @@ export class Body {
     this.recorder.recordedInputs = inputs
     this.open(at, rules, capacity)
     for (const outcome of outcomes) {
-      if (outcome.id === CANCELLED) this.scheduler.cancel()
+      if (outcome.id === CANCELLED) this.#cancel((outcome as { output?: string }).output)
       else if (outcome.id !== BEGINNING && !this.waits.settle(outcome)) return outcome.id
       this.scheduler.run()
     }

@@ -42,7 +42,7 @@ export const RULES = FORMAT_OF.inputHashes
 
 /** The id of the outcome that records the start, with the input as output. */
 export const BEGINNING = ''
-/** The id of the outcome that records a cancellation of the workflow. No step can have this id. */
+/** The id of the outcome that records a cancellation of the workflow, with the reason as output. No step can have this id. */
 export const CANCELLED = '\0cancelled'
 
 type Row = [

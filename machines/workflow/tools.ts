@@ -24,6 +24,7 @@ interface Owner {
     readonly replies?: AnySchemas | undefined
   }
   readonly context: unknown
+  readonly cancelReason: string | undefined
   readonly mailbox: Mailbox
   readonly recorder: Recorder
   readonly waits: Waits
@@ -35,6 +36,7 @@ export function toolsOf(body: Owner, maker: StepMaker, key: string): object {
   const tools = Object.assign(new WithLog(recorder, !actors.has('log')), {
     reply: reply.bind(undefined, body),
     reject: reject.bind(undefined, body),
+    cancelReason: () => body.cancelReason,
     begin: maker.begin.bind(maker),
     shield: maker.shield.bind(maker),
     all: maker.join.bind(maker, 'all'),
@@ -51,7 +53,7 @@ export function toolsOf(body: Owner, maker: StepMaker, key: string): object {
       recorder.effect({ type: 'publish', event: storable('an event it emits', event) }),
     patched: recorder.patched.bind(recorder),
   })
-  // Released workflows may have actors named log, reply, reject, begin or shield, which take precedence.
+  // Released workflows may have actors named like the tools that came later, which take precedence.
   for (const name of actors.keys())
     setOwn(tools, name, (input: unknown) => maker.make(name, { kind: 'call', name, input }))
   return tools

@@ -4,10 +4,12 @@
 import type {
   ActorRef,
   AnyActorLogic,
+  EventFromLogic,
   EventObject,
   InputFrom,
   MachineContext,
   OutputFrom,
+  PromiseActorLogic,
   Snapshot,
   StateMachine,
 } from 'xstate'
@@ -45,8 +47,11 @@ type ResultOf<Of> = Of extends Awaitable<infer Result> ? Result : never
 export type WorkflowActors = Readonly<Record<string, AnyActorLogic | AnyDefinition>>
 
 type LogicOf<Actor> = Actor extends AnyDefinition ? Actor['machine'] : Actor
-type StepOf<Logic> =
-  undefined extends InputFrom<Logic>
+type StepOf<Logic> = Logic extends { readonly calledLogic: infer Called extends AnyActorLogic }
+  ? <Type extends EventFromLogic<Called>['type']>(
+      input: Call<EventFromLogic<Called> & { type: Type }, InputFrom<Called>>,
+    ) => Step<ReplyFrom<Called, Type>>
+  : undefined extends InputFrom<Logic>
     ? (input?: InputFrom<Logic>) => Step<OutputFrom<Logic>>
     : (input: InputFrom<Logic>) => Step<OutputFrom<Logic>>
 
@@ -119,6 +124,22 @@ export type ReplyFrom<Logic, Type> = Logic extends {
     : unknown
   : unknown
 
+/** The input of a call to another workflow. */
+export interface Call<Event, Input = unknown> {
+  key: string
+  event: Event
+  /** The input with which the workflow is started if it does not exist. */
+  start?: Input
+}
+
+type AnyReply<Called, Type> = Type extends unknown ? ReplyFrom<Called, Type> : never
+
+/** What `calls` returns. `calledLogic` is only a type, which gives a workflow's step the reply of its event. */
+export type CallLogic<Called extends AnyActorLogic> = PromiseActorLogic<
+  AnyReply<Called, EventFromLogic<Called>['type']>,
+  Call<EventFromLogic<Called>, InputFrom<Called>>
+> & { readonly calledLogic: Called }
+
 /** Further tools of the body. An actor with one of these names replaces the tool. */
 interface ShadowableTools<Event extends EventObject, Replies> {
   /**
@@ -132,6 +153,8 @@ interface ShadowableTools<Event extends EventObject, Replies> {
   reply<One extends Event>(event: One, ...value: ReplyArgument<Replies, One['type']>): void
   /** Makes `handle.call` fail with `NotHandled` and that error as `cause`, in place of a reply. The workflow continues. */
   reject(event: Event, error: unknown): void
+  /** Why the workflow was cancelled, for its `finally` blocks. Undefined unless it was. */
+  cancelReason(): string | undefined
   /** Logs with the workflow's id, once the step is committed. A replay logs nothing. */
   readonly log: Logger
 }

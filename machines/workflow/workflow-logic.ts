@@ -168,9 +168,13 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   /** Stops the body's steps like those that lose a race: `finally` blocks run completely. */
-  cancel(state: WorkflowState, context: StepContext): Step<WorkflowState> {
+  cancel(state: WorkflowState, context: StepContext, reason?: string): Step<WorkflowState> {
     if (state.data.status !== 'active') return { state, effects: [], handled: false }
-    return locatingForgotten(() => this.#proceed(state, context, { type: 'cancel' }))
+    return locatingForgotten(() => this.#proceed(state, context, { type: 'cancel', reason }))
+  }
+
+  findCall({ data }: WorkflowState, id: string): StoredCall | undefined {
+    return callIn(data, id)
   }
 
   isCancelled({ recorded }: WorkflowState): boolean {

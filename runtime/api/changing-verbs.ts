@@ -67,7 +67,10 @@ export function sendingVerbs(deps: CommandDeps) {
       const deadline = new Deadline(to, request)
       const command = messageCommand(to, request.event, { ...request, isCall: true })
       const applied = await submitInOrder(to, command, undefined, deadline)
-      return { ...receipt(deps, applied), ...defined({ reply: await replyToCall(to, applied, deadline) }) }
+      return {
+        ...receipt(deps, applied),
+        ...defined({ reply: await replyToCall(to, to.service.api, applied, deadline) }),
+      }
     },
     cancel: request => end('cancel', request),
     terminate: request => end('terminate', request),

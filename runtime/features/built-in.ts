@@ -5,6 +5,7 @@
 
 import { newerFilterIn } from '../../actors/contract/legacy.js'
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
+import { FORMAT_OF } from '../../actors/model/formats.js'
 import type { ShardFeatures } from '../engine/ports/shard-options.js'
 import { Bindings } from '../engine/step/bindings.js'
 import { lazyBehavior, noRuntime } from '../handle/lazy-behavior.js'
@@ -38,9 +39,15 @@ export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly D
   const batch = lazyBehavior(() => batchActor(() => batchAccess(own())))
   return [
     builtIn(scheduleBehavior(), schedule),
-    builtIn({ ...batchBehavior(), newerInput: input => newerFilterIn((input as BatchInput).query) }, batch),
+    builtIn({ ...batchBehavior(), newerInput: input => newerFieldIn(input as BatchInput) }, batch),
     builtIn(groupBehavior(), groupBehavior),
   ]
+}
+
+function newerFieldIn({ query, order }: BatchInput): { field: string; format: number } | undefined {
+  if ('cancel' in order) return { field: 'cancel', format: FORMAT_OF.batchCancels }
+  const field = newerFilterIn(query)
+  return field === undefined ? undefined : { field, format: FORMAT_OF.batchFilters }
 }
 
 /** Checks a request to a schedule or a batch against the definitions of the process that takes it. @throws InvalidEventError */

@@ -8,7 +8,7 @@ import {
   InvalidEventError,
   NotStartedError,
   RemovedError,
-  StepFailedError,
+  StoppedError,
 } from '../../actors/errors/errors.js'
 import { stepFailed } from '../../actors/errors/wire-error.js'
 import { TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
@@ -28,7 +28,15 @@ import { callOptions } from './call-options.js'
 import { durableSnapshot, selected } from './durable-snapshot.js'
 import { committedIn } from './encoded-state.js'
 import { eventsOf } from './events.js'
-import { Condition, ENDED, firstFromNow, firstSince, isErased, replyToCall } from './first-state.js'
+import {
+  Condition,
+  ENDED,
+  firstFromNow,
+  firstSince,
+  isErased,
+  replyToCall,
+  stopReasonsAt,
+} from './first-state.js'
 import { afterReplies, inOrder, STORED, submitInOrder } from './send-order.js'
 import { type ActorService, type CommittedState, outlineOf, type Recipient } from './service.js'
 import { changesOf } from './states.js'
@@ -137,7 +145,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     const deadline = new Deadline(this.#to, options)
     const command = messageCommand(this.#to, event, { ...withStart(this.#to, options), isCall: true })
     const applied = await submitInOrder(this.#to, command, undefined, deadline)
-    return (await replyToCall(this.#to, applied, deadline)) as never
+    return (await replyToCall(this.#to, this.#service.api, applied, deadline)) as never
   }
 
   /** @throws InvalidEventError for a string that matches no state. */
@@ -180,7 +188,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     if (status === 'done') return output
     if (status === 'error') throw stepFailed(this.id, ended.seq, toErrorValue(error))
     if (await isErased(this.id, service.api)) throw new RemovedError(this.id)
-    throw new StepFailedError(this.id, ended.seq, `it was ${status}`)
+    throw new StoppedError(this.id, ended.seq, await stopReasonsAt(this.id, service.api, ended.seq))
   }
 
   subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription {

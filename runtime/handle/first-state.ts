@@ -5,20 +5,20 @@
  * Invariant: watching begins before the stored states are read, so no state falls between the two.
  */
 
-import { normalize, toErrorValue } from '../../actors/codec/codec.js'
 import type { Api } from '../../actors/contract/contract.js'
 import {
   CallRejectedError,
-  type ErrorValue,
-  NoReplyError,
   RemovedError,
+  type StopReasons,
+  stopReasonsOf,
   TimeoutError,
 } from '../../actors/errors/errors.js'
-import { errorOf, stepFailed } from '../../actors/errors/wire-error.js'
+import { stepFailed } from '../../actors/errors/wire-error.js'
 import { type Address, rootOf } from '../../actors/model/address.js'
 import { ERASED } from '../../actors/model/audit.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { readableState, readerOf } from '../../machines/index.js'
+import { type CallOutcome, outcomeOfCall } from '../engine/step/call-outcome.js'
 import { matchesUntil, unreachableError, type Versioned } from '../engine/step/until.js'
 import {
   type CommittedState,
@@ -263,8 +263,6 @@ export async function isErased(actor: Address, api: Pick<Api, 'get' | 'history'>
   }
 }
 
-type CallOutcome = { readonly reply: unknown } | { readonly error: Error }
-
 /** Whether it is from `reply` or `reject`, so that no other state can say more. */
 function isFromCode(outcome: CallOutcome): boolean {
   return 'reply' in outcome || outcome.error instanceof CallRejectedError
@@ -277,6 +275,7 @@ function isFromCode(outcome: CallOutcome): boolean {
  */
 export async function replyToCall(
   to: Reached<StateSource>,
+  api: Pick<Api, 'get'>,
   applied: AppliedState,
   deadline: Deadline,
 ): Promise<unknown> {
@@ -304,33 +303,27 @@ export async function replyToCall(
         return search.afterStored(search.watch.now().then(outcomeUntil))
       },
     )
-  if ('error' in outcome) throw outcome.error
-  return outcome.reply
+  if ('reply' in outcome) return outcome.reply
+  if (outcome.error.details?.status !== 'stopped') throw outcome.error
+  const reasons = await stopReasonsAt(address, api)
+  const explained = outcomeOfCall(commandId, undefined, { address, status: 'stopped', reasons })
+  throw explained !== undefined && 'error' in explained ? explained.error : outcome.error
 }
 
 /** What a state at or after a call says about it; undefined while the reply may still come. */
 function callOutcome(address: Address, id: string, committed: CommittedState): CallOutcome | undefined {
   const { state, seq, failure } = committed
   const { status } = outlineOf(committed)
-  const call = readerOf(state)?.calls(state).get(id)
-  const none = (why: string, cause?: ErrorValue) => ({
-    error: new NoReplyError(address, id, why, status, cause),
-  })
-  if (call?.status === 'replied') return { reply: normalize(call.value) }
-  if (call?.error !== undefined)
-    return { error: new CallRejectedError(address, id, errorOf(normalize(call.error))) }
-  if (call?.status === 'expired') return none('the workflow replied, but the reply is no longer kept')
-  if (call?.status === 'unanswered')
-    return none('the workflow received the event, and was continued as new or upgraded before it replied')
-  if (status === 'error') {
-    const error = toErrorValue(readableState(state).error)
-    return none(
-      `the workflow has ended without replying, with the error ${error.name}: ${error.message}. ` +
-        'If it is retried, repeat the call under the same id',
-      error,
-    )
-  }
-  if (status !== 'active') return none(`the workflow has ended without replying, in status '${status}'`)
-  if (call === undefined) return none('the workflow was reset, or the reply is no longer kept')
-  return failure && { error: stepFailed(address, seq, failure) }
+  const error = status === 'error' ? readableState(state).error : undefined
+  const outcome = outcomeOfCall(id, readerOf(state)?.calls(state).get(id), { address, status, error })
+  return outcome ?? (failure && { error: stepFailed(address, seq, failure) })
+}
+
+/** Why an actor was stopped, as of that entry. The states that are pushed do not say it. Empty if it can no longer be read. */
+export async function stopReasonsAt(
+  address: Address,
+  api: Pick<Api, 'get'>,
+  atSeq?: number,
+): Promise<StopReasons> {
+  return stopReasonsOf((await api.get({ address, atSeq }).catch(() => undefined)) ?? {})
 }

@@ -152,7 +152,8 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   waitFor(until: Until<L>, options?: Wait): Promise<DurableSnapshot<L>>
   /**
    * The output, once the actor is done. For a workflow there is no timeout unless one is given.
-   * @throws PerdureError `StepFailed` when it ended otherwise; `Timeout`
+   * @throws PerdureError `StepFailed` when it ended otherwise: with a `cause` if it failed, and with `details.cancelled` or
+   * `details.terminated` if it was stopped; `Timeout`
    */
   output(options?: Wait): Promise<OutputFrom<L>>
   /** Calls the listener for each state committed from now on. */

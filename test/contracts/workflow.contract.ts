@@ -1,7 +1,7 @@
 /** The contract of workflows, for every kind of runtime and client. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { activity, starts, workflow } from '../../runtime/index.js'
+import { activity, calls as callsTo, starts, workflow } from '../../runtime/index.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
@@ -159,10 +159,52 @@ export function workflowContract(name: string, makeFixture: FixtureMaker): void 
       await interrupted
       await assert.rejects(add(-1), { code: 'NotHandled', message: /does not accept 'ADD': it is too old/ })
       assert.equal(await handle.select('isAfter', new Date(1)), true)
-      const ignored = assert.rejects(handle.call({ type: 'IGNORED' }, patience), /has ended without replying/)
+      const ignored = assert.rejects(handle.call({ type: 'IGNORED' }, patience), {
+        message: /has ended without replying.*cancelled: a test/,
+      })
       await handle.cancel('a test')
       await ignored
+      await assert.rejects(handle.output(), { code: 'StepFailed', message: /cancelled: a test/ })
       assert.deepEqual(await add(2), [new Date(1), new Date(2)])
+    })
+
+    test('workflows call another one across a crash, and each gets its own reply or rejection', async () => {
+      const counter = workflow({
+        type: 'counter',
+        version: '1',
+        types: { events: {} as { type: 'ADD'; by: number } | { type: 'GO' } },
+        context: { sum: 0 },
+        create: () => undefined,
+        *run({ receive, reply, reject, context }) {
+          yield* receive('GO')
+          for (;;) {
+            const event = yield* receive('ADD')
+            context.sum += event.by
+            if (event.by % 2 === 0) reply(event, -event.by)
+            else reject(event, new RangeError(`${event.by} is odd`))
+          }
+        },
+      })
+      const adder = workflow({
+        type: 'adder',
+        version: '1',
+        actors: { add: callsTo(counter) },
+        *run({ add }, by: number) {
+          try {
+            return yield* add({ key: 'c', event: { type: 'ADD', by } })
+          } catch (error) {
+            return ((error as Error).cause as Error).message
+          }
+        },
+      })
+      await using fixture = await makeFixture([counter, adder])
+      const adders = [1, 2, 3, 4].map(by => fixture.client.actor(adder, `a-${by}`))
+      await Promise.all(adders.map((handle, index) => handle.start(index + 1)))
+      await fixture.crash()
+      await fixture.client.actor(counter, 'c').send({ type: 'GO' })
+      const outputs = await Promise.all(adders.map(handle => handle.output(patience)))
+      assert.deepEqual(outputs, ['1 is odd', -2, '3 is odd', -4])
+      assert.equal((await fixture.client.actor(counter, 'c').getSnapshot())?.context.sum, 10)
     })
 
     test('an actor that is started without waiting outlives its starter', async () => {

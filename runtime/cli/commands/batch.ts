@@ -47,6 +47,15 @@ export function batchCommand(): Command {
     )
     .addCommand(
       subcommand(
+        'cancel',
+        'Cancel each matching actor. Each runs its clean-up, which the batch does not wait for.',
+        `'the offer has ended' --in approval`,
+      )
+        .argument('<reason>', 'recorded in their histories, and given to their clean-up', nonEmpty)
+        .action((type, reason, flags) => run(type, { cancel: reason }, flags)),
+    )
+    .addCommand(
+      subcommand(
         'terminate',
         'Terminate each matching actor. Their histories are kept.',
         `'made by mistake' --in approval --idle 30d`,

@@ -90,6 +90,6 @@ function planIn(input: unknown): Omit<Action, 'operation'> {
   const { query, order, plan } = Object(input) as Record<string, Record<string, unknown> | undefined>
   if (order === undefined) return plan === undefined ? {} : { detail: `starts ${plan.type}` }
   const what = order.send === undefined ? Object.keys(order)[0] : `send ${Object(order.send).type}`
-  const reason = typeof order.terminate === 'string' ? order.terminate : undefined
+  const reason = [order.cancel, order.terminate].find(one => typeof one === 'string')
   return { detail: `${what} on ${query?.type}`, reason }
 }

@@ -53,7 +53,9 @@ export interface ShardState {
   readonly indexedId: IdIndex
 }
 
-type CommitOptions = Pick<ShardOptions, 'bindings' | 'limits' | 'storeId' | 'isHere' | 'deploy' | 'time'>
+/** `journal` has the histories that the repeated calls of actors need. */
+type CommitOptions = Pick<ShardOptions, 'bindings' | 'limits' | 'storeId' | 'isHere' | 'deploy' | 'time'> &
+  Partial<Pick<ShardOptions, 'journal'>>
 
 /** A reply to send once the commit is durable. */
 export interface DueReply {

@@ -14,7 +14,7 @@ import {
 } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { Command, InvocationToken } from '../../../actors/model/command.js'
+import type { Command, InvocationToken, Outcome } from '../../../actors/model/command.js'
 import { implicitStartIdOf } from '../../../actors/model/command-id.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
 import { carried } from '../../../actors/model/trace-context.js'
@@ -23,10 +23,12 @@ import { required } from '../../../actors/util/invariant.js'
 import { type ActorInstance, NO_STATE, snapshotOf, withState } from '../step/actor-instance.js'
 import type { Application, Applied, OlderIds } from '../step/application.js'
 import { rulesOf } from '../step/apply-operation.js'
+import { isActorCall } from '../step/callers.js'
 import { holdInstead, mayHold } from '../step/held-commands.js'
 import { findId } from '../step/recent-commands.js'
 import { deadLetterFailure, isOfAction, startFailure, undeliveredFailure } from './failure-report.js'
 import type { OpenCommit } from './open-commit.js'
+import { earlierResult } from './repeated-calls.js'
 
 export function recordUnapplied(
   open: OpenCommit,
@@ -38,6 +40,8 @@ export function recordUnapplied(
   switch (application.kind) {
     case 'repeated': {
       const { recent } = application
+      if (isActorCall(command))
+        sendResult(open, command, 'repeated', earlierResult(open, command, recent.seq))
       if (delivery === undefined) return
       return open.reply(delivery, replyToRepeat(open, command, recent), { address: target, seq: recent.seq })
     }
@@ -56,9 +60,10 @@ export function recordUnapplied(
       return refuse(open, command, delivery, stepFailed(target, 1, application.error), false)
     case 'refused': {
       const { error, needsNoLetter } = application
-      // The sender of an ask to a quarantined actor gets the error and continues.
+      // The sender of a call, or of an ask to a quarantined actor, gets the error and continues.
       const isAnswered =
-        error instanceof QuarantinedError && command.kind === 'message' && command.ask !== undefined
+        isActorCall(command) ||
+        (error instanceof QuarantinedError && command.kind === 'message' && command.ask !== undefined)
       return refuse(open, command, delivery, error, needsNoLetter !== true && !isAnswered)
     }
   }
@@ -73,20 +78,25 @@ export function refuse(
   keep = true,
 ): void {
   const value = toErrorValue(error)
-  const token = waitingToken(command)
   open.reply(delivery, { ok: false, error })
+  sendResult(open, command, 'refused', { status: 'error', error: value, retry: false })
+  if (keep && wantsNoReply(command, delivery) && !isInRecord(command)) addDeadLetter(open, command, value)
+}
+
+/** To the actor that waits for the command, if there is one. */
+function sendResult(open: OpenCommit, command: Command, why: 'refused' | 'repeated', outcome: Outcome): void {
+  const token = waitingToken(command)
   if (token !== undefined)
     open.send({
       kind: 'result',
-      commandId: `${command.commandId}.refused`,
+      commandId: `${command.commandId}.${why}`,
       sender: command.target,
       target: token.actor,
       ...(command.at === undefined ? {} : { at: command.at }),
       ...carried(command.trace),
       token,
-      outcome: { status: 'error', error: value, retry: false },
+      outcome,
     })
-  if (keep && wantsNoReply(command, delivery) && !isInRecord(command)) addDeadLetter(open, command, value)
 }
 
 export function addDeadLetter(open: OpenCommit, command: Command, error: ErrorValue): void {

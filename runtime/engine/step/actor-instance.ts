@@ -138,11 +138,15 @@ export function addedBytes(before: ActorInstance, after: ActorInstance, entry: J
   return own + Math.max(0, after.weight - before.weight) + encodedLength(entry)
 }
 
-/** Bytes of the record's fields that may be large: state, timers, invocations and held commands. */
+/** Bytes of the record's fields that may be large: state, timers, invocations, held commands and callers. */
 export function recordBytesOf(
-  record: Pick<ActorRecord, 'state' | 'timers' | 'invocations' | 'quarantine' | 'successor' | 'undelivered'>,
+  record: Pick<
+    ActorRecord,
+    'state' | 'timers' | 'invocations' | 'quarantine' | 'successor' | 'undelivered' | 'callers'
+  >,
 ): number {
-  const { state, timers, invocations, quarantine, successor, undelivered } = record
+  const { state, timers, invocations, quarantine, successor, undelivered, callers } = record
+  if (callers !== undefined) return state.length + encode([timers, invocations, quarantine, callers]).length
   if (undelivered !== undefined) return state.length + encode(undelivered).length
   if (successor !== undefined)
     return state.length + encode([timers, invocations, quarantine, successor]).length

@@ -30,6 +30,7 @@ import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, startLogic, stepLogic } from './apply-effects.js'
 import { duringQuarantine, isExternalCancel, operationSubject, rulesOf } from './apply-operation.js'
 import { applyResult, awaits } from './apply-result.js'
+import { addCaller, isActorCall, keptCall, settleCallers } from './callers.js'
 import { mayReopen, NotStarted, startSubject } from './create-actor.js'
 import { Draft, seedOf, sendResult } from './draft.js'
 import { digestOf, isSampled } from './entry.js'
@@ -50,7 +51,9 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
 
   // Is there a step to take, and of which actor?
   const repeated = before && repetition(before, sent, deps.olderId)
-  if (repeated !== undefined) return repeated
+  if (repeated !== undefined && !isActorCall(sent)) return repeated
+  // A repeated call from an actor takes a step while the state has it, since its caller has a new token.
+  if (repeated !== undefined && !deps.isReplay && !keptCall(before!, sent.commandId)) return repeated
   if (sent.kind === 'operator' && rulesOf(sent.order).revise) return applyRevision(before, sent, deps)
   if (before?.record.child !== undefined && deps.format >= FORMAT_OF.successors)
     if (isForSuccessor(before.record, sent)) return hold(before, sent, deps)
@@ -165,8 +168,9 @@ function refusalOf(draft: Draft, command: Command): PerdureError | undefined {
 function unavailableIn(draft: Draft, command: Command): string | undefined {
   if (command.kind === 'start') {
     const newer = draft.binding.behavior.newerInput?.(command.input)
-    return newer === undefined || draft.mayUse(FORMAT_OF.batchFilters) ? undefined : newer
+    return newer === undefined || draft.mayUse(newer.format) ? undefined : newer.field
   }
+  if (isActorCall(command)) return draft.mayUse(FORMAT_OF.actorCalls) ? undefined : 'calls'
   const isCall = command.kind === 'message' && command.isCall === true
   const isCancel = command.kind === 'operator' && isExternalCancel(command.order)
   if (!(isCall || isCancel) || draft.mayUse(FORMAT_OF.callsAndCancels)) return undefined
@@ -200,8 +204,9 @@ function performMessage(draft: Draft, command: MessageCommand): void {
   if (draft.record.status !== 'active') draft.handled = false
   else if (delayMs === undefined) stepLogic(draft, stimulusOf(command))
   else applyEffects(draft, [{ type: 'timer', id: DELAYED + command.commandId, delayMs, event }])
-  if (ask !== undefined)
-    sendResult(draft, ask.replyTo, { status: 'done', output: select(draft, ask.selector, ask.argument) })
+  if (ask === undefined) return
+  if (ask.selector === undefined) addCaller(draft, command.commandId, ask.replyTo)
+  else sendResult(draft, ask.replyTo, { status: 'done', output: select(draft, ask.selector, ask.argument) })
 }
 
 function stimulusOf(command: MessageCommand): EventStimulus {
@@ -237,6 +242,7 @@ function performTimer(draft: Draft, number: number): void {
 
 /** What follows every step that may have changed the state. @throws what fails the step */
 function complete(before: ActorInstance | undefined, draft: Draft): void {
+  if (draft.record.callers !== undefined) settleCallers(draft)
   const { deps, record, sends } = draft
   if (before?.record.undelivered !== undefined) releaseUndelivered(draft, before.record)
   computeAttributes(draft)

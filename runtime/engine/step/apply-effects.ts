@@ -5,7 +5,8 @@
 
 import { copyKnown, ownCopy, toErrorValue } from '../../../actors/codec/codec.js'
 import { isQueued } from '../../../actors/contract/queues.js'
-import type { ErrorValue } from '../../../actors/errors/errors.js'
+import { type ErrorValue, stopReasonsOf } from '../../../actors/errors/errors.js'
+import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, childAddress, type InstanceId } from '../../../actors/model/address.js'
 import type { ActorEvent, MessageCommand, Outcome } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
@@ -25,7 +26,7 @@ import { required } from '../../../actors/util/invariant.js'
 import { itemIn, itemsOf, withItem, withoutItem } from '../../../actors/util/shared-list.js'
 import type { Writable } from './application.js'
 import { type Draft, log, nextCommandId, send, sendOperation, sendResult, tokenOf } from './draft.js'
-import { ask, cancelLinked, isCancelled, startLinked } from './linked-actors.js'
+import { ask, cancelLinked, isCancelled, passedReason, startLinked } from './linked-actors.js'
 import { taskSource } from './policies.js'
 
 export function startLogic(draft: Draft, input: unknown): void {
@@ -209,7 +210,9 @@ const DEADLINE_FIELDS = ['overallMs', 'timeoutMs'] as const
 function overallTimeoutMs(source: TaskSource): number {
   // No deadline: a started actor may run for years.
   if (source.kind === 'start') return Number.POSITIVE_INFINITY
-  return source.kind === 'ask' ? source.timeoutMs : source.policy.overallMs
+  if (source.kind === 'activity') return source.policy.overallMs
+  const isUnlimited = source.selector === undefined && source.timeoutMs === TIMEOUT_MS_MAX
+  return isUnlimited ? Number.POSITIVE_INFINITY : source.timeoutMs
 }
 
 function inputsOf({ deps }: Draft, id: string, input: unknown): readonly unknown[] {
@@ -284,7 +287,12 @@ export function stop(draft: Draft, id: string, cleansUp = true): void {
 function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
   const mayCleanUp = cleansUp && draft.mayUse(FORMAT_OF.cleanUps)
   const target = childAddress(draft.record.address, id)
-  sendOperation(draft, target, mayCleanUp ? { type: 'stop', epoch, cleansUp } : { type: 'stop', epoch })
+  sendOperation(draft, target, {
+    type: 'stop',
+    epoch,
+    ...(mayCleanUp && { cleansUp: true }),
+    ...passedReason(draft),
+  })
 }
 
 function requestStop(draft: Draft, id: string): void {
@@ -391,7 +399,8 @@ function reportOutcome(draft: Draft): void {
       retry: false,
       ...(isOfCleanUp && { isOfCleanUp }),
     })
-  } else if (draft.record.status === 'stopped') reportTerminated(draft, 'it was cancelled')
+  } else if (draft.record.status === 'stopped')
+    reportTerminated(draft, draft.record.cancelled ?? 'it was cancelled')
   else if (draft.record.child?.syncSnapshot === true)
     report({ status: 'snapshot', snapshot: draft.stored('its snapshot', plainSnapshot(snapshot)) })
 }
@@ -403,7 +412,10 @@ export function reportTerminated(
   token = draft.record.child?.token ?? draft.record.link,
 ): void {
   if (token === undefined) return
-  const error: ErrorValue = { name: 'Terminated', message: reason, code: 'Terminated' }
+  const reasons = stopReasonsOf(draft.record)
+  // A child that its parent has stopped has no reason in its record.
+  const details = reasons.terminated === undefined ? { cancelled: reason } : reasons
+  const error: ErrorValue = { name: 'Terminated', message: reason, code: 'Terminated', details }
   sendResult(draft, token, { status: 'error', error, retry: false })
 }
 

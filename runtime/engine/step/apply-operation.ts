@@ -1,7 +1,7 @@
 /** The rules of each kind of operation, in one table, and the steps of those that spawn, watch, quarantine or end an actor. */
 
 import { NotStartedError, QuarantinedError } from '../../../actors/errors/errors.js'
-import { childAddress } from '../../../actors/model/address.js'
+import { childAddress, parentOf } from '../../../actors/model/address.js'
 import type {
   Command,
   DeadLetterOperation,
@@ -217,9 +217,11 @@ function isCancelledBy({ link }: ActorRecord, operation: OperationOf<'cancel'>):
 
 function cancel(draft: Draft, operation: OperationOf<'cancel'>): void {
   const reason =
-    'reason' in operation ? operation.reason : `cancelled by ${operation.token.actor}, which started it`
+    'reason' in operation
+      ? operation.reason
+      : (operation.senderReason ?? `cancelled by ${operation.token.actor}, which started it`)
   if (draft.mayUse(FORMAT_OF.cancelReasons)) draft.record.cancelled ??= reason
-  if (!cleanUp(draft)) terminate(draft, reason, true)
+  if (!cleanUp(draft, reason)) terminate(draft, reason, true)
 }
 
 function isStoppedBy(record: ActorRecord, { epoch }: OperationOf<'stop'>): boolean {
@@ -232,21 +234,28 @@ function successorToken({ successor }: ActorRecord): InvocationToken | undefined
   return first?.kind === 'operator' && first.order.type === 'spawn' ? first.order.token : undefined
 }
 
-function stop(draft: Draft, { epoch, cleansUp }: OperationOf<'stop'>): void {
+function stop(draft: Draft, { epoch, cleansUp, senderReason }: OperationOf<'stop'>): void {
   const successor = successorToken(draft.record)
   if (successor?.epoch === epoch) {
     delete draft.record.successor
     reportTerminated(draft, 'it was cancelled before it started', successor)
     if (cleansUp) return
   }
-  if (!(cleansUp && cleanUp(draft))) end(draft, cleansUp === true)
+  if (senderReason !== undefined) draft.record[cleansUp ? 'cancelled' : 'terminated'] ??= senderReason
+  const reason = senderReason ?? `stopped by its parent ${parentOf(draft.record.address)}`
+  if (!(cleansUp && cleanUp(draft, reason))) end(draft, cleansUp === true)
 }
 
 /** Cancels the actor by the event that its definition names, or by the clean-up of its logic. Returns false if it has neither. */
-function cleanUp(draft: Draft): boolean {
+function cleanUp(draft: Draft, why: string): boolean {
   const { cancelEvent, logic } = draft.binding
-  if (cancelEvent !== undefined) stepLogic(draft, { type: 'event', event: cancelEvent })
-  else if (logic.cancel !== undefined) applyStep(draft, logic.cancel(draft.state, draft.context))
-  else return false
+  if (!isCancellable(draft.binding)) return false
+  const reason = draft.mayUse(FORMAT_OF.passedReasons) ? why : undefined
+  if (cancelEvent !== undefined)
+    stepLogic(draft, {
+      type: 'event',
+      event: reason === undefined || 'reason' in cancelEvent ? cancelEvent : { ...cancelEvent, reason },
+    })
+  else if (logic.cancel !== undefined) applyStep(draft, logic.cancel(draft.state, draft.context, reason))
   return true
 }

@@ -11,10 +11,9 @@ import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActivityPolicy, PolicyField } from '../../../actors/model/logic.js'
 import { type ActorRecord, hasTask, type Invocation, type Task } from '../../../actors/model/record.js'
 import { itemsOf, withItem } from '../../../actors/util/shared-list.js'
-import { startState } from './apply-effects.js'
+import { beginTask, startState } from './apply-effects.js'
 import { currentTask, isStopping } from './apply-result.js'
 import { type Draft, invocationOf, replaceTask, sendResult, taskOf, tokenOf } from './draft.js'
-import { startLinked } from './linked-actors.js'
 import {
   afterLosses,
   isSuspect,
@@ -48,7 +47,8 @@ export function canBegin(record: ActorRecord, { token, begunWith }: OperationOf<
 export function begin(draft: Draft, { token, begunWith }: OperationOf<'attempt'>): void {
   const invocation = invocationOf(draft, token)
   const source = taskSource(draft.binding.logic.source(invocation.src))
-  if (source?.kind === 'start') return startLinked(draft, invocation, token.task, source)
+  if (source !== undefined && source.kind !== 'activity')
+    return beginTask(draft, invocation, token.task, source)
   const { dueAt: _, ...task } = taskOf(invocation, token.task)
   let begun: Task = {
     ...task,

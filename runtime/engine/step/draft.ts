@@ -258,6 +258,7 @@ function nextRecord({ record, binding }: ActorInstance, position: number, at: nu
   if (record.link !== undefined) next.link = record.link
   if (record.attributes !== undefined) next.attributes = record.attributes
   if (record.watchers !== undefined) next.watchers = record.watchers
+  if (record.callers !== undefined) next.callers = record.callers
   if (record.successor !== undefined) next.successor = record.successor
   if (record.hasOlderIds) next.hasOlderIds = true
   if (record.undelivered !== undefined) next.undelivered = record.undelivered

@@ -1,5 +1,5 @@
 /**
- * Root actors that an actor asks, or starts and waits for. Each has its own key, version and history, in the shard of its key.
+ * Root actors that an actor asks, calls, or starts and waits for. Each has its own key, version and history, in the shard of its key.
  * The command carries the token of the waiting task, and the reply or the actor's outcome is sent back under that token.
  *
  * Invariant: a task stays `linked` while its actor may have to be cancelled. Meanwhile its input is replaced by the
@@ -8,13 +8,14 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
-import type { ActorEvent } from '../../../actors/model/command.js'
+import { ERASED } from '../../../actors/model/audit.js'
+import type { ActorEvent, InvocationToken, PassedReason } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { AskSource, StartSource } from '../../../actors/model/logic.js'
-import type { Invocation, Task } from '../../../actors/model/record.js'
+import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
-import type { Question, Start } from '../../../machines/index.js'
+import type { Call, Question, Start } from '../../../machines/index.js'
 import {
   type Draft,
   invocationOf,
@@ -34,7 +35,7 @@ interface LinkedActor {
   readonly isAbandoned: boolean
 }
 
-/** Milliseconds between checks whether all members support a start command with a link. */
+/** Milliseconds between checks whether all members support a start command with a link, or a call. */
 const FORMAT_WAIT_MS = 5_000
 
 export function startLinked(draft: Draft, begun: Invocation, index: number, source: StartSource): void {
@@ -115,8 +116,19 @@ export function cancelLinked(draft: Draft, invocation: Invocation): void {
   for (const [index, task] of itemsOf(invocation.tasks).entries()) {
     if (!isCancelled(task)) continue
     const token = tokenOf(draft, invocation, index, task.attempt)
-    sendOperation(draft, (task.input as LinkedActor).address, { type: 'cancel', token })
+    sendOperation(draft, (task.input as LinkedActor).address, {
+      type: 'cancel',
+      token,
+      ...passedReason(draft),
+    })
   }
+}
+
+/** For the actors that this one asks to end. They are not erased with it. */
+export function passedReason(draft: Draft): PassedReason {
+  const senderReason = draft.record.terminated ?? draft.record.cancelled
+  const isPassed = senderReason !== undefined && senderReason !== ERASED
+  return isPassed && draft.mayUse(FORMAT_OF.passedReasons) ? { senderReason } : {}
 }
 
 /** Whether `cancelLinked` asks the actor of this task to end. */
@@ -139,7 +151,8 @@ export function ask(draft: Draft, invocation: Invocation, index: number, source:
   const { input, attempt } = taskOf(invocation, index)
   const replyTo = tokenOf(draft, invocation, index, attempt)
   try {
-    const { key, event, argument } = questionIn(input)
+    if (source.selector === undefined) return call(draft, invocationOf(draft, invocation), replyTo, source)
+    const { key, event, argument } = questionIn(input, "an ask's")
     assertNames(draft, QUESTION_NAMES, input)
     const hasArgument = argument !== undefined && draft.mayUse(FORMAT_OF.askArguments)
     const ask = { selector: source.selector, replyTo, ...(hasArgument && { argument }) }
@@ -150,6 +163,60 @@ export function ask(draft: Draft, invocation: Invocation, index: number, source:
   }
 }
 
+function call(
+  draft: Draft,
+  invocation: Invocation,
+  replyTo: InvocationToken,
+  { actorType }: AskSource,
+): void {
+  const { address: sender, at } = draft.record
+  const { dueAt: _, ...task } = taskOf(invocation, replyTo.task)
+  const { key, event } = questionIn(task.input, "a call's")
+  assertNames(draft, CALL_NAMES, task.input)
+  const target = addressOf(actorType, key)
+  const mayCall = draft.mayUse(FORMAT_OF.actorCalls)
+  const next: Task = mayCall
+    ? { ...task, state: 'asked' }
+    : { ...task, state: 'waiting', dueAt: at + FORMAT_WAIT_MS }
+  replaceTask(draft, invocation, replyTo.task, next)
+  if (!mayCall) return
+  const commandId = callIdOf(draft.record, invocation, replyTo.task)
+  const { start: input } = task.input as Call<ActorEvent>
+  const start = input === undefined ? {} : { start: { input } }
+  send(draft, {
+    kind: 'message',
+    commandId,
+    sender,
+    target,
+    at,
+    event,
+    ...start,
+    isCall: true,
+    ask: { replyTo },
+  })
+}
+
+/** It stays the same when a retry makes the call again, and ends with the time before which the call was not sent. */
+export function callIdOf(
+  { address, incarnation }: ActorRecord,
+  invocation: Invocation,
+  index: number,
+): string {
+  const { epoch, startedAt } = invocation
+  return taskOf(invocation, index).key ?? `${address}:${incarnation}.${epoch}.${index}@${startedAt}`
+}
+
+export function timeOfCall(id: string): number {
+  return Number(id.slice(id.lastIndexOf('@') + 1))
+}
+
+const IN_CALLS = "set 'timeoutMs' in the options of calls()"
+const CALL_NAMES = new OptionNames<Call<ActorEvent>>(
+  'the input of calls',
+  { key: true, event: true, start: true },
+  { refused: { timeout: IN_CALLS, timeoutMs: IN_CALLS, input: "use 'start'" } },
+)
+
 const IN_ASKS = "set 'timeoutMs' in the options of asks()"
 const QUESTION_NAMES = new OptionNames<Question<ActorEvent>>(
   'the input of asks',
@@ -157,9 +224,9 @@ const QUESTION_NAMES = new OptionNames<Question<ActorEvent>>(
   { refused: { timeout: IN_ASKS }, ignored: { timeoutMs: IN_ASKS } },
 )
 
-function questionIn(given: unknown): Question<ActorEvent> {
+function questionIn(given: unknown, whose: string): Question<ActorEvent> {
   const { key, event } = fieldsOf(given)
-  const expected = "an ask's input is { key, event }: expected"
+  const expected = `${whose} input is { key, event }: expected`
   if (typeof key !== 'string') throw new TypeError(`${expected} a string key, found ${typeof key}`)
   if (typeof fieldsOf(event).type !== 'string')
     throw new TypeError(`${expected} an event with a type, found ${typeof event}`)

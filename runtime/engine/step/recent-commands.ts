@@ -1,7 +1,7 @@
 /**
  * The command ids that an actor remembers, so that a repeated command gets the first outcome. Only commands from
  * outside the engine are remembered, including results reported by external workers. Internal commands are identified
- * by their token or commit.
+ * by their token or commit, except the calls of actors, which a retry sends again.
  *
  * The record holds the newest ones. Older ones move to the journal's index, in the same commit, for as long as they may be repeated.
  */
@@ -29,6 +29,7 @@ import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, OlderIds } from './application.js'
 import { isExternalOperation } from './apply-operation.js'
+import { isActorCall } from './callers.js'
 import type { Draft } from './draft.js'
 import { parsedAsThen } from './legacy.js'
 
@@ -40,9 +41,10 @@ const OUTAGE_MS_MAX = 24 * 3600_000
 
 /** Remembers a command, and takes the oldest ones out of the record. */
 export function remember(draft: Draft, command: Command, error: ErrorValue | undefined): void {
-  if (command.sender !== undefined || !isFromOutside(command)) return
-  // A redriven command, or a further result of an attempt, replaces its earlier outcome. Any other id is new.
-  const isAgain = command.redriven !== undefined || command.kind === 'result'
+  const isAppliedCall = isActorCall(command) && error === undefined && draft.handled
+  if (!isAppliedCall && (command.sender !== undefined || !isFromOutside(command))) return
+  // A redriven command, a repeated call or a further result of an attempt replaces its earlier outcome. Any other id is new.
+  const isAgain = command.redriven !== undefined || command.kind === 'result' || isAppliedCall
   const others = isAgain
     ? draft.record.recent.filter(one => one.commandId !== command.commandId)
     : draft.record.recent
@@ -183,8 +185,8 @@ function isOnlyType(event: ActorEvent): boolean {
 
 /** The parsed command for the entry. A repetition is compared with the command as it was sent, since schemas may add ids and times. */
 export function withSentHash(parsed: Command, sent: Command, draft: Draft): Command {
-  if (parsed === sent || sent.sender !== undefined || (parsed.kind !== 'start' && parsed.kind !== 'message'))
-    return parsed
+  const isInternal = sent.sender !== undefined && !isActorCall(sent)
+  if (parsed === sent || isInternal || (parsed.kind !== 'start' && parsed.kind !== 'message')) return parsed
   const sentHash = commandHash(sent)
   return sentHash !== commandHash(parsed) && draft.mayUse(FORMAT_OF.sentHashes)
     ? { ...parsed, sentHash }
@@ -197,8 +199,8 @@ export function repetition(
   command: Command,
   olderId?: OlderIds,
 ): Application | undefined {
-  if (command.sender !== undefined || command.redriven !== undefined || !isFromOutside(command))
-    return undefined
+  const isInternal = command.sender !== undefined && !isActorCall(command)
+  if (isInternal || command.redriven !== undefined || !isFromOutside(command)) return undefined
   const recent = findId(before.record, command.commandId, olderId)
   if (recent === undefined) return undefined
   const { payload } = recent

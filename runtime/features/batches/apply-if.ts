@@ -40,6 +40,8 @@ async function isHandled(
     return (await service.submit({ ...message, onlyIf })).handled
   }
   if ('upgrade' in operation) await revisions.upgrade({ address, id, version, caller }, onlyIf)
+  else if ('cancel' in operation)
+    await service.submit({ ...endCommand('cancel', to, operation.cancel, { id, caller }), onlyIf })
   else if ('terminate' in operation)
     await service.submit({ ...endCommand('terminate', to, operation.terminate, { id, caller }), onlyIf })
   else await service.submit({ ...retryCommand(address, id, caller), onlyIf })

@@ -36,7 +36,13 @@ const isEvent: Check = event =>
   typeof (event as { type?: unknown } | null)?.type === 'string'
     ? undefined
     : "must be an event with a 'type'"
-const operations = { send: isEvent, terminate: isString, retry: isOneOf(true), upgrade: isOneOf(true) }
+const operations = {
+  send: isEvent,
+  cancel: isString,
+  terminate: isString,
+  retry: isOneOf(true),
+  upgrade: isOneOf(true),
+}
 
 const isProblem: Check = id => (isProblemId(id) ? undefined : `must be ${A_PROBLEM_ID}`)
 

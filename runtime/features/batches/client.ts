@@ -110,6 +110,7 @@ async function admitOperation(
   { limits }: ActorService,
 ): Promise<BatchOperation> {
   if ('send' in operation) return { send: await admitEvent(batch, operation.send, of, limits) }
+  if ('cancel' in operation) return { cancel: admitReason(batch, operation.cancel, limits) }
   if ('terminate' in operation) return { terminate: admitReason(batch, operation.terminate, limits) }
   if ('retry' in operation || of.migration.isDefined || of.migration.workflow !== undefined) return operation
   throw new InvalidEventError(
@@ -261,9 +262,10 @@ function replyOf(outcomes: readonly Outcome[], isChecked: boolean): ApplyReply {
   }
 }
 
-/** What a batch does to each actor: send it an event, terminate it with a reason, retry its failed activities now, or upgrade it. */
+/** What a batch does to each actor: send it an event, cancel or terminate it with a reason, retry its failed activities now, or upgrade it. */
 export type BatchOperationFor<L extends AnyActorLogic> =
   | { readonly send: Sendable<EventFromLogic<L>> }
+  | { readonly cancel: string }
   | { readonly terminate: string }
   | { readonly retry: true }
   | { readonly upgrade: true }

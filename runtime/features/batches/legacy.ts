@@ -29,6 +29,7 @@ export async function appliedUnchecked(
   }
   if ('retry' in operation) await api.retry({ address })
   else if ('upgrade' in operation) await service.api.upgrade({ address, version: behavior.version, id })
+  else if ('cancel' in operation) await service.submit(endCommand('cancel', to, operation.cancel, { id }))
   else await service.submit(endCommand('terminate', to, operation.terminate, { id }))
   return 'applied'
 }

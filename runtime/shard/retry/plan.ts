@@ -77,7 +77,7 @@ export async function planOf(
   const commands = [...repeated, ...acceptedIn(undone.slice(1), waiter, now)].filter(one => !isCall(one))
   const again = publishedAgain(undone, commands) ?? failsAgain(undone[0]!, commands, history)
   if (again !== undefined) throw leave(again)
-  const plan = await planBefore(undone, commands, history)
+  const plan = await planBefore(undone, commands, now, history)
   const point = withoutUnreceivedCalls(plan.point, undone)
   return { ...plan, point, published: undone.flatMap(step => step.published) }
 }
@@ -159,6 +159,7 @@ function pointOf(record: ActorRecord): ResumePoint {
 async function planBefore(
   undone: readonly ReplayedStep[],
   commands: readonly Command[],
+  now: number,
   history: History,
 ): Promise<Omit<Plan, 'published'>> {
   const { entry, before, after } = undone[0]!
@@ -173,7 +174,7 @@ async function planBefore(
   const invocations: Invocation[] = []
   const started: Address[] = []
   for (const one of record.invocations) {
-    const resumed = hasResult.has(one.epoch) ? undefined : await resumedInvocation(one, undone, history)
+    const resumed = hasResult.has(one.epoch) ? undefined : await resumedInvocation(one, undone, now, history)
     invocations.push(resumed?.invocation ?? one)
     for (const address of resumed?.started ?? []) started.push(address)
   }

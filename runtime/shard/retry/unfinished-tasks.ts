@@ -2,13 +2,14 @@
 
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { TaskSource } from '../../../actors/model/logic.js'
+import { limitsIdsByCount } from '../../../actors/model/command-id.js'
+import type { AskSource, TaskSource } from '../../../actors/model/logic.js'
 import { type ActorRecord, type Invocation, type Task, taskAt } from '../../../actors/model/record.js'
 import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
 import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
-import { startedAddress } from '../../engine/step/linked-actors.js'
+import { callIdOf, startedAddress, timeOfCall } from '../../engine/step/linked-actors.js'
 import { taskSource } from '../../engine/step/policies.js'
 import {
   entriesBackward,
@@ -46,6 +47,7 @@ export interface ResumedInvocation {
 export async function resumedInvocation(
   invocation: Invocation,
   undone: readonly ReplayedStep[],
+  now: number,
   history: History,
 ): Promise<ResumedInvocation> {
   const before = undone[0]!.before!
@@ -70,12 +72,15 @@ export async function resumedInvocation(
     // A queued item may have begun in the place of one that ended after the failure.
     const mayHaveBegun =
       task.state !== 'queued' || results.some(result => result !== last || undone.length > 1)
-    const why = mayHaveBegun ? whyNotAgain(source, task, error) : undefined
+    const why = mayHaveBegun
+      ? (whyNotAgain(source, task, error) ?? whyNotCalledAgain(source, call, now, history))
+      : undefined
     if (why !== undefined) throw leave(why)
     const address = source.kind === 'start' ? startedAddress(call.task) : undefined
     if (address !== undefined) started.push(address)
     const { input, heartbeat } = call.task
-    const own = source.kind === 'activity' ? { key: call.key, ...defined({ heartbeat }) } : {}
+    const own =
+      source.kind === 'activity' || isCall(source) ? { key: call.key, ...defined({ heartbeat }) } : {}
     return { input, attempt: 1, state: 'queued', ...own, ...(address !== undefined && { resumes: true }) }
   })
   return { invocation: { ...invocation, tasks }, started }
@@ -87,11 +92,34 @@ function whyNotAgain(source: TaskSource, { state }: Task, error: ErrorValue | un
   // Also after an error of its own, which may be a connection that broke after the service had acted.
   if (source.kind === 'activity' && source.policy.once) return 'runs at most once, and may have taken effect'
   const isUnknown = error === undefined || UNKNOWN_OUTCOMES.has(error.code)
-  return source.kind === 'ask' && isUnknown ? 'has sent its event, which may have been applied' : undefined
+  return source.kind === 'ask' && !isCall(source) && isUnknown
+    ? 'has sent its event, which may have been applied'
+    : undefined
 }
 
-function callOf({ record }: ActorInstance, invocation: Invocation, index: number): Call {
-  return { task: taskAt(invocation, index)!, key: idempotencyKeyOf(record, invocation, index) }
+function isCall(source: TaskSource | undefined): source is AskSource & { readonly selector?: undefined } {
+  return source?.kind === 'ask' && source.selector === undefined
+}
+
+/** A call is sent again under its id, so the workflow must still remember that. */
+function whyNotCalledAgain(
+  source: TaskSource,
+  { key }: Call,
+  now: number,
+  history: History,
+): string | undefined {
+  if (!isCall(source)) return undefined
+  const { bindings, limits } = history
+  const { actorType } = source
+  const ownMs = bindings.has(actorType) ? bindings.current(actorType).rememberIdsMs : undefined
+  const rememberedMs = ownMs ?? (limitsIdsByCount(limits) ? 0 : limits.recentCommandAgeMsMax)
+  if (now - timeOfCall(key) < rememberedMs) return undefined
+  return `has made a call that '${actorType}' may have forgotten, and would apply again: see rememberIdsMs`
+}
+
+function callOf({ record, binding }: ActorInstance, invocation: Invocation, index: number): Call {
+  const keyOf = isCall(taskSource(binding.logic.source(invocation.src))) ? callIdOf : idempotencyKeyOf
+  return { task: taskAt(invocation, index)!, key: keyOf(record, invocation, index) }
 }
 
 /** The failed items of an `each` by their index. The record keeps only their errors, so they are read from the history. */

@@ -59,7 +59,12 @@ export function waitingVerbs(
     async call(request) {
       const deadline = deadlineOf(request)
       const sent = await sending.ask({ ...request, isCall: true })
-      const reply = await replyToCall({ address: request.address, service }, appliedIn(sent), deadline)
+      const reply = await replyToCall(
+        { address: request.address, service },
+        deps.transport,
+        appliedIn(sent),
+        deadline,
+      )
       const { id, position, durability, duplicate } = sent
       return { id, position, durability, duplicate, ...defined({ reply }) }
     },

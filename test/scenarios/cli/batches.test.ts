@@ -22,7 +22,7 @@ const counter = defineActor({
   attributes: ({ context }) => ({ owner: context.owner }),
 })
 
-test('a batch sends to or terminates the matching actors, and prints the counts', async t => {
+test('a batch sends to, cancels or terminates the matching actors, and prints the counts', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-batches-'))
   t.after(() => rmSync(path, { recursive: true, maxRetries: 20 }))
   const runtime = await createRuntime({ actors: [counter], path })
@@ -53,6 +53,13 @@ test('a batch sends to or terminates the matching actors, and prints the counts'
   const toAll = await run('send', 'counter', 'ADD', '{"by":1}')
   assert.equal(toAll.stdout, '2 matched, 2 applied, 0 failed\n', 'ended actors do not match')
   assert.equal((await run('retry', 'counter')).stdout, '0 matched, 0 applied, 0 failed\n', 'none is retrying')
+
+  await runtime.actor(counter, 'c-4').start({ owner: 'eve' })
+  assert.equal(
+    (await run('cancel', 'counter', 'eve left', '--where', 'owner=eve')).stdout,
+    '1 matched, 1 applied, 0 failed\n',
+  )
+  await assert.rejects(runtime.actor(counter, 'c-4').output(), /cancelled: eve left/)
 
   const unknown = await run('terminate', 'countr', 'x')
   assert.notEqual(unknown.code, 0)

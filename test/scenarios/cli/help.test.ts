@@ -22,6 +22,7 @@ const commands = [
     'upgrade',
     'batch',
     'batch send',
+    'batch cancel',
     'batch terminate',
     'batch retry',
     'batch upgrade',

@@ -68,6 +68,15 @@ export async function findTasks(t: TestContext, fixture: Fixture): Promise<void>
     await tab.shows('Finished: 2 applied')
     assert.equal((await runtime.actor(order, 'finn-3000').getSnapshot())!.context.reviewer, 'gus')
     assert.equal((await runtime.actor(order, 'finn-600').getSnapshot())!.value, 'review')
+
+    await tab.fill('Key or attributes', 'finn-')
+    await tab.page.keyboard.press('Enter')
+    await lists(tab, ['finn-600'])
+    await tab.click('Run a batch')
+    await tab.click('Cancel actors')
+    await tab.fill('Reason', 'finn has left')
+    await tab.click('Cancel 1')
+    await assert.rejects(runtime.actor(order, 'finn-600').output(), /cancelled: finn has left/)
   })
 
   await t.test('page through many actors, and run no batch on half a condition', async t => {

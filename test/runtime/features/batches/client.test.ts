@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import { activity, defineActor } from '../../../../machines/index.js'
+import { activity, defineActor, workflow } from '../../../../machines/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
 
 const account = defineActor({
@@ -138,6 +138,30 @@ suite('a batch', () => {
     assert.deepEqual(await ended.output(), { matched: 17, applied: 17, skipped: 0, failed: 0 })
     assert.equal(await runtime.count(account, { status: 'stopped' }), 17)
     assert.equal(await runtime.count(account, { status: 'active' }), 2)
+  })
+
+  test('cancels actors, whose clean-up gets the reason and is not waited for', async () => {
+    const offer = workflow({
+      type: 'offer',
+      context: { reason: '' },
+      *run({ sleep, cancelReason, context }) {
+        try {
+          yield* sleep('30d')
+        } finally {
+          context.reason = cancelReason() ?? ''
+          yield* sleep('1h')
+        }
+      },
+    })
+    await using runtime = await createTestRuntime({ actors: [offer] })
+    for (const key of ['a-1', 'a-2', 'b-1']) await runtime.actor(offer, key).start(undefined)
+    await assert.rejects(runtime.batch('empty', offer, {}, { cancel: ' ' }), { code: 'InvalidEvent' })
+    const batch = await runtime.batch('over', offer, { prefix: 'a-' }, { cancel: 'the sale is over' })
+    assert.deepEqual(await batch.output(), { matched: 2, applied: 2, skipped: 0, failed: 0 })
+    assert.equal(await runtime.count(offer, { status: 'active' }), 3)
+    await runtime.advance('1h')
+    assert.equal(await runtime.count(offer, { status: 'active' }), 1)
+    assert.equal((await runtime.actor(offer, 'a-2').getSnapshot())?.context.reason, 'the sale is over')
   })
 
   test('retries failed activities immediately, matching only actors that have any', async () => {

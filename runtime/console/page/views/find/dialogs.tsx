@@ -68,6 +68,11 @@ const OPERATIONS = {
     effect:
       "Each moves to the newest version: by that version's migrate function, or a workflow without one by a replay of its steps.",
   },
+  cancel: {
+    // Not 'Cancel', which is the button that closes the dialog.
+    label: 'Cancel actors',
+    effect: 'Each runs its clean-up, such as its finally blocks, and then ends. This cannot be undone.',
+  },
   terminate: {
     label: 'Terminate',
     effect:
@@ -76,6 +81,10 @@ const OPERATIONS = {
 }
 
 type Operation = keyof typeof OPERATIONS
+
+function verbOf(operation: Operation): string {
+  return operation === 'cancel' ? 'Cancel' : OPERATIONS[operation].label
+}
 
 interface BatchDialogProps {
   readonly filter: Filter
@@ -127,10 +136,10 @@ interface BatchFormProps extends Omit<FormProps, 'run'> {
 function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
   const [start] = useState(batchStarter)
   const { type, status } = query
-  const { label, effect } = OPERATIONS[operation]
+  const { effect } = OPERATIONS[operation]
   const kind = operation === 'retry' ? 'retrying' : 'active'
   const run = async (chosen: BatchOperation, reason?: string) => {
-    const what = 'send' in chosen ? `Send ${chosen.send.type} to` : label
+    const what = 'send' in chosen ? `Send ${chosen.send.type} to` : verbOf(operation)
     await start(`${what} ${plural(count, 'actor')} of ${type}`, count, { query, order: chosen }, reason)
     onClose()
   }
@@ -175,15 +184,16 @@ function ReasonForm({
   onClose,
 }: FormProps & { operation: Exclude<Operation, 'send'> }) {
   const [reason, setReason] = useState('')
-  const isFinal = operation === 'terminate'
+  const isFinal = operation === 'terminate' || operation === 'cancel'
   const operations = {
+    cancel: { cancel: reason },
     terminate: { terminate: reason },
     retry: { retry: true },
     upgrade: { upgrade: true },
   } as const
   return (
     <ActionForm
-      action={`${OPERATIONS[operation].label} ${formatCount(count)}`}
+      action={`${verbOf(operation)} ${formatCount(count)}`}
       isDangerous={isFinal}
       run={() => run(operations[operation], reason.trim())}
       onClose={onClose}

@@ -1,0 +1,57 @@
+/** `calls`: a step, or an invocation of a machine, that sends an event to another workflow and waits for its reply. */
+
+import { type AnyActorLogic, type EventObject, fromPromise, type PromiseActorLogic } from 'xstate'
+import { SetupError } from '../../actors/errors/errors.js'
+import { TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
+import { behavior } from '../../actors/model/definition.js'
+import type { Duration } from '../../actors/options/duration.js'
+import { OptionNames } from '../../actors/options/option-names.js'
+import type { AnyDefinition } from '../common/definition-types.js'
+import { number } from '../invoke/activity-policy.js'
+import { tagged } from '../invoke/source-tag.js'
+import type { Call, CallLogic } from '../workflow/types.js'
+
+interface CallsOptions {
+  /** How long to wait for the reply before it fails with `Timeout`. Default: without a limit. */
+  readonly timeoutMs?: Duration
+}
+
+const CALLS_OPTIONS = new OptionNames<CallsOptions>('calls', { timeoutMs: true })
+
+/**
+ * Logic that calls a workflow. Invoked with `{ key, event }`, it sends the event to the workflow with that key, once. Its output is
+ * what that workflow passes to `reply`, and it fails as `handle.call` does.
+ * @throws SetupError `InvalidDefinition` for another kind of actor.
+ */
+export function calls<Called extends AnyDefinition>(
+  definition: Called,
+  options?: CallsOptions,
+): CallLogic<Called['machine']>
+export function calls<Event extends EventObject, Reply>(
+  type: string,
+  options?: CallsOptions,
+): PromiseActorLogic<Reply, Call<Event>>
+export function calls(called: AnyDefinition | string, options: CallsOptions = {}): AnyActorLogic {
+  const actorType = typeof called === 'string' ? called : called.type
+  if (typeof options !== 'object')
+    throw new SetupError(
+      'InvalidDefinition',
+      `calls('${actorType}'): expected options, found ${typeof options}: pass { key, event } with each call`,
+    )
+  CALLS_OPTIONS.assertForSetup(options)
+  if (typeof called !== 'string' && called[behavior].logic.findCall === undefined)
+    throw new SetupError(
+      'InvalidDefinition',
+      `calls: '${actorType}' is no workflow, so it cannot reply: use asks`,
+      {
+        type: actorType,
+      },
+    )
+  const logic = fromPromise<unknown, Call<EventObject>>(() => {
+    const unreachable = `calls('${actorType}') needs a Perdure runtime: under plain createActor, provide() another logic in its place`
+    return Promise.reject(new Error(unreachable))
+  })
+  const timeoutMs = number('timeoutMs', options.timeoutMs, TIMEOUT_MS_MAX, 1)
+  const source = { kind: 'ask', actorType, timeoutMs } as const
+  return tagged(logic, source, source)
+}
