@@ -8,7 +8,14 @@ export { errorOfEntry, retriedTasks } from './common/occurrences.js'
 export { listedActor, matches, runToCompletion, statePaths } from './common/query.js'
 export type { Durability } from './files/database.js'
 export { journalFiles, syncDirectory, syncFile } from './files/directory.js'
-export { type Holder, lockedError, lockJournals, tryLockElection } from './files/lock.js'
+export {
+  type Holder,
+  lockedError,
+  lockedSessions,
+  lockJournals,
+  lockSession,
+  tryLockElection,
+} from './files/lock.js'
 export { JournalBuilder } from './rebuild/journal-builder.js'
 export { JournalSource, type JournalTotals, type SourceEntry } from './rebuild/journal-source.js'
 export { commitForm } from './segment/commit-bytes.js'

@@ -298,7 +298,13 @@ export async function createEmbeddedRuntime(
   const { clock, limits, logger } = engine
   const openJournal = () =>
     openDataDirectory({ path, clock, limits, logger, holder: thisProcess(), ownThread, acceptLoss })
-  const embedded: EmbeddedOptions = { ...engine, mintId: mintLocalCommandId, openJournal, onFailed }
+  const embedded: EmbeddedOptions = {
+    ...engine,
+    mintId: mintLocalCommandId,
+    directory: path,
+    openJournal,
+    onFailed,
+  }
   const runtime = options.time === 'event' ? new EventTimeEmbedded(embedded) : new EmbeddedRuntime(embedded)
   await continueRestore(path, runtime)
   storeRedactedFields(path, embedded.about?.redact)
@@ -308,7 +314,12 @@ export async function createEmbeddedRuntime(
     runtime.shard.host.followers.onEnd(() => inspecting.close())
   }
   if (options.control !== false)
-    runtime.addEndpoint(await openControl(runtime, embedded, options, onHandover))
+    runtime.addEndpoint(
+      await openControl(runtime, embedded, options, {
+        onHandover,
+        submitDetached: command => runtime.service.submit(command),
+      }),
+    )
   if (onHandover !== undefined) runtime.addEndpoint(trackDefinitions(path, options.actors))
   const deps = { ...embedded, bindings: runtime.bindings }
   await logBrokenRuns(runtime.api, () => runtime.service.journal, { ...deps, isTried })
@@ -350,7 +361,8 @@ async function createMemberRuntime(
     const inspecting = await beginInspection(inspect, member, member.actors, engine)
     member.addEndpoint({ retire: () => {}, close: async () => inspecting.close() })
   }
-  if (options.control !== false) member.addEndpoint(await openControl(member, engine, options, onHandover))
+  if (options.control !== false)
+    member.addEndpoint(await openControl(member, engine, options, { onHandover }))
   return member
 }
 
@@ -369,11 +381,11 @@ function openControl(
   runtime: Pick<EmbeddedRuntime, 'api' | 'handlerDeps'>,
   { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
   { path }: RuntimeOptions,
-  onHandover: ControlOptions['onHandover'],
+  routes: Pick<ControlOptions, 'onHandover' | 'submitDetached'>,
 ): Promise<ControlSocket> {
   const handler = httpHandler(runtime.api, { ...runtime.handlerDeps, isLocal: true })
   const directory = path ?? DEFAULT_PATH
-  return openControlSocket({ directory, handler, api: runtime.api, onHandover, clock, limits, logger })
+  return openControlSocket({ directory, handler, api: runtime.api, ...routes, clock, limits, logger })
 }
 
 /** Imports the inspector lazily. If it cannot start, the runtime is stopped. */

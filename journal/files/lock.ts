@@ -1,9 +1,11 @@
 /**
  * The exclusive lock on a data directory, which keeps out a second writer. It is an operating system lock on `hold.db`,
  * taken through SQLite, so a killed process releases it immediately and leaves no stale lock. `holder.json` only
- * identifies the holder. A lock of the same kind on `election.db` orders the runtimes that compete for the directory.
+ * identifies the holder. A lock of the same kind on `election.db` orders the runtimes that compete for the directory,
+ * and one on `detached-<session>.db` shows that a former owner still runs activities.
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import type Database from 'better-sqlite3'
 import { SetupError } from '../../actors/errors/errors.js'
 import { openDatabase, translated } from './database.js'
@@ -79,6 +81,39 @@ export function tryLockElection(directory: string): (() => void) | undefined {
   if (!existsSync(election)) makeDirectory(directory)
   const lock = tryLock(election)
   return lock && (() => void lock.close())
+}
+
+const SESSION_FILE = /^detached-(.+)\.db$/
+
+/** Returns a function that releases the lock and removes its file. @throws SetupError */
+export function lockSession(directory: string, session: string): () => void {
+  const file = join(directory, `detached-${session}.db`)
+  const lock = tryLock(file)
+  return () => {
+    lock?.close()
+    removeLockFile(file)
+  }
+}
+
+/** The sessions whose locks are held. Removes the files that killed processes have left. @throws SetupError */
+export function lockedSessions(directory: string): string[] {
+  return readdirSync(directory).flatMap(name => {
+    const session = SESSION_FILE.exec(name)?.[1]
+    if (session === undefined) return []
+    const lock = tryLock(join(directory, name))
+    if (lock === undefined) return [session]
+    lock.close()
+    removeLockFile(join(directory, name))
+    return []
+  })
+}
+
+function removeLockFile(file: string): void {
+  try {
+    rmSync(file, { force: true })
+  } catch {
+    // On Windows another process may have it open, and then removes it.
+  }
 }
 
 function tryLock(file: string): Database.Database | undefined {

@@ -17,7 +17,7 @@ import { type About, liveApi } from '../api/live-api.js'
 import { LocalClient } from '../client/local-client.js'
 import type { Runtime } from '../client/types.js'
 import { Followers } from '../engine/dispatch/followers.js'
-import { type Grace, graceOf, type StopOptions } from '../engine/dispatch/grace.js'
+import { type Grace, graceOf, type StopOptions, USERS_GO_ON } from '../engine/dispatch/grace.js'
 import { MemoryInbox } from '../engine/inbox/command-sources.js'
 import type { Hooks } from '../engine/ports/hooks.js'
 import type { VerifyOptions } from '../engine/ports/shard-options.js'
@@ -37,6 +37,7 @@ import { type HandlerDeps, type Health, metricsOff } from '../transports/http/ha
 import type { HostLogger } from '../util/default-logger.js'
 import { packageVersion } from '../util/package-version.js'
 import { StorageHealth } from '../util/storage-health.js'
+import { DetachedAttempts, type DetachedDeps, FormerOwners } from './detached-attempts.js'
 
 export interface EmbeddedOptions {
   readonly actors: readonly Definition[]
@@ -48,6 +49,8 @@ export interface EmbeddedOptions {
   readonly storeId?: string
   /** Opens the journal at the start and after each `restart`. */
   openJournal(): Journal
+  /** The data directory, if earlier owners of it may still run attempts. */
+  readonly directory?: string
   /** Whether each definition must state its version. A fingerprint changes with every edit, which leaves running actors behind. */
   readonly versionsRequired?: boolean
   /** Whether a step fails if it changes its arguments in place. */
@@ -168,7 +171,11 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       throw error
     }
     const inbox = new MemoryInbox(limits)
-    const host = new ShardHost({
+    const { directory: path } = this.#options
+    const formerOwners =
+      path === undefined ? undefined : new FormerOwners({ path, clock, logger }, () => host.review())
+    if (formerOwners !== undefined) this.#followers.onEnd(() => formerOwners.close())
+    const host: ShardHost = new ShardHost({
       features: shardFeatures,
       journal,
       storeId,
@@ -186,6 +193,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       queues: this.#options.queues,
       hooks: this.#options.hooks,
       observer: this.#observer,
+      isGone: at => formerOwners?.isGone(at) ?? true,
       onFailed: error => {
         this.#followers.end(new UnavailableError('the runtime failed'))
         onFailed?.(error)
@@ -226,8 +234,39 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     // Commands are still accepted during the grace period: activities may send them, and workers renew their leases.
     if (runner.stop('the runtime is stopping', grace))
       await within(this.#options.clock, grace.ms, () => runner.drain())
+    await this.#close(() => this.#shard.host.stop(this.#options.limits.stopMsMax))
+  }
+
+  /** Stops for another owner of the directory, and leaves the attempts of users running. Resolves with them, if there are any. */
+  async handOver(deps: DetachedDeps): Promise<DetachedAttempts | undefined> {
+    const { host } = this.#shard
+    const detached = this.#stopped === undefined ? this.#detach(deps) : undefined
+    if (detached === undefined) return void (await this.stop())
+    this.#stopped = this.#close(() => host.handOver(deps.limits.stopMsMax, detached))
+    await this.#stopped.catch(error =>
+      deps.logger.error({ error: toErrorValue(error) }, 'the runtime did not stop cleanly'),
+    )
+    return detached
+  }
+
+  #detach(deps: DetachedDeps): DetachedAttempts | undefined {
+    const { runner } = this.#shard.host
+    try {
+      return runner.stop('the runtime is stopping', USERS_GO_ON)
+        ? new DetachedAttempts(runner, deps)
+        : undefined
+    } catch (error) {
+      deps.logger.warn(
+        { error: toErrorValue(error) },
+        'running activities cannot outlast the handover, and are stopped',
+      )
+      return undefined
+    }
+  }
+
+  async #close(stopHost: () => Promise<void>): Promise<void> {
     for (const endpoint of this.#endpoints) endpoint.retire()
-    await this.#shard.host.stop(this.#options.limits.stopMsMax)
+    await stopHost()
     try {
       this.#shard.journal.close()
     } finally {

@@ -14,10 +14,12 @@ import type { Clock } from '../../actors/ports/clock.js'
 import { Wakeup } from '../../actors/util/listeners.js'
 import { lockedError, tryLockElection } from '../../journal/index.js'
 import type { Runtime } from '../client/types.js'
+import type { Grace } from '../engine/dispatch/grace.js'
 import type { RunOwner } from '../engine/verify/code-trial.js'
 import type { ControlApi } from '../transports/control/control-api.js'
 import { isAway } from '../transports/remote/reconnecting.js'
 import type { HostLogger } from '../util/default-logger.js'
+import type { DetachedAttempts, DetachedDeps } from './detached-attempts.js'
 
 /** How often a starting runtime, and one that stands by, try the locks. */
 const START_POLL_MS = 20
@@ -33,7 +35,8 @@ export interface OwnershipDeps<Owner> {
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
-  readonly control: Pick<ControlApi, 'describe' | 'requestHandover'> & RunOwner
+  readonly control: Pick<ControlApi, 'describe' | 'requestHandover'> & RunOwner & DetachedDeps['control']
+  mintId(): string
   /** Identifies this process among those that can reach the directory. */
   readonly process: string
   /**
@@ -41,14 +44,19 @@ export interface OwnershipDeps<Owner> {
    * @param onHandover called when the given process asks for the directory
    * @param isTried whether `assertRunsReplay` has just accepted this code
    */
-  open(onHandover: (process: string) => void, isTried: boolean): Promise<Owner>
+  open(onHandover: (process: string, takesDetached: boolean) => void, isTried: boolean): Promise<Owner>
   /** Checks this code against the journal without locking it. @throws SetupError if `open` would refuse the code */
   assertAccepted(): void
   /** Tries this code on runs that wait at the owner. @throws SetupError if it breaks them */
   assertRunsReplay(owner: RunOwner): Promise<void>
 }
 
-export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
+interface Resigning extends Pick<Runtime, 'stop'> {
+  /** Absent for a member of a cluster, whose attempts end with its session. */
+  handOver?(deps: DetachedDeps): Promise<DetachedAttempts | undefined>
+}
+
+export class Ownership<Owner extends Resigning> {
   /** The runtime on the directory, while this process has one. */
   owner: Owner | undefined
   readonly #deps: OwnershipDeps<Owner>
@@ -56,6 +64,10 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
   readonly #wakeup = new Wakeup()
   /** The handover and standby in progress. */
   #standingBy: Promise<void> | undefined
+  /** Resolves when the last handover has released the directory. */
+  #released: Promise<void> | undefined
+  /** What earlier runtimes of this process have left running. */
+  readonly #detached = new Set<DetachedAttempts>()
   /** Whether it was replaced within this process, and waits for a call. */
   #isDormant = false
   #isStopped = false
@@ -107,8 +119,17 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
     if (this.#isDormant) this.#wakeup.notify()
   }
 
-  /** Resolves when `owner` no longer changes. Stopping that runtime is left to the caller. */
-  async stop(): Promise<void> {
+  /**
+   * Resolves when `owner` no longer changes. Stopping that runtime is left to the caller. Detached attempts end first, since this process
+   * may have to take the directory back for their results.
+   */
+  async stop(grace: Grace): Promise<void> {
+    let released: Promise<void> | undefined
+    while (released !== this.#released) {
+      released = this.#released
+      await released
+      await Promise.all([...this.#detached].map(one => one.stop(grace)))
+    }
     this.#isStopped = true
     this.#wakeup.notify()
     await this.#standingBy
@@ -162,7 +183,10 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
   async #open(isTried = false): Promise<boolean> {
     if (lockedError(this.#deps.path) !== undefined) return false
     try {
-      this.owner = await this.#deps.open(process => this.#handOver(process), isTried)
+      this.owner = await this.#deps.open(
+        (process, takesDetached) => this.#handOver(process, takesDetached),
+        isTried,
+      )
       this.#standingBy = undefined
       return true
     } catch (error) {
@@ -171,18 +195,32 @@ export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
     }
   }
 
-  #handOver(successor: string): void {
+  #handOver(successor: string, takesDetached: boolean): void {
     const { owner } = this
-    if (owner === undefined || this.#isStopped) return
-    this.#standingBy ??= this.#resign(owner, successor)
+    if (owner === undefined || this.#isStopped || this.#standingBy !== undefined) return
+    this.#released = this.#release(owner, takesDetached)
+    this.#standingBy = this.#released.then(() => this.#resign(successor))
   }
 
-  async #resign(owner: Owner, successor: string): Promise<void> {
-    const { logger, path, process } = this.#deps
-    await owner
-      .stop()
-      .catch(error => logger.error({ error: toErrorValue(error) }, 'the runtime did not stop cleanly'))
+  async #release(owner: Owner, takesDetached: boolean): Promise<void> {
+    const { limits, logger } = this.#deps
+    try {
+      const mayDetach = takesDetached && owner.handOver !== undefined
+      // Otherwise the successor, and with it every request, waits for the attempts.
+      if (!mayDetach) await owner.stop({ graceMs: limits.remoteAwayMsMax / 4 })
+      const detached = mayDetach
+        ? await owner.handOver?.({ ...this.#deps, onUnreachable: this.used })
+        : undefined
+      if (detached !== undefined) this.#detached.add(detached)
+      void detached?.ended().then(() => this.#detached.delete(detached))
+    } catch (error) {
+      logger.error({ error: toErrorValue(error) }, 'the runtime did not stop cleanly')
+    }
     this.owner = undefined
+  }
+
+  async #resign(successor: string): Promise<void> {
+    const { logger, path, process } = this.#deps
     while (!this.#isStopped) {
       const outcome = await this.#tryTakeOver()
       if (outcome === 'owner')

@@ -11,7 +11,7 @@ import { within } from '../../actors/ports/timers.js'
 import type { LocalClient } from '../client/local-client.js'
 import { assertCompatibleDefinitions, RemoteClient } from '../client/remote-client.js'
 import type { Runtime } from '../client/types.js'
-import { graceMsOf, type StopOptions } from '../engine/dispatch/grace.js'
+import { graceMsOf, graceOf, NO_GRACE, type StopOptions } from '../engine/dispatch/grace.js'
 import { type ControlApi, controlApi } from '../transports/control/control-api.js'
 import type { HandlerDeps, Health } from '../transports/http/handler.js'
 import { type RemoteDeps, RemoteService } from '../transports/remote/remote-service.js'
@@ -21,7 +21,9 @@ import { EmbeddedRuntime } from './embedded-runtime.js'
 import { Ownership, type OwnershipDeps } from './ownership.js'
 
 /** An embedded runtime, or a member of a cluster. */
-export type Owner = Runtime & Pick<LocalClient, 'api' | 'handlerDeps'>
+export type Owner = Runtime &
+  Pick<LocalClient, 'api' | 'handlerDeps'> &
+  Partial<Pick<EmbeddedRuntime, 'handOver'>>
 
 type OwnTransport = Transport & { close?(): Promise<void> }
 
@@ -42,7 +44,7 @@ export async function startSharedRuntime(deps: SharedDeps): Promise<Runtime & Lo
     if (ownership.owner === undefined) await warnOfDifferences(control, deps)
     return new SharedRuntime(new RemoteService({ ...deps, transport }), transport, ownership, control)
   } catch (error) {
-    await ownership.stop()
+    await ownership.stop(NO_GRACE)
     await ownership.owner?.stop()
     control.close()
     throw error
@@ -143,10 +145,10 @@ class SharedRuntime extends RemoteClient implements Runtime {
   }
 
   async #stop(options: StopOptions): Promise<void> {
-    const { clock, limits } = this.#service
+    const { clock, limits, logger } = this.#service
     await this.groups.stop()
     await within(clock, limits.stopMsMax, () => this.#service.whenIdle())
-    await this.#ownership.stop()
+    await this.#ownership.stop(graceOf(options, limits, logger))
     try {
       await this.#ownership.owner?.stop(options)
     } finally {

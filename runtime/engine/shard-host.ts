@@ -14,9 +14,10 @@ import { within } from '../../actors/ports/timers.js'
 import { ActorCache } from './commit/actor-cache.js'
 import type { Extension, Host } from './commit/extension.js'
 import { HeldForCode } from './commit/held-for-code.js'
-import { ActivityRunner, type RunnerOptions } from './dispatch/activity-runner.js'
+import { ActivityRunner, type RunnerOptions, type Successor } from './dispatch/activity-runner.js'
 import { Dispatcher } from './dispatch/dispatcher.js'
 import type { Followers } from './dispatch/followers.js'
+import { USERS_GO_ON } from './dispatch/grace.js'
 import { CommandSources } from './inbox/command-sources.js'
 import { Loop, type LoopOptions } from './loop.js'
 import { AttributeBackfill } from './maintenance/attribute-backfill.js'
@@ -29,7 +30,7 @@ import { PendingWorkScan } from './recovery/pending-work-scan.js'
 import { type DetectorOptions, PoisonDetector } from './recovery/poison-detector.js'
 import { PoisonLetters } from './recovery/poison-letters.js'
 import type { ActorInstance } from './step/actor-instance.js'
-import { memberGoneCommand } from './step/attempt-commands.js'
+import { isOfAttempt, memberGoneCommand } from './step/attempt-commands.js'
 import { Sampler } from './verify/sampler.js'
 
 export type ShardHostOptions = LoopOptions & RunnerOptions & DetectorOptions
@@ -56,6 +57,8 @@ export class ShardHost implements Host {
   readonly #sources: CommandSources
   readonly #workScan: PendingWorkScan
   readonly #loop: Loop
+  /** Gets the commands of attempts from the moment at which they are detached by `handOver`. */
+  #successor: Successor | undefined
 
   constructor(options: ShardHostOptions) {
     const { journal, clock, limits } = options
@@ -119,6 +122,7 @@ export class ShardHost implements Host {
 
   /** Queues an internal command, such as a result or an operation of the engine. It is never refused. */
   submit(command: Command): void {
+    if (this.#successor !== undefined && isOfAttempt(command)) return this.#successor.submit(command)
     if (this.isOver) return this.#options.onLate?.(command)
     this.#sources.submit(command)
     this.wake()
@@ -232,6 +236,31 @@ export class ShardHost implements Host {
       for (const { target } of leaving) this.submit(memberGoneCommand(target, at))
     })
     return isDetached
+  }
+
+  /**
+   * As `leave`, for a journal that another process opens next. That learns from the journal which attempts go on here, and that no others
+   * are lost. If this cannot be committed in time they are aborted, as by a crash. Requires `runner.stop`.
+   */
+  async handOver(withinMs: number, successor: Successor): Promise<void> {
+    const { runner } = this
+    let isDetached = false
+    await this.#stopAfter(async () => {
+      await within(this.#options.clock, withinMs, async () => {
+        do await Promise.all(runner.transfers()).then(() => this.whenIdle())
+        while (!this.isOver && (runner.transfers().length > 0 || !this.isIdle))
+        if (this.isOver) return
+        runner.abandon(USERS_GO_ON)
+        for (const operation of runner.leaving(successor.at, successor.blobs)) this.submit(operation)
+        this.#successor = successor
+        await this.whenIdle()
+        if (this.isOver) return
+        isDetached = true
+        this.#workScan.leaveCleanly()
+        await this.whenIdle()
+      })
+    })
+    if (!isDetached) runner.abort('the data directory has another owner')
   }
 
   async #stopAfter(lastWork: () => Promise<void>): Promise<void> {

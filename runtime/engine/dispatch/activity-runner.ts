@@ -23,6 +23,7 @@ import {
   type Task,
   taskAt,
 } from '../../../actors/model/record.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
 import { required } from '../../../actors/util/invariant.js'
 import { itemIn } from '../../../actors/util/shared-list.js'
 import { ByTask } from '../../util/by-task.js'
@@ -56,6 +57,13 @@ export interface RunnerOptions extends ShardOptions {
   readonly followers: Followers
   /** Serializes, among the shards of a process, the restart of activities suspected of crashes. Absent for a single shard. */
   readonly suspectsLock?: PoisonLock
+}
+
+/** The next owner of a journal, for the attempts that go on after this process has closed it. */
+export interface Successor {
+  readonly at: MemberSession
+  readonly blobs: BlobStore
+  submit(command: Command): void
 }
 
 type RunnerHost = Host & { readonly queues: Queues }
@@ -109,6 +117,8 @@ export class ActivityRunner {
   #runningCount = 0
   #stopping = false
   #isStopped = false
+  /** Whether its attempts are detached, so that no later commit reaches it. */
+  #hasLeft = false
   /** Actors whose attempts were interrupted by a stop. */
   readonly #interrupted = new Set<Address>()
   #idleListener: (() => void) | undefined
@@ -142,7 +152,7 @@ export class ActivityRunner {
       ended: (attempt, outcome) => this.#ended(attempt, outcome),
       beat: ({ request: { token, trace } }, details) =>
         this.#submitOperation({ type: 'beat', token, details }, trace),
-      handedOff: ({ request: { token, trace } }) => this.#submitOperation({ type: 'handOff', token }, trace),
+      handedOff: attempt => this.#handedOff(attempt),
     }
   }
 
@@ -153,6 +163,16 @@ export class ActivityRunner {
   /** Names of the attempts that run now. */
   runningKeys(): string[] {
     return this.#unended().map(attempt => nameOf(attempt.request.token))
+  }
+
+  /** The longest time that one of the running attempts may take. */
+  get longestAttemptMs(): number {
+    return this.#unended().reduce((ms, { request }) => Math.max(ms, request.source.policy.attemptMs), 0)
+  }
+
+  /** Of attempts that are reading or storing blobs. */
+  transfers(): Promise<unknown>[] {
+    return this.#unended().flatMap(({ transfer }) => transfer ?? [])
   }
 
   /** Attempts waiting for a slot. */
@@ -419,6 +439,14 @@ export class ActivityRunner {
     this.#fill(this.#pools.of(token.actor))
   }
 
+  #handedOff(attempt: Attempt): void {
+    const { token, trace } = attempt.request
+    this.#submitOperation({ type: 'handOff', token }, trace)
+    if (!this.#hasLeft) return
+    attempt.leave()
+    this.#release(attempt)
+  }
+
   /** Successes are stored without it: they are most of what is written. */
   #withMember(outcome: Outcome): Outcome {
     if (outcome.status !== 'error') return outcome
@@ -443,9 +471,11 @@ export class ActivityRunner {
 
   /**
    * Operations that detach the running attempts from the shard, so that they continue here, and return the queued ones to its
-   * new owner. Requires `close`.
+   * new owner. Requires `close`. @param blobs where they read and store blobs from now on
    */
-  leaving(at: MemberSession): readonly Command[] {
+  leaving(at: MemberSession, blobs = this.#attemptDeps.blobs): readonly Command[] {
+    this.#hasLeft = true
+    this.#attemptDeps.blobs = blobs
     const running = new Map<Address, InvocationToken[]>()
     for (const { actor } of this.#pools.all().flatMap(pool => pool.queued())) running.set(actor, [])
     for (const [actor, attempts] of this.#attempts)
@@ -479,8 +509,8 @@ export class ActivityRunner {
    * Ends the attempts that did not end in time. The next process repeats them, except activities that run at most once:
    * their outcome is unknown.
    */
-  abandon(): void {
-    for (const attempt of this.#unended()) attempt.abandon()
+  abandon(except = NO_GRACE): void {
+    for (const attempt of this.#unended()) if (!except.covers(attempt.request)) attempt.abandon()
   }
 
   /** For a shard that has a new owner: operations that return the interrupted attempts to it. */

@@ -35,7 +35,8 @@ import { failureOf, isAbortError } from './thrown-failure.js'
 export interface AttemptDeps {
   readonly clock: Clock
   readonly limits: Limits
-  readonly blobs: BlobStore
+  /** Changes when the attempts are detached from their journal. */
+  blobs: BlobStore
   readonly logger: HostLogger
   readonly hooks?: ActivityHooks | undefined
   /** Sends an event to the current subscribers of the actor. */
@@ -66,6 +67,10 @@ export class Attempt {
   #heartbeat: HeartbeatStore | undefined
   #cancelHeartbeat: () => void = nothing
   #upload: BlobUpload | undefined
+  /** Settles when the blobs of its input are read, or those of its result are stored. Undefined while neither is in progress. */
+  transfer: Promise<unknown> | undefined
+  /** While an interceptor waits for the function: ends that wait for a hand-off. */
+  #onHandOff: (() => void) | undefined
   #ended = false
   #isInterrupted = false
   #isStopRequested = false
@@ -125,7 +130,9 @@ export class Attempt {
   async #retried<Result>(transfer: () => Promise<Result>): Promise<Result> {
     for (let waitMs = RECONNECT_INITIAL_MS; ; waitMs = Math.min(2 * waitMs, RECONNECT_MS_MAX)) {
       try {
-        return await transfer()
+        const transferring = transfer()
+        this.transfer = transferring.catch(nothing)
+        return await transferring
       } catch (error) {
         if (!(error instanceof PerdureError && error.retryable) || this.#ended) throw error
         const fields = {
@@ -135,6 +142,8 @@ export class Attempt {
         }
         if (waitMs === RECONNECT_INITIAL_MS)
           this.#deps.logger.warn(fields, 'a blob could not be read or stored: retrying')
+      } finally {
+        this.transfer = undefined
       }
       await new Promise<void>(resolve => this.#deps.clock.after(waitMs, resolve))
     }
@@ -196,12 +205,25 @@ export class Attempt {
     return this.observer === undefined ? run() : this.observer.within(run)
   }
 
+  /** A hand-off ends `next()`, and takes effect when the interceptor has returned: its transaction may still fail. */
   async #intercepted(call: Call, interceptor: ActivityInterceptor): Promise<unknown> {
     let last: Promise<unknown> | undefined
+    let isHandedOff = false
     const run = async (changes: object | undefined) => {
       // The attempt may have timed out or been cancelled while the interceptor waited.
       if (this.#ended) throw this.#aborted ?? new Error('the attempt has ended')
-      return this.request.source.run(Object.assign(call, changes))
+      isHandedOff = false
+      try {
+        return await new Promise((resolve, reject) => {
+          this.#onHandOff = () => {
+            isHandedOff = true
+            resolve(undefined)
+          }
+          Promise.resolve(this.request.source.run(Object.assign(call, changes))).then(resolve, reject)
+        })
+      } finally {
+        this.#onHandOff = undefined
+      }
     }
     const returned = await interceptor(call, changes => {
       last = run(changes)
@@ -209,7 +231,8 @@ export class Attempt {
       last.catch(nothing)
       return last
     })
-    return returned === undefined ? last : returned
+    const output = returned === undefined ? await last : returned
+    return isHandedOff ? this.#handOffNow() : output
   }
 
   createLogger(): Logger {
@@ -221,8 +244,14 @@ export class Attempt {
     if (!this.#ended) this.#deps.emit(this, event)
   }
 
-  /** The attempt stays registered here until the hand-off is committed. */
   handOff(): Promise<never> {
+    if (this.#onHandOff === undefined) return this.#handOffNow()
+    this.#onHandOff()
+    return new Promise(() => {})
+  }
+
+  /** The attempt stays registered here until the hand-off is committed. */
+  #handOffNow(): Promise<never> {
     if (!this.#ended) this.#deps.handedOff(this)
     return new Promise(() => {})
   }

@@ -22,6 +22,12 @@ export interface Grace {
 
 export const NO_GRACE: Grace = { ms: 0, covers: () => false }
 
+/** At a handover the attempts of users go on. Those of built-in actors need the runtime that ends. */
+export const USERS_GO_ON: Grace = {
+  ms: Number.POSITIVE_INFINITY,
+  covers: ({ token }) => !isBuiltIn(token.actor),
+}
+
 const STOP_OPTIONS = new OptionNames<StopOptions>(
   'stop',
   { graceMs: true },

@@ -7,7 +7,8 @@ import type { ActivityArguments } from '../../../machines/index.js'
 
 /**
  * Wraps an attempt. `next` calls the activity's function, optionally with another input or other services. If the
- * interceptor returns nothing, the attempt has the outcome of its last call of `next`.
+ * interceptor returns nothing, the attempt has the outcome of its last call of `next`. After `elsewhere()`, `next` resolves with
+ * `undefined`, and the attempt is handed off unless the interceptor throws.
  */
 export type ActivityInterceptor = (
   call: ActivityArguments<unknown>,

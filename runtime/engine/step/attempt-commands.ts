@@ -5,6 +5,7 @@
 import type { Address } from '../../../actors/model/address.js'
 import { numbersOfKey } from '../../../actors/model/attempt-token.js'
 import type {
+  Command,
   InvocationToken,
   MemberSession,
   OperationOf,
@@ -79,6 +80,12 @@ export function resultOf(token: InvocationToken, outcome: Outcome, trace: string
   const commandId = `${taskNameOf(token)}.${attempt}`
   const result: ResultCommand = { kind: 'result', commandId, sender: actor, target: actor, token, outcome }
   return trace === undefined ? result : { trace, ...result }
+}
+
+/** Whether it is what a running attempt sends: its outcome, a heartbeat or a hand-off. */
+export function isOfAttempt(command: Command): boolean {
+  if (command.kind !== 'operator') return command.kind === 'result'
+  return command.order.type === 'beat' || command.order.type === 'handOff'
 }
 
 /** Begins a suspect in a group with that many others; without the number, clears it of suspicion. */

@@ -13,11 +13,14 @@ import type { Verb } from '../../../actors/contract/schema.js'
 import { PerdureError, TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
+import type { Command } from '../../../actors/model/command.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { forwardingApi } from '../../views/forwarding-api.js'
 import {
   BLOB_PATH,
+  DETACHED_PATH,
+  DETACHES_HEADER,
   HANDOVER_PATH,
   METRICS_PATH,
   MSGPACK,
@@ -49,6 +52,8 @@ export interface ControlApi extends Transport {
   metrics(): Promise<string>
   /** Asks the runtime to release its directory. Resolves with whether it is going to. */
   requestHandover(process: string): Promise<boolean>
+  /** Passes on the commands of attempts that have outlasted a handover. Resolves with whether they are stored. */
+  sendDetached(commands: readonly Command[]): Promise<boolean>
 }
 
 type Input = Readonly<Record<string, unknown>> & { readonly signal?: AbortSignal }
@@ -75,8 +80,17 @@ export function controlApi({ path, clock, limits, isWorker }: ControlApiOptions)
     mayHaveArrived,
     metrics: () => metrics(connection),
     requestHandover: async process => {
-      const headers = { [PROCESS_HEADER]: process }
+      const headers = { [PROCESS_HEADER]: process, [DETACHES_HEADER]: 'true' }
       return (await connection.request({ method: 'POST', path: HANDOVER_PATH, headers })).status === 202
+    },
+    sendDetached: async commands => {
+      const request = {
+        method: 'POST',
+        path: DETACHED_PATH,
+        headers: { 'content-type': MSGPACK },
+        body: encode(commands),
+      }
+      return (await connection.request(request)).status === 204
     },
   }
 }

@@ -7,15 +7,18 @@
  */
 
 import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
-import type { RequestListener, Server } from 'node:http'
+import type { IncomingMessage, RequestListener, Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { dirname, join } from 'node:path'
-import { toErrorValue } from '../../../actors/codec/codec.js'
+import { decode, toErrorValue } from '../../../actors/codec/codec.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import type { Command } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { isOfAttempt } from '../../engine/step/attempt-commands.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { http } from '../../util/node-http.js'
-import { HANDOVER_PATH, PROCESS_HEADER } from '../http/paths.js'
+import { DETACHED_PATH, DETACHES_HEADER, HANDOVER_PATH, PROCESS_HEADER } from '../http/paths.js'
 import { type ChannelDeps, ChannelServer } from './channel-server.js'
 import { inRequestOrder } from './request-order.js'
 import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
@@ -27,7 +30,9 @@ export interface ControlOptions {
   /** Serves the channels of workers. Absent: they use HTTP. */
   readonly api?: ChannelDeps['api']
   /** Called when the given process asks for the directory. Absent: that route does not exist. */
-  readonly onHandover?: ((process: string) => void) | undefined
+  readonly onHandover?: ((process: string, takesDetached: boolean) => void) | undefined
+  /** Stores a command of an attempt that a former owner still runs. Absent: that route does not exist. */
+  readonly submitDetached?: ((command: Command) => Promise<unknown>) | undefined
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
@@ -67,13 +72,15 @@ export async function openControlSocket(options: ControlOptions): Promise<Contro
 }
 
 function serverOf(options: ControlOptions): Server {
-  const { onHandover, limits } = options
+  const { onHandover, submitDetached, limits } = options
   const handler = inRequestOrder(options.handler, options.clock)
   const server = http.createServer({ keepAliveTimeout: limits.controlIdleMsMax }, (request, response) => {
+    if (submitDetached !== undefined && request.method === 'POST' && request.url === DETACHED_PATH)
+      return void storeDetached(request, submitDetached).then(status => response.writeHead(status).end())
     if (onHandover === undefined || request.method !== 'POST' || request.url !== HANDOVER_PATH)
       return handler(request, response)
     response.writeHead(202, { connection: 'close' }).end()
-    onHandover(String(request.headers[PROCESS_HEADER]))
+    onHandover(String(request.headers[PROCESS_HEADER]), request.headers[DETACHES_HEADER] === 'true')
   })
   // Node's own timeout covers only the time between two requests. This one covers connections that never send any. During a request
   // it is off, since waits and streams may be silent for long.
@@ -81,6 +88,25 @@ function serverOf(options: ControlOptions): Server {
   server.on('request', ({ socket }) => socket.setTimeout(0))
   server.maxConnections = limits.controlConnectionsMax
   return server
+}
+
+/** Resolves with the status. A command that is refused for good is obsolete or has become a dead letter, so it is not sent again. */
+async function storeDetached(
+  request: IncomingMessage,
+  submit: (command: Command) => Promise<unknown>,
+): Promise<number> {
+  let commands: readonly Command[]
+  try {
+    commands = decode(Buffer.concat(await request.toArray())) as Command[]
+    const isExpected = (one: Command) =>
+      isOfAttempt(one) || (one.kind === 'operator' && one.order.type === 'gone')
+    if (!commands.every(isExpected)) return 400
+  } catch {
+    return 400
+  }
+  const outcomes = await Promise.allSettled(commands.map(async command => submit(command)))
+  const isFinal = (error: unknown) => error instanceof PerdureError && !error.retryable
+  return outcomes.every(one => one.status === 'fulfilled' || isFinal(one.reason)) ? 204 : 503
 }
 
 /** Starts to listen. Returns a function that removes the files it made. */

@@ -20,6 +20,10 @@ export const OCTET_STREAM = 'application/octet-stream'
 /** Only on the control socket: asks the owner for its data directory. The header identifies the process that asks. */
 export const HANDOVER_PATH = '/handover'
 export const PROCESS_HEADER = 'perdure-process'
+/** In a request for the directory: the process takes the outcomes of the attempts that the owner leaves running. */
+export const DETACHES_HEADER = 'perdure-detaches'
+/** Only on the control socket: those outcomes, as a list of commands. */
+export const DETACHED_PATH = '/detached'
 /** Only on the control socket: who asks, for the audit log. */
 export const CALLER_HEADER = 'perdure-caller'
 

@@ -132,6 +132,43 @@ for (const [does, aroundActivity, expected] of interceptors)
     )
   })
 
+test('a hand-off ends `next()`, and takes effect unless the interceptor then throws', async t => {
+  const seen: unknown[] = []
+  const tokens: string[] = []
+  const sign = activity<string, void>(
+    async ({ token, elsewhere }) => {
+      tokens.push(token)
+      return elsewhere()
+    },
+    { attemptMs: '3d' },
+  )
+  const contract = workflow({
+    type: 'contract',
+    actors: { sign },
+    *run({ sign }) {
+      return yield* sign()
+    },
+  })
+  const rt = fixture(t, {
+    actors: [contract],
+    async aroundActivity({ attempt }, next) {
+      seen.push(await next())
+      if (attempt === 1) throw new Error('the transaction could not be committed')
+      return 'not the result'
+    },
+  })
+  const handle = rt.actor(contract, 'c')
+  await handle.start(undefined)
+  await rt.advance('1m')
+  assert.deepEqual(seen, [undefined, undefined])
+  assert.deepEqual(
+    (await handle.pending()).map(({ state, attempt }) => [state, attempt]),
+    [['elsewhere', 2]],
+  )
+  await rt.attempt(tokens[1]!).complete('signed')
+  assert.equal(await handle.output(), 'signed')
+})
+
 test('an attempt that times out in its interceptor does not run afterwards', async t => {
   const { open, opened } = gate()
   const job = queuedJob({ attemptMs: 10, retry: { attempts: 1 } })

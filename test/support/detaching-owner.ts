@@ -1,0 +1,34 @@
+/** An owner whose activities never end: `detaching-owner.js PATH`. Prints a line once both run. */
+import { fileURLToPath } from 'node:url'
+import { type ActivityArguments, activity, createRuntime, workflow } from '../../runtime/index.js'
+import { testLimits } from './timeouts.js'
+
+/** Runs one activity, which has `once` if its input is `'once'`. */
+export function jobOf(run: (call: ActivityArguments<string>) => Promise<unknown>) {
+  return workflow({
+    type: 'job',
+    version: '1',
+    actors: {
+      work: activity(run, { attemptMs: '1d' }),
+      workOnce: activity(run, { attemptMs: '1d', once: true }),
+    },
+    *run({ work, workOnce }, input: string) {
+      return yield* input === 'once' ? workOnce(input) : work(input)
+    },
+  })
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  let running = 0
+  const job = jobOf(() => {
+    if (++running === 2) console.log('running')
+    return new Promise(() => {})
+  })
+  const runtime = await createRuntime({
+    actors: [job],
+    path: process.argv[2]!,
+    ifHeld: 'take',
+    limits: testLimits,
+  })
+  for (const key of ['once', 'plain']) await runtime.actor(job, key).start(key)
+}
