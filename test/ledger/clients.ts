@@ -11,8 +11,8 @@ export const isAcknowledged = ({ answers }: Request): boolean =>
   answers.some(({ told }) => told === 'acknowledged')
 export const isRefused = ({ answers }: Request): boolean => answers.every(({ told }) => told === 'refused')
 
-export function newRequest(scene: Scene, actor: Actor, verb: Request['verb']): Request {
-  const request = { actor, verb, name: scene.newId('e'), answers: [] }
+export function newRequest(scene: Scene, actor: Actor, verb: Request['verb'], prefix = 'e'): Request {
+  const request = { actor, verb, name: scene.newId(prefix), answers: [] }
   scene.requests.push(request)
   return request
 }
@@ -40,10 +40,16 @@ export async function make(scene: Scene, request: Request, isHasty = false): Pro
 async function submit(scene: Scene, { actor, verb, name: id, isSlow }: Request): Promise<Answer> {
   const handle = scene.handle(actor)
   const event = { type: 'NOTE', name: id, secret: secretOf(actor), ...(isSlow && { isSlow }) }
-  if (verb === 'call') return { told: 'acknowledged', reply: await handle.call(event, { id, timeoutMs }) }
+  if (verb === 'call')
+    return { told: 'acknowledged', reply: await handle.call(event, { id, timeoutMs }).catch(asRejection) }
   if (verb === 'ask') return { told: (await handle.ask(event, { id })).handled ? 'acknowledged' : 'refused' }
   await (verb === 'start' ? handle.start(inputOf(actor), { id }) : handle.send(event, { id }))
   return { told: 'acknowledged' }
+}
+
+function asRejection(error: PerdureError): string {
+  if (error.details?.rejected !== true) throw error
+  return `rejected: ${(error.cause as Error).message}`
 }
 
 function inputOf(actor: Actor): Input {

@@ -108,7 +108,15 @@ export abstract class Host {
   protected optionsFor(code: Code) {
     const defined = definitions(this.outside, code, { ...this.setup, ...REAL_TIMES })
     const limits = { ...testLimits, onceGraceMs: 1, ...this.setup.limits }
-    return { defined, options: { actors: Object.values(defined), logger, limits } }
+    return {
+      defined,
+      options: {
+        actors: Object.values(defined),
+        logger,
+        limits,
+        aroundActivity: this.outside.aroundActivity,
+      },
+    }
   }
 }
 
@@ -122,7 +130,12 @@ export class VirtualHost extends Host {
       attemptMs: '1d',
     })
     const limits = { retentionSweepMs: '12h', askTimeoutMs: '1d', ...this.setup.limits } as const
-    this.client = await createTestRuntime({ actors: Object.values(this.definitions), logger, limits })
+    this.client = await createTestRuntime({
+      actors: Object.values(this.definitions),
+      logger,
+      limits,
+      aroundActivity: this.outside.aroundActivity,
+    })
   }
 
   /** The test runtime keeps its definitions, so only the code behind them changes. */
@@ -163,8 +176,8 @@ export class DirectoryHost extends Host {
     await this.#open(this.code)
   }
 
-  /** By a takeover. */
-  async deploy(code: Code): Promise<boolean> {
+  /** By a takeover. @param duringGrace runs while the old runtime stops with a long grace period */
+  async deploy(code: Code, duringGrace?: () => Promise<void>): Promise<boolean> {
     const old = this.client
     try {
       await this.#open(code)
@@ -172,7 +185,7 @@ export class DirectoryHost extends Host {
       if (error instanceof SetupError && error.code === 'InvalidDefinition') return false
       throw error
     }
-    await old.stop()
+    await Promise.all([old.stop(duringGrace ? { graceMs: '1d' } : {}), duringGrace?.()])
     return true
   }
 
@@ -259,7 +272,10 @@ export class ClusterHost extends Host {
   }
 
   async #connect(code: Code): Promise<void> {
-    const { defined, options } = this.optionsFor(code)
+    const {
+      defined,
+      options: { aroundActivity: _, ...options },
+    } = this.optionsFor(code)
     this.client = await connect({ ...options, servers: this.#server.url })
     this.definitions = defined
     this.code = code

@@ -61,6 +61,10 @@ export async function sendToAll(scene: Scene, { type }: Actor): Promise<string> 
   return `${name}, ${(await batch(scene, { type }, { send: { type: 'NOTE', name } })).applied} applied`
 }
 
+export async function cancelAll(scene: Scene, { type }: Actor): Promise<string> {
+  return `${(await batch(scene, { type }, { cancel: 'by the plan' })).applied} applied`
+}
+
 export async function upgradeAll(scene: Scene, { type }: Actor): Promise<string> {
   return `${(await batch(scene, { type, version: '1' }, { upgrade: true })).applied} applied`
 }

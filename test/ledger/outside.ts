@@ -1,6 +1,6 @@
 /** The outside world: a gateway that deduplicates by key and also serves the stock, the mail of consumer groups, and their faults. */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { ActivityArguments, Client } from 'perdure'
+import type { ActivityArguments, ActivityInterceptor, Client } from 'perdure'
 import { isPartOf } from './actors/programs.js'
 
 export type Fault =
@@ -43,6 +43,9 @@ export class Outside {
   /** The names of events that are or may be dead letters of a group. A retry delivers them out of order. */
   readonly deadMails = new Set<string>()
   isMailDown = false
+  /** The attempts that wait for a late response. */
+  readonly waiting = new Set<{ readonly step: string }>()
+  openInterceptors = 0
   readonly #receipts = new Map<string, string>()
   #faults: { name: string; fault: Fault }[] = []
   #lateResponses: (() => void)[] = []
@@ -51,6 +54,15 @@ export class Outside {
   /** Whether an activity waits for a response, or may come to. */
   get isLate(): boolean {
     return this.#lateResponses.length > 0 || this.#faults.some(({ fault }) => fault === 'late')
+  }
+
+  readonly aroundActivity: ActivityInterceptor = async (_, next) => {
+    this.openInterceptors++
+    try {
+      return await next()
+    } finally {
+      this.openInterceptors--
+    }
   }
 
   /** @param name a business step, or the node or actor whose steps are meant */
@@ -70,7 +82,11 @@ export class Outside {
     const receipt = this.#receipts.get(key) ?? receiptOf(step)
     this.#receipts.set(key, receipt)
     if (fault === 'lost') throw new Error('the connection was reset')
-    if (fault === 'late') await this.#response(attempt.signal)
+    if (fault === 'late') {
+      const waiting = { step }
+      this.waiting.add(waiting)
+      await this.#response(attempt.signal).finally(() => this.waiting.delete(waiting))
+    }
     if (fault !== 'callback') return receipt
     this.#callbacks.push({ token: attempt.token, receipt })
     return attempt.elsewhere()

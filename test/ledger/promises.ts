@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import type { DeadLetter, HistoryEntry } from 'perdure'
-import { ACCOUNT } from './actors/parts.js'
+import { ACCOUNT, isToReject } from './actors/parts.js'
 import { isAcknowledged, isRefused } from './clients.js'
 import { receiptOf } from './outside.js'
 import { type Actor, groupOf, idOf, type Request, type Scene, type State, secretOf } from './scene.js'
@@ -152,7 +152,8 @@ function* wrongResults({ outside, requests }: Scene, { states }: View): Generato
         yield `${step} has a receipt, but the gateway has not carried it out`
     }
   for (const { verb, name, actor, answers } of requests) {
-    const expected = actor.type === 'wallet' ? receiptOf(`${actor.key}.${name}`) : `booked ${name}`
+    const replied = actor.type === 'wallet' ? receiptOf(`${actor.key}.${name}`) : `booked ${name}`
+    const expected = isToReject(name) ? `rejected: no to ${name}` : replied
     for (const { told, reply } of answers)
       if (verb === 'call' && told === 'acknowledged' && reply !== expected)
         yield `the call ${name} got the reply ${inspect(reply)}`
@@ -164,13 +165,15 @@ function* wrongResults({ outside, requests }: Scene, { states }: View): Generato
 async function unendedActors({ host }: Scene): Promise<string[]> {
   const findings = []
   for (const [type, definition] of Object.entries(host.definitions))
-    if (type !== 'account')
+    if (type !== 'account' && type !== 'teller')
       for await (const { id, value } of host.client.list(definition, { status: 'active' }))
         findings.push(`${id} does not end, and is in ${JSON.stringify(value)}`)
   return findings
 }
 
-function* unsettled({ requests, outside: { calls }, skippedCleanups }: Scene): Generator<string> {
+function* unsettled({ requests, outside, skippedCleanups }: Scene): Generator<string> {
+  const { calls, openInterceptors } = outside
+  if (openInterceptors > 0) yield `${openInterceptors} interceptors have not ended`
   for (const { verb, name, answers } of requests)
     if (answers.some(({ told }) => told === 'waiting'))
       yield `the ${verb} ${name} has neither a reply nor an error`

@@ -5,8 +5,6 @@
  * - code that uses the result of a `shield` after a cancellation;
  * - a task that handles calls and fails;
  * - a workflow whose record reaches `recordBytesMax`;
- * - `aroundActivity` around an attempt that is handed off;
- * - the grace period of activities at a takeover;
  * - the class and the fields of an error, and limits by a function as `limitKey`;
  * - a member that is paused and wakes after it has lost its shards;
  * - consumer groups of a cluster whose event stream expires or is lost, and blobs in published events;
@@ -16,7 +14,7 @@
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, nodesOf } from './actors/programs.js'
 import { flood, make, newRequest } from './clients.js'
-import type { HostKind } from './hosts.js'
+import type { DirectoryHost, HostKind } from './hosts.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
@@ -43,10 +41,15 @@ const HOUR_MS = 3_600_000
 const PASSED_MS_MAX = 6 * 24 * HOUR_MS
 const REAL = ['directory', 'cluster'] as const
 
-function client(weight: number, verb: Request['verb'], types?: readonly Actor['type'][]): Row {
+function client(
+  weight: number,
+  verb: Request['verb'],
+  types?: readonly Actor['type'][],
+  prefix?: string,
+): Row {
   const run: Row['run'] = async (scene, { actor }) => {
     if (types?.includes(actor.type) === false) return undefined
-    const request = newRequest(scene, actor, verb)
+    const request = newRequest(scene, actor, verb, prefix)
     return `a client ${verb}s ${idOf(actor)} with ${request.name}: ${await make(scene, request)}`
   }
   return { weight, run }
@@ -171,6 +174,20 @@ function changed(weight: number, change: Code['changes'][string]): Row {
   return { weight, run }
 }
 
+/** The gateway responds only when the new owner serves. No call that has waited for that may be made again. */
+const takesOverWithGrace: Row['run'] = async scene => {
+  const { outside } = scene
+  const host = scene.host as DirectoryHost
+  const waiting = [...outside.waiting].map(({ step }) => step)
+  const before = outside.calls.length
+  const respond = () => host.settle().then(() => outside.respond())
+  if (!(await scene.withoutConsumers(() => host.deploy(host.code, respond)))) return undefined
+  await host.settle()
+  for (const { step } of outside.calls.slice(before))
+    if (waiting.includes(step)) scene.findings.push(`promise 2: the takeover has repeated ${step}`)
+  return `a takeover, while ${waiting.length} attempts finish in the old process`
+}
+
 const isChanged = ({ host }: Scene) => Object.keys(host.code.changes).length > 0
 
 /** No step of an active order replays, so a deploy that tries its code is refused. */
@@ -195,6 +212,7 @@ const clients = {
   send: client(12, 'send'),
   ask: client(4, 'ask'),
   call: client(7, 'call', ['order', 'wallet']),
+  rejectedCall: client(2, 'call', ['order', 'wallet'], 'r'),
   repeat: {
     weight: 6,
     run: (scene, { pick }) => repeat(scene, [pick(repeatable(scene)) ?? []].flat()),
@@ -279,6 +297,13 @@ const operators = {
     run: async (scene, { actor }) =>
       `a batch sends to each ${actor.type}: ${await operator.sendToAll(scene, actor)}`,
   },
+  cancelAll: {
+    weight: 0.7,
+    run: async (scene, { actor }) =>
+      actor.key === ACCOUNT
+        ? undefined
+        : `a batch cancels each ${actor.type}: ${await operator.cancelAll(scene, actor)}`,
+  },
   upgradeAll: {
     weight: 4,
     hosts: REAL,
@@ -303,6 +328,11 @@ const operators = {
 
 const deploys = {
   sameCode: { weight: 2, hosts: REAL, run: scene => deploy(scene, 'the same code', {}) },
+  takeoverWithGrace: {
+    weight: 8,
+    hosts: ['directory'],
+    run: inTurn(outsideWorld.late.run, sends, takesOverWithGrace),
+  },
   changedList: changed(1.5, 'list'),
   changedFlag: changed(1, 'flag'),
   changedStep: changed(0.5, 'step'),

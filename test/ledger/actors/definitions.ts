@@ -13,9 +13,9 @@ import {
   types,
 } from './parts.js'
 import type { RootType } from './programs.js'
-import { follow, type Steps, serve } from './workflows.js'
+import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
-export type Definitions = Record<RootType | 'job', AnyDefinition>
+export type Definitions = Record<RootType | 'job' | 'teller', AnyDefinition>
 
 /** The workflows read `code.changes` whenever they run. */
 export function definitions(outside: Outside, code: Code, settings: Settings): Definitions {
@@ -55,6 +55,15 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         actors: { pay: calls.pay },
         events: { NOTE: schemaAdding(old ? { currency: 'EUR' } : {}) },
         run: (steps: unknown, input: Input) => serve(steps as Steps, input, old !== undefined),
+      }),
+      teller: workflow({
+        ...shared,
+        ...after('teller'),
+        ...(old && { upgradeAt: 'continueAsNew' }),
+        type: 'teller',
+        create: () => ({ program: [] }),
+        actors: { pay: calls.pay },
+        run: (steps: unknown, _: Input) => payForCallers(steps as Steps),
       }),
       shipment: defineActor({ ...after('shipment'), ...migrate, machine, schemas }),
       account: defineActor({

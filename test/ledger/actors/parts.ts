@@ -1,6 +1,6 @@
 /** What the workflows and machines share: their activities, their events, and the books that each keeps in its context. */
 import { setImmediate as turn } from 'node:timers/promises'
-import { type ActivityArguments, activity, asks, type Duration, each, ref } from 'perdure'
+import { type ActivityArguments, activity, asks, calls, type Duration, each, ref } from 'perdure'
 import type { z } from 'zod'
 import type { Outside } from '../outside.js'
 import { ITEMS, type Node } from './programs.js'
@@ -79,8 +79,12 @@ export function activities(outside: Outside, { hasOneSlot, attemptMs }: Settings
       return outside.call(attempt.input.step, attempt.idempotencyKey, attempt)
     }, options),
     ask: asks<Incoming, number>('account', 'count', { timeoutMs: '30d' }),
+    callTeller: calls<Incoming, string>('teller'),
   }
 }
+
+/** Workflows reject the calls of clients that have such a name, after they have booked them. */
+export const isToReject = (name: string): boolean => name.startsWith('r')
 
 export function fulfilled<Value>(result: PromiseSettledResult<Value>): Value {
   if (result.status === 'rejected') throw result.reason

@@ -48,6 +48,8 @@ const KINDS = {
   action: { weight: 3, by: ['shipment'] },
   /** Sleeps until a date. */
   until: { weight: 1.5, by: WORKFLOWS },
+  /** A call of the gateway that the teller makes, by `calls`. The teller rejects it if that fails. */
+  call: { weight: 3, by: WORKFLOWS },
   /** Waits for a client's event where it can have one, and sleeps elsewhere. */
   wait: { weight: 6, by: ANY },
   /** Takes an item from the stock, and gives it back in a `finally` block. */
@@ -97,7 +99,7 @@ export function stepsOf(program: readonly Node[]): string[] {
     if (kind === 'each') return ITEMS.map(item => `${name}.${item}`)
     if (kind === 'payout') return PARTNERS.map(partner => `${name}.${partner}`)
     if (kind === 'hold') return [`${name}.take`, `${name}.giveBack`]
-    return kind === 'pay' || kind === 'payOnce' || kind === 'file' ? [name] : []
+    return ['pay', 'payOnce', 'file', 'call'].includes(kind) ? [name] : []
   })
 }
 

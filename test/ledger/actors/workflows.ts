@@ -9,6 +9,7 @@ import {
   fulfilled,
   type Incoming,
   type Input,
+  isToReject,
   itemReceipts,
   itemsOf,
   type Published,
@@ -53,6 +54,7 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
     if (event.type === 'CLOSE') return
     booked.push(event.name)
     steps.emit({ type: 'booked', name: event.name, secret })
+    if (isToReject(event.name)) steps.reject(event, new Error(`no to ${event.name}`))
     steps.reply(event, `booked ${event.name}`)
   }
 
@@ -90,6 +92,8 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
       case 'ask':
         yield* steps.ask({ key: ACCOUNT, event: { type: 'NOTE', name } })
         return { [name]: 'sent' }
+      case 'call':
+        return yield* callTeller(steps, name)
       case 'wait':
         return yield* wait(mayReceive)
       case 'until':
@@ -128,6 +132,29 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
   return receipts
 }
 
+/** A rejection is final, so the caller goes on without a receipt. */
+function* callTeller(steps: Steps, name: string): Step<Receipts> {
+  try {
+    return { [name]: yield* steps.callTeller({ key: 'teller', event: { type: 'NOTE', name } }) }
+  } catch (error) {
+    if ((error as { details?: { rejected?: true } }).details?.rejected) return {}
+    throw error
+  }
+}
+
+/** Pays for the calls of other workflows. */
+export function* payForCallers(steps: Steps): Step<never> {
+  for (let round = 0; round < 2; round++) {
+    const event = yield* steps.receive('NOTE')
+    try {
+      steps.reply(event, yield* steps.pay(event.name))
+    } catch (error) {
+      steps.reject(event, error)
+    }
+  }
+  return yield* steps.continueAsNew({ program: [] })
+}
+
 /** @param needsCurrency whether it relies on its schema for that, and overlooks other events */
 export function* serve(steps: Steps, input: Input, needsCurrency: boolean): Step<Receipts> {
   const { booked, receipts } = Object.assign(steps.context, structuredClone(input.books))
@@ -139,6 +166,7 @@ export function* serve(steps: Steps, input: Input, needsCurrency: boolean): Step
     steps.emit({ type: 'booked', name: event.name, secret: input.secret })
     const step = `${steps.key}.${event.name}`
     receipts[step] = yield* steps.pay(step)
+    if (isToReject(event.name)) steps.reject(event, new Error(`no to ${event.name}`))
     steps.reply(event, receipts[step])
   }
   return yield* steps.continueAsNew({ ...input, books: { booked, receipts } })
