@@ -20,6 +20,7 @@ import { inEmptyContext } from '../util/async-context.js'
 import type { ActorCache } from './commit/actor-cache.js'
 import type { CommitScheduler, CommitSlot } from './commit/commit-scheduler.js'
 import type { Extension } from './commit/extension.js'
+import { hasStepHooks } from './commit/extension.js'
 import {
   abandon,
   abandonSent,
@@ -72,6 +73,7 @@ export class Loop {
   state: 'running' | 'stopping' | 'stopped' | 'failed' = 'running'
   readonly #options: LoopOptions
   readonly #parts: LoopParts
+  readonly #stepExtensions: readonly Extension[]
   #durable: Base
   /** The commit that is being written. */
   #writing: SentCommit | undefined
@@ -90,6 +92,7 @@ export class Loop {
     const { journal, clock, storage, commitScheduler } = options
     this.#options = options
     this.#parts = parts
+    this.#stepExtensions = parts.extensions.filter(hasStepHooks)
     const state = durableState(journal, (address, now) => parts.cache.get(address, now))
     this.#durable = { position: journal.position, pending: parts.pending, state }
     this.#isJournalFull = storage?.has('journal') === true
@@ -125,7 +128,7 @@ export class Loop {
     const now = this.#options.clock.now()
     this.#findWork(now)
     const open = this.#commitToFill(now)
-    const stepper = new Stepper(open, extensions)
+    const stepper = new Stepper(open, this.#stepExtensions)
     const from = open.entries.length
     // While the disk is idle, half of a burst may be committed first. A member needs no such overlap: its shards overlap with each other.
     if (this.#writing === undefined && this.#slot === undefined)
@@ -146,7 +149,7 @@ export class Loop {
     this.#findWork(now)
     if (this.#isBlocked) return
     const open = this.#commitToFill(now)
-    detector.fill(new Stepper(open, this.#parts.extensions), this.#parts.sources)
+    detector.fill(new Stepper(open, this.#stepExtensions), this.#parts.sources)
     open.observer?.paused()
     this.#send(open)
   }

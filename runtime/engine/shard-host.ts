@@ -12,6 +12,9 @@ import type { Command, MemberSession } from '../../actors/model/command.js'
 import type { Delivery } from '../../actors/ports/inbox.js'
 import { within } from '../../actors/ports/timers.js'
 import { ActorCache } from './commit/actor-cache.js'
+import { auditLog } from './commit/audit-records.js'
+import { conditions } from './commit/conditions.js'
+import { redrives } from './commit/dead-letters.js'
 import type { Extension, Host } from './commit/extension.js'
 import { HeldForCode } from './commit/held-for-code.js'
 import { ActivityRunner, type RunnerOptions, type Successor } from './dispatch/activity-runner.js'
@@ -80,13 +83,16 @@ export class ShardHost implements Host {
     this.queues = options.features.createQueues(options, this)
     this.runner = new ActivityRunner(options, this, lostAttempts)
     this.#workScan = new PendingWorkScan({ ...options, host: this, runner: this.runner, lostAttempts })
-    const extensions: readonly (Extension | undefined)[] = [
+    const listed: readonly (Extension | undefined)[] = [
       // It comes first, since the next two look at the entries and removals that it adds to a commit.
       this.retention,
       lostAttempts,
       held,
       poisonDetector,
       poisonLetters,
+      conditions,
+      redrives,
+      auditLog,
       this.#workScan,
       this.queues,
       {
@@ -96,12 +102,14 @@ export class ShardHost implements Host {
       options.verify && new Sampler(options, this),
       this.deadLetterLimiter,
       backfill,
+      this.followers,
     ]
+    const extensions = listed.filter(one => one !== undefined)
     this.#loop = new Loop(options, {
       sources: this.#sources,
       cache: this.cache,
-      dispatcher: new Dispatcher(options, this, this.runner),
-      extensions: extensions.filter(one => one !== undefined),
+      dispatcher: new Dispatcher(options, this, this.runner, extensions),
+      extensions,
       poisonDetector,
       pending,
       onFailed: error => {

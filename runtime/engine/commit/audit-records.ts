@@ -4,8 +4,10 @@ import { type Address, typeOf } from '../../../actors/model/address.js'
 import { type AuditRecord, auditKeyOf, ERASED } from '../../../actors/model/audit.js'
 import { CALLER_REASON_CHARS_MAX, type Caller } from '../../../actors/model/caller.js'
 import type { Command, Operation } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { defined } from '../../../actors/util/defined.js'
 import { rulesOf } from '../step/apply-operation.js'
+import type { Extension } from './extension.js'
 
 const PROGRAM: Caller = { via: 'program' }
 const DETAIL_CHARS_MAX = 200
@@ -14,6 +16,13 @@ interface Action {
   readonly operation: string
   readonly reason?: string | undefined
   readonly detail?: string | undefined
+}
+
+export const auditLog: Extension = {
+  tookEffect(command, seq, open) {
+    const record = open.format < FORMAT_OF.audit ? undefined : auditRecordOf(command, open.now, seq)
+    if (record !== undefined && !isSameRetry(open.audit.at(-1), record)) open.audit.push(record)
+  },
 }
 
 /** The record of a command that has taken effect; undefined if it needs none. */
@@ -31,7 +40,7 @@ export function erasureRecord(root: Address, caller: Caller | undefined, at: num
 }
 
 /** Whether both belong to one retry by hand, which begins an attempt of each failed task. */
-export function isSameRetry(one: AuditRecord | undefined, next: AuditRecord): boolean {
+function isSameRetry(one: AuditRecord | undefined, next: AuditRecord): boolean {
   const isRetry = next.operation === 'retry' && one?.operation === 'retry'
   return isRetry && one.address === next.address && one.caller === next.caller && one.via === next.via
 }

@@ -10,9 +10,21 @@ import { runDeterministically } from '../../../machines/index.js'
 import { type ActorInstance, copiedSnapshot } from '../step/actor-instance.js'
 import { repetition } from '../step/recent-commands.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
+import type { Extension } from './extension.js'
 import type { OpenCommit } from './open-commit.js'
 import { indexOf } from './record-index.js'
-import { refusedBy } from './unapplied.js'
+import { refuse, refusedBy } from './unapplied.js'
+
+export const conditions: Extension = {
+  intercept(command, delivery, { open }) {
+    const unknown =
+      delivery?.until === undefined ? undefined : unknownState(open, command.target, delivery.until)
+    const refusal = unknown ?? (command.onlyIf && unmetCondition(open, command, command.onlyIf))
+    // A command whose condition does not hold needs no dead letter.
+    if (refusal !== undefined) refuse(open, command, delivery, refusal, unknown !== undefined)
+    return refusal !== undefined
+  },
+}
 
 export class ConditionNotMetError extends PerdureError {
   constructor(actorId: string) {
@@ -24,7 +36,7 @@ export class ConditionNotMetError extends PerdureError {
  * The refusal of a command whose condition does not hold. A repeated command gets its first outcome instead, since that may be
  * why the actor no longer matches.
  */
-export function unmetCondition(
+function unmetCondition(
   open: OpenCommit,
   command: Command,
   onlyIf: NonNullable<Command['onlyIf']>,
@@ -46,7 +58,7 @@ export function unmetCondition(
 }
 
 /** The refusal of an `until` that names no state of the target child. Only its shard knows a child's states. */
-export function unknownState(open: OpenCommit, target: Address, until: string): PerdureError | undefined {
+function unknownState(open: OpenCommit, target: Address, until: string): PerdureError | undefined {
   const child = parentOf(target) === undefined ? undefined : open.tryActor(target)
   try {
     if (child !== undefined) assertKnownState(target, until, versionedChild(child))

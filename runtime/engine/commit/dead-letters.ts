@@ -18,6 +18,7 @@ import type { Application } from '../step/application.js'
 import { isDeadLetterOperation } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
 import { repetition } from '../step/recent-commands.js'
+import type { Extension, Steps } from './extension.js'
 import type { OpenCommit } from './open-commit.js'
 import { orHeld, refusedBy } from './unapplied.js'
 
@@ -25,12 +26,13 @@ interface DeadLetterCommand extends OperatorCommand {
   readonly order: DeadLetterOperation
 }
 
-/** What a redrive needs of `Stepper`. */
-interface Redriver {
-  readonly open: OpenCommit
-  observe(command: Command): Command
-  step(command: Command): Application
-  record(application: Application, command: Command): void
+export const redrives: Extension = {
+  intercept(command, delivery, stepper) {
+    if (!isDeadLetterCommand(command)) return false
+    stepper.prepare(command)
+    stepper.open.reply(delivery, resolveDeadLetter(command, stepper))
+    return true
+  },
 }
 
 export function isDeadLetterCommand(command: Command): command is DeadLetterCommand {
@@ -38,7 +40,7 @@ export function isDeadLetterCommand(command: Command): command is DeadLetterComm
 }
 
 /** Drops or redrives a dead letter, and returns the reply. If the redriven command is refused, the letter stays. */
-export function resolveDeadLetter(request: DeadLetterCommand, stepper: Redriver): CommandOutcome {
+function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandOutcome {
   const { open } = stepper
   const { order: operation, target, commandId } = request
   const { letter: id } = operation
@@ -46,7 +48,7 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Redriver)
   if (letter?.command.target !== target) return { ok: false, error: new DeadLetterNotFoundError(id) }
   if (operation.type === 'drop') {
     open.resolvedLetters.set(id, { id, how: 'dropped', ...defined({ reason: operation.reason }) })
-    open.addToAuditLog(request)
+    stepper.tookEffect(request)
     return { ok: true, letter: { commandId, position: open.position, handled: true } }
   }
   // Its count of crashes begins again.
@@ -64,7 +66,7 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Redriver)
     return { ok: false, error: application.error }
   }
   open.resolvedLetters.set(id, { id, how: 'redriven' })
-  open.addToAuditLog(request)
+  stepper.tookEffect(request)
   stepper.record(application, command)
   if (application.kind === 'startFailed')
     return { ok: false, error: stepFailed(target, 1, application.error) }
@@ -81,7 +83,7 @@ function wasAppliedSince({ redriven: _, ...command }: Command, open: OpenCommit)
   return repeated?.kind === 'repeated' && repeated.recent.handled && repeated.recent.error === undefined
 }
 
-function stepAgain(command: Command, stepper: Redriver): Application {
+function stepAgain(command: Command, stepper: Steps): Application {
   const token = awaitingToken(command)
   if (token === undefined) return stepper.step(command)
   try {

@@ -1,5 +1,5 @@
 /**
- * How a feature with a state of its own attaches to a shard. `ShardHost` lists the extensions; the loop and the stepper call them in that
+ * How a feature attaches to a shard. `ShardHost` lists the extensions; loop, stepper and dispatcher call them in that
  * order, and know none of them by name. The members are in the order in which a command meets them.
  */
 
@@ -9,6 +9,7 @@ import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { Delivery } from '../../../actors/ports/inbox.js'
 import type { ActorInstance } from '../step/actor-instance.js'
+import type { Application } from '../step/application.js'
 import type { OpenCommit } from './open-commit.js'
 
 export interface Extension {
@@ -21,10 +22,14 @@ export interface Extension {
   hold?(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean
   /** Called for a command with `heldAs`, which is stepped only if an extension returns true. */
   release?(heldAs: string, open: OpenCommit): boolean
+  /** Returns true if it has dealt with the command in place of a step. Called only for operations and commands with a condition. */
+  intercept?(command: Command, delivery: Delivery | undefined, steps: Steps): boolean
   /** A command that the target must get before this one. */
   beforeStep?(command: Command, open: OpenCommit): Command | undefined
   /** Refuses a command whose actor does not exist. It has a dead letter already, and gets no other. */
   refuseStart?(command: Command): PerdureError | undefined
+  /** Called only for operations and commands with a caller. @param seq of its entry, if it has one */
+  tookEffect?(command: Command, seq: number | undefined, open: OpenCommit): void
   /** Called with the index of the first entry that this turn has added. Returns true if the commit should wait for one more turn. */
   afterSteps?(open: OpenCommit, from: number): boolean
 
@@ -38,11 +43,30 @@ export interface Extension {
   committed?(commit: Commit, open: OpenCommit): void
   /** Called after `committed`, if the commit has added or removed dead letters. */
   lettersChanged?(commit: Commit): void
+  /** The replies of the commit are sent. Its custom actions and attempts come next. */
+  dispatch?(durable: OpenCommit): void
   /** The disk is full, so everything after that position was discarded. The loop goes on later. */
   rolledBack?(position: number, error: Error): void
 
   /** The shard has stopped or failed. */
   stop?(): void
+}
+
+/** Whether the stepper has to call it. Each command passes all of these. */
+export function hasStepHooks(one: Extension): boolean {
+  return Boolean(
+    one.hold ?? one.release ?? one.intercept ?? one.beforeStep ?? one.refuseStart ?? one.tookEffect,
+  )
+}
+
+/** What an extension that intercepts a command may ask of `Stepper`. */
+export interface Steps {
+  readonly open: OpenCommit
+  prepare(command: Command): void
+  observe(command: Command): Command
+  step(command: Command): Application
+  record(application: Application, command: Command): void
+  tookEffect(command: Command): void
 }
 
 /** What extensions and the dispatch may ask of their shard. */

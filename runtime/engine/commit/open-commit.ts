@@ -30,7 +30,6 @@ import type { Act, Applied, OlderIds, StepDeps } from '../step/application.js'
 import { rulesOf } from '../step/apply-operation.js'
 import { callerVersionFor } from '../step/create-actor.js'
 import { indexedIdsOf, olderIdsIn } from '../step/recent-commands.js'
-import { auditRecordOf, isSameRetry } from './audit-records.js'
 import type { FailureReport } from './failure-report.js'
 import { indexOf } from './record-index.js'
 
@@ -207,7 +206,6 @@ export class OpenCommit {
       (before === undefined ? instance.weight : addedBytes(before, instance, entry)) + outgoingBytes
     this.entries.push(entry)
     this.stepped.push(instance)
-    if (entry.outcome !== 'held') this.addToAuditLog(entry.command, entry.seq)
     for (const send of sends) this.send(send)
     for (const event of published) this.published.push(event)
     for (const act of acts) this.acts.push(act)
@@ -248,13 +246,6 @@ export class OpenCommit {
   /** Records that the delivery's inbox was read up to its offset. */
   consume({ place }: Delivery): void {
     if (place !== undefined) this.#offsets.set(place.inbox, place)
-  }
-
-  /** Only operations and commands with a caller can belong there. */
-  addToAuditLog(command: Command, seq?: number): void {
-    if ((command.caller === undefined && command.kind !== 'operator') || this.format < FORMAT_OF.audit) return
-    const record = auditRecordOf(command, this.now, seq)
-    if (record !== undefined && !isSameRetry(this.audit.at(-1), record)) this.audit.push(record)
   }
 
   /** What the journal stores of it. */

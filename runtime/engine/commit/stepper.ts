@@ -1,6 +1,6 @@
 /**
- * Steps commands into an open commit. `fill` chooses the next command, `take` lets extensions hold it, `#checkAndStep` checks what its
- * sender has asked for, `step` calls the pure `applyCommand`, and `record` adds the result to the commit.
+ * Steps commands into an open commit. `fill` chooses the next command, `take` lets extensions hold it, `#checkAndStep` lets them
+ * intercept it, `step` calls the pure `applyCommand`, and `record` adds the result to the commit.
  */
 
 import { encodedLength, toTracedError } from '../../../actors/codec/codec.js'
@@ -16,9 +16,9 @@ import type { Application, Applied } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { implicitStartFor, NotStarted } from '../step/create-actor.js'
 import { repetition } from '../step/recent-commands.js'
-import { unknownState, unmetCondition, withoutCondition } from './conditions.js'
-import { isDeadLetterCommand, resolveDeadLetter } from './dead-letters.js'
-import type { Extension } from './extension.js'
+import { withoutCondition } from './conditions.js'
+import { isDeadLetterCommand } from './dead-letters.js'
+import type { Extension, Steps } from './extension.js'
 import { isOfAction, stepFailures } from './failure-report.js'
 import { withoutCaller } from './legacy.js'
 import type { OpenCommit } from './open-commit.js'
@@ -30,7 +30,7 @@ import { addDeadLetter, orHeld, recordUnapplied, refuse, refusedBy } from './una
  */
 const PENDING_AT_ONCE_MAX = 8
 
-export class Stepper {
+export class Stepper implements Steps {
   readonly open: OpenCommit
   readonly #extensions: readonly Extension[]
   /** If set, collects the commands that an actor has held and a step releases, instead of stepping them at once. */
@@ -119,14 +119,9 @@ export class Stepper {
   #checkAndStep(given: Command, delivery?: Delivery, version?: string): void {
     const { open } = this
     if (delivery?.refusal !== undefined) return this.#refuseUnlessRepeated(given, delivery, delivery.refusal)
-    const unknown =
-      delivery?.until === undefined ? undefined : unknownState(open, given.target, delivery.until)
-    if (unknown !== undefined) return refuse(open, given, delivery, unknown)
-    const unmet = given.onlyIf && unmetCondition(open, given, given.onlyIf)
-    if (unmet !== undefined) return refuse(open, given, delivery, unmet, false)
+    if (given.kind === 'operator' || given.onlyIf !== undefined || delivery?.until !== undefined)
+      for (const extension of this.#extensions) if (extension.intercept?.(given, delivery, this)) return
     this.prepare(given)
-    if (given.kind === 'operator' && isDeadLetterCommand(given))
-      return open.reply(delivery, resolveDeadLetter(given, this))
     const command = this.observe(given.onlyIf ? withoutCondition(given) : given)
     const { position } = open
     const stepped = this.#stepOrReopen(command, version)
@@ -215,9 +210,16 @@ export class Stepper {
     if (command.kind === 'result' || (application.thrown ?? application.endedIn) !== undefined)
       open.failures.push(...stepFailures(command, application))
     open.add(application)
+    const { entry } = application
+    if (entry.outcome !== 'held') this.tookEffect(entry.command, entry.seq)
     if (delivery !== undefined) open.reply(delivery, appliedOutcome(application, isCreated))
     if (this.released !== undefined) this.released.push(...application.released)
     else this.#takeReleased(application.released)
+  }
+
+  tookEffect(command: Command, seq?: number): void {
+    if (command.kind === 'operator' || command.caller !== undefined)
+      for (const extension of this.#extensions) extension.tookEffect?.(command, seq, this.open)
   }
 
   /** Commands that an actor has held go before anything that was sent later. */

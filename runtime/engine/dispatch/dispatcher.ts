@@ -13,7 +13,7 @@ import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { childLogger } from '../../../actors/util/logger.js'
 import { PoolWarning } from '../../../machines/index.js'
 import { inEmptyContext } from '../../util/async-context.js'
-import type { Host } from '../commit/extension.js'
+import type { Extension, Host } from '../commit/extension.js'
 import { actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { DueReply, OpenCommit } from '../commit/open-commit.js'
 import { snapshotOf, withState } from '../step/actor-instance.js'
@@ -32,12 +32,14 @@ const ONCE_LINES_MAX = 10_000
 export class Dispatcher {
   readonly #options: RunnerOptions
   readonly #runner: ActivityRunner
+  readonly #extensions: readonly Extension[]
   readonly #actionSends: ActionSends
   readonly #waitingReplies: WaitingReplies
   readonly #poolWarning = new PoolWarning((fields, message) => this.#options.logger.warn(fields, message))
   readonly #logged = new BoundedMap<string, true>(ONCE_LINES_MAX)
 
-  constructor(options: RunnerOptions, host: Host, runner: ActivityRunner) {
+  constructor(options: RunnerOptions, host: Host, runner: ActivityRunner, extensions: readonly Extension[]) {
+    this.#extensions = extensions.filter(one => one.dispatch !== undefined)
     this.#options = options
     this.#runner = runner
     this.#waitingReplies = new WaitingReplies(options)
@@ -49,12 +51,11 @@ export class Dispatcher {
   }
 
   dispatch(durable: OpenCommit): void {
-    const { followers, clock, onCommitted } = this.#options
+    const { clock, onCommitted } = this.#options
     this.#actionSends.begin(durable)
     const now = clock.now()
     for (const due of durable.replies) this.#reply(due)
-    followers.notifySteps(durable.entries, durable.stepped)
-    followers.notifyPublished(durable.published)
+    for (const extension of this.#extensions) extension.dispatch?.(durable)
     for (const failure of durable.failures) this.#report(failure)
     for (const act of durable.acts) this.#act(act)
     this.#actionSends.finish()

@@ -16,6 +16,13 @@ export interface FollowedStep {
   readonly instance: ActorInstance
 }
 
+interface DurableSteps {
+  readonly entries: readonly JournalEntry[]
+  /** The actor after each entry. */
+  readonly stepped: readonly ActorInstance[]
+  readonly published: readonly PublishedEvent[]
+}
+
 type Listener<Item> = (item: Item) => void
 
 export class Followers {
@@ -70,8 +77,14 @@ export class Followers {
     this.#notify(listeners, error)
   }
 
-  /** @param instances the actor after each entry. */
-  notifySteps(entries: readonly JournalEntry[], instances: readonly ActorInstance[]): void {
+  /** As an `Extension` of the shard. */
+  dispatch({ entries, stepped, published }: DurableSteps): void {
+    this.#notifySteps(entries, stepped)
+    if (this.#published.isEmpty) return
+    for (const event of published) this.#notify(this.#published.of(event.address), event)
+  }
+
+  #notifySteps(entries: readonly JournalEntry[], instances: readonly ActorInstance[]): void {
     if (this.#all.size > 0)
       for (let at = 0; at < entries.length; at++)
         this.#notify([...this.#all], { entry: entries[at]!, instance: instances[at]! })
@@ -81,11 +94,6 @@ export class Followers {
       const listeners = this.#steps.of(entry.address)
       if (listeners !== undefined) this.#notify(listeners, { entry, instance: instances[at]! })
     }
-  }
-
-  notifyPublished(events: readonly PublishedEvent[]): void {
-    if (this.#published.isEmpty) return
-    for (const event of events) this.#notify(this.#published.of(event.address), event)
   }
 
   notifyLive(address: Address, event: ActorEvent): void {

@@ -37,7 +37,11 @@ function fixture(bounds: Parameters<typeof limitsWith>[0] = {}) {
     clock.moveTo(ms)
   }
   const step = (value: string, seq: number) =>
-    followers.notifySteps([{ address: 'job/j', seq } as JournalEntry], [instanceAt(value, seq)])
+    followers.dispatch({
+      entries: [{ address: 'job/j', seq } as JournalEntry],
+      stepped: [instanceAt(value, seq)],
+      published: [],
+    })
   return { goTo, followers, answered, ask, step }
 }
 
