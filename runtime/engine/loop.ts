@@ -18,7 +18,6 @@ import type { Clock } from '../../actors/ports/clock.js'
 import { Wakeup } from '../../actors/util/listeners.js'
 import { inEmptyContext } from '../util/async-context.js'
 import type { ActorCache } from './commit/actor-cache.js'
-import type { CommitScheduler, CommitSlot } from './commit/commit-scheduler.js'
 import type { Extension } from './commit/extension.js'
 import { hasStepHooks } from './commit/extension.js'
 import {
@@ -30,6 +29,7 @@ import {
   replyJournalFull,
 } from './commit/lost-commits.js'
 import { type Base, durableState, OpenCommit } from './commit/open-commit.js'
+import type { CommitPace, CommitScheduler } from './commit/pacing.js'
 import { CommitOverlap, MaterializationPace } from './commit/pacing.js'
 import { Stepper } from './commit/stepper.js'
 import type { Dispatcher } from './dispatch/dispatcher.js'
@@ -83,9 +83,8 @@ export class Loop {
   /** While this is set, even empty commits are written, to detect when commands can be accepted again. */
   #isJournalFull: boolean
   readonly #timer: TurnTimer
-  readonly #slot: CommitSlot | undefined
-  readonly #overlap: CommitOverlap
-  readonly #pace = new MaterializationPace()
+  readonly #pace: CommitPace
+  readonly #materialization = new MaterializationPace()
   readonly #idle = new Wakeup()
 
   constructor(options: LoopOptions, parts: LoopParts) {
@@ -97,11 +96,11 @@ export class Loop {
     this.#durable = { position: journal.position, pending: parts.pending, state }
     this.#isJournalFull = storage?.has('journal') === true
     this.#timer = new TurnTimer(clock, () => this.#run(() => this.#turn()))
-    this.#overlap = new CommitOverlap(clock)
-    this.#slot = commitScheduler?.slot({
-      sendCommit: () => this.#run(() => this.#sendIfReady()),
-      gathered: () => this.#open?.size ?? 0,
-    })
+    this.#pace =
+      commitScheduler?.slot({
+        sendCommit: () => this.#run(() => this.#sendIfReady()),
+        gathered: () => this.#open?.size ?? 0,
+      }) ?? new CommitOverlap(clock)
   }
 
   /** Schedules a turn. Call it when there may be new work. */
@@ -130,9 +129,9 @@ export class Loop {
     const open = this.#commitToFill(now)
     const stepper = new Stepper(open, this.#stepExtensions)
     const from = open.entries.length
-    // While the disk is idle, half of a burst may be committed first. A member needs no such overlap: its shards overlap with each other.
-    if (this.#writing === undefined && this.#slot === undefined)
-      this.#overlap.fill(sources.size, SLICE_COMMANDS_MAX, max => stepper.fill(sources, max))
+    // While the disk is idle, half of a burst may be committed first.
+    if (this.#writing === undefined && this.#pace.fill !== undefined)
+      this.#pace.fill(sources.size, SLICE_COMMANDS_MAX, max => stepper.fill(sources, max))
     else stepper.fill(sources, SLICE_COMMANDS_MAX)
     open.observer?.paused()
     if (open.size === 0 && open.isEmpty && !this.#wantsCommit && !this.#isJournalFull) this.#open = undefined
@@ -184,7 +183,7 @@ export class Loop {
     const open = this.#open
     if (open === undefined || this.#writing !== undefined) return
     const mayWait = this.state === 'running' && !open.isFull
-    if (mayWait && (open.isMostlyPending || this.#slot?.ask() === false)) return
+    if (mayWait && (open.isMostlyPending || this.#pace.ask?.() === false)) return
     this.#send(open)
   }
 
@@ -206,19 +205,17 @@ export class Loop {
       return dispatcher.dispatch(open)
     }
     this.#writing = sent
-    this.#slot?.sent(open.size)
     log.append(sent.commit).then(
       () => this.#onDurable(sent),
       (error: unknown) => this.#onCommitFailed(sent.open, error),
     )
-    this.#overlap.sent()
+    this.#pace.sent(open.size)
   }
 
   #onDurable(sent: SentCommit): void {
     const { storage, isStillOwned } = this.#options
     this.#writing = undefined
-    this.#slot?.completed()
-    this.#overlap.completed()
+    this.#pace.completed()
     if (this.#isJournalFull) storage?.works('journal')
     this.#isJournalFull = false
     // The host may have been killed while the commit was being written, or the shard has moved and its new owner dispatches the commit.
@@ -243,7 +240,7 @@ export class Loop {
     const now = this.#options.clock.now()
     open.observer?.committed(open.isEmpty ? undefined : commit, open.bytes)
     this.#durable = after
-    this.#pace.committed(commit)
+    this.#materialization.committed(commit)
     sources.committed(commit, hasAllDue)
     for (const instance of open.instances.values()) cache.committed(instance, now)
     for (const extension of extensions) extension.committed?.(commit, open)
@@ -259,7 +256,7 @@ export class Loop {
     const next = this.#open
     const reason = `the commit failed: ${toErrorValue(error).message}`
     this.#writing = undefined
-    this.#slot?.completed()
+    this.#pace.completed()
     this.#open = undefined
     if (!isJournalFull(error) || this.isOver) {
       abandonSent(failed, this.isOver ? ENDED : reason, next)
@@ -283,7 +280,7 @@ export class Loop {
     if (this.isOver) return this.#idle.notify()
     const { clock, limits } = this.#options
     this.#timer.cancel()
-    if (this.#writing !== undefined || this.#slot?.isWaiting === true) {
+    if (this.#writing !== undefined || this.#pace.isWaiting === true) {
       const hasRoom = this.#open === undefined ? !this.#parts.poisonDetector?.isActive : !this.#open.isFull
       if (hasRoom && this.#hasMore) this.wake()
     } else if (this.#open !== undefined) this.wake()
@@ -292,7 +289,7 @@ export class Loop {
     } else {
       this.#idle.notify()
       const waitMs = Math.min(this.#parts.sources.nextAt, this.#commitDueAt) - clock.now()
-      const pauseMs = Math.max(limits.settleAfterMs, this.#pace.leftMs(clock.elapsed()))
+      const pauseMs = Math.max(limits.settleAfterMs, this.#materialization.leftMs(clock.elapsed()))
       this.#timer.in(pauseMs, () => this.#materialize())
       this.#timer.in(waitMs)
     }
@@ -328,7 +325,7 @@ export class Loop {
   #materialize(): void {
     if (this.isOver || this.#isTurning || this.#writing !== undefined) return
     const { journal, clock, logger } = this.#options
-    this.#pace.materialized(clock.elapsed())
+    this.#materialization.materialized(clock.elapsed())
     try {
       journal.materialize()
     } catch (error) {
@@ -351,7 +348,7 @@ export class Loop {
     const { sources, extensions, dispatcher } = this.#parts
     this.state = state
     this.#timer.cancel()
-    this.#slot?.close()
+    this.#pace.close?.()
     for (const extension of extensions) extension.stop?.()
     dispatcher.stop()
     refuseAll(sources.remainingExternal(), 'the runtime ended before the command was applied')

@@ -20,7 +20,7 @@ import type {
 import { RemoteClient } from '../client/remote-client.js'
 import type { Runtime } from '../client/types.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
-import { CommitScheduler } from '../engine/commit/commit-scheduler.js'
+import { CommitScheduler } from '../engine/commit/pacing.js'
 import { type Grace, graceOf, NO_GRACE, type StopOptions } from '../engine/dispatch/grace.js'
 import { PoisonLock } from '../engine/recovery/poison-lock.js'
 import type { Bindings } from '../engine/step/bindings.js'

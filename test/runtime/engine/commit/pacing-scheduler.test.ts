@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
-import { CommitScheduler } from '../../../../runtime/engine/commit/commit-scheduler.js'
+import { CommitScheduler } from '../../../../runtime/engine/commit/pacing.js'
 import { Followers } from '../../../../runtime/engine/dispatch/followers.js'
 import { MemoryInbox } from '../../../../runtime/engine/inbox/command-sources.js'
 import { ShardHost } from '../../../../runtime/engine/shard-host.js'
