@@ -1,4 +1,5 @@
 /** `agent(settings)`: the definition of an actor that runs the loop of a `ToolLoopAgent`. */
+
 import { getStepTimeoutMs, type InferGenerateOutput, type OutputInterface, type ToolSet } from 'ai'
 import { createMachine } from 'xstate'
 import { InvalidEventError } from '../../actors/errors/errors.js'
@@ -36,6 +37,7 @@ import {
 } from './inputs.js'
 import * as legacy from './legacy.js'
 import { runLoop } from './legacy.js'
+import { modelCallFor, transitionFor } from './legacy-format-4.js'
 import { streamedParts } from './live-text.js'
 import { pageDefinition } from './messages.js'
 import { callModel } from './model-call.js'
@@ -45,7 +47,7 @@ import { checkedOptions } from './prepare-call.js'
 import { checkedSettings, MESSAGE_BYTES_MAX, type Settings } from './settings.js'
 import { type AgentData, noUsage } from './state.js'
 import { ATTEMPT_MS, toolSource } from './tool-call.js'
-import { NEW_AGENT, Transition } from './transition.js'
+import { NEW_AGENT, type Transition } from './transition.js'
 import type { AgentInput, AgentLogic, AgentSettings, ScopedSettings } from './types.js'
 
 /** For inspectors, and for the names that a client may wait for. */
@@ -129,7 +131,9 @@ function optionsProblem(settings: Settings, options: unknown): Promise<string | 
 /** Provides the options, the sources and the fingerprint, which must stay the same for the same settings: journals hold it. */
 function asWorkflow(settings: Settings): AnyDefinition {
   const model = (call: ActivityCall) =>
-    'messages' in (call.input as object) ? legacy.callModel(settings, call) : callModel(settings, call)
+    'messages' in (call.input as object)
+      ? legacy.callModel(settings, call)
+      : callModel(settings, call, modelCallFor(call.input))
   const shared = Object.entries(settings).filter(([name]) => WORKFLOW_OPTIONS.names.includes(name))
   return workflow({
     ...Object.fromEntries(shared),
@@ -196,14 +200,14 @@ class AgentActorLogic implements Logic {
         'cannot start a conversation or an agent with actors: they need format 4. Upgrade all members of the cluster first',
       )
     }
-    const transition = new Transition(this.#rules, NEW_AGENT, context)
+    const transition = transitionFor(this.#rules, NEW_AGENT, context)
     transition.start(input)
     return stepOf(transition)
   }
 
   step(state: WorkflowState, stimulus: Stimulus, context: StepContext): Step<WorkflowState> {
     if (state.recorded.length > 0) return this.#workflow.step(state, stimulus, context)
-    const transition = new Transition(this.#rules, state.data.context as AgentData, context)
+    const transition = transitionFor(this.#rules, state.data.context as AgentData, context)
     const handled = state.data.status === 'active' && transition.apply(stimulus)
     return handled ? stepOf(transition) : { state, effects: [], handled }
   }

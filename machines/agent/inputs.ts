@@ -154,15 +154,12 @@ export function promptParts({ prompt }: AgentInput): Part[] {
   return [typeof prompt === 'string' ? { type: 'text', text: prompt } : { type: PROMPT_PART, data: prompt }]
 }
 
-/**
- * Text and files only. Empty for an assistant message, which `useChat` posts back after it has changed a tool part.
- * @param hasOptions whether they keep their provider options and references
- */
-export function userParts(message: string | UIMessage, hasOptions: boolean): Part[] {
+/** Text and files only. Empty for an assistant message, which `useChat` posts back after it has changed a tool part. */
+export function userParts(message: string | UIMessage): Part[] {
   if (typeof message !== 'string' && message.role === 'assistant') return []
   const parts = typeof message === 'string' ? promptParts({ prompt: message }) : message.parts
   return parts.flatMap((part): Part[] => {
-    const { providerMetadata, providerReference } = Object(hasOptions ? part : {})
+    const { providerMetadata, providerReference } = Object(part)
     const options = providerMetadata && { providerMetadata }
     if (part.type === 'text' && part.text.trim() !== '')
       return [{ type: 'text', text: part.text, ...options }]

@@ -28,14 +28,13 @@ import { notify, type Settings } from './settings.js'
 import {
   addUsage,
   type Compacted,
-  hasRecords,
   type ModelResult,
   noUsage,
   type Prepared,
   type RecordedStep,
   stepIdOf,
 } from './state.js'
-import { recordFullStep, recordStep, restoreStep, type SdkStep } from './step-parts.js'
+import { recordFullStep, restoreStep, type SdkStep } from './step-parts.js'
 import { summaryOf } from './summary.js'
 import { foundIn, isToolSearch, withFound } from './tool-search.js'
 
@@ -55,19 +54,23 @@ const LISTS = [
   'warnings',
 ] as const
 
-type Outcome = Omit<ModelResult, 'usage'>
+export type Outcome = Omit<ModelResult, 'usage'>
 
-export async function callModel(settings: Settings, call: ActivityCall): Promise<ModelResult> {
-  const result = await new ModelCall(settings, call).run()
+export async function callModel(
+  settings: Settings,
+  call: ActivityCall,
+  Call = ModelCall,
+): Promise<ModelResult> {
+  const result = await new Call(settings, call).run()
   if (result.end !== undefined || result.error !== undefined) forgetCall(settings, call)
   return result
 }
 
-class ModelCall {
+export class ModelCall {
   readonly #call: ActivityCall
   readonly #history: History
   /** Those of the agent, until `prepareCall` has run. */
-  #settings: Settings
+  protected settings: Settings
   #steps: SdkStep[] = []
   #initialMessages: ModelMessage[] = []
   #responseMessages: ModelMessage[] = []
@@ -79,7 +82,7 @@ class ModelCall {
   #usage: LanguageModelUsage
 
   constructor(settings: Settings, call: ActivityCall) {
-    this.#settings = settings
+    this.settings = settings
     this.#call = call
     this.#history = new History(call, settings.historyTokens)
     this.#prepared = this.#history.answer.prepared
@@ -93,7 +96,7 @@ class ModelCall {
       return { usage: this.#usage, ...outcome }
     } catch (error) {
       if (this.#call.signal.aborted) throw error
-      await notify(this.#settings.onError, { error })
+      await notify(this.settings.onError, { error })
       return this.#failed(error)
     } finally {
       live?.close()
@@ -101,7 +104,7 @@ class ModelCall {
   }
 
   get #isStreamed(): boolean {
-    const { stream, timeout } = this.#settings
+    const { stream, timeout } = this.settings
     const timesChunks = (getFirstChunkTimeoutMs(timeout) ?? getChunkTimeoutMs(timeout)) !== undefined
     return stream ?? (this.#history.data.isConversation || timesChunks)
   }
@@ -113,9 +116,9 @@ class ModelCall {
 
   async #next(live: LiveText | undefined): Promise<Outcome> {
     const history = this.#history
-    const { settings, messages } = await prepareCall(this.#settings, this.#call, history)
+    const { settings, messages } = await prepareCall(this.settings, this.#call, history)
     const { onStepEnd, stopWhen = isStepCount(STEPS_MAX), historyTokens } = settings
-    this.#settings = settings
+    this.settings = settings
     this.#replacement = messages
     // Format 4 stores no window. What it has dropped stays dropped.
     if (history.data.window === undefined) history.slide(historyTokens)
@@ -129,17 +132,21 @@ class ModelCall {
         return { end: 'tool-calls' }
       }
     }
-    const prompt = await Prompt.of(history, historyTokens, steps.length)
-    const start = history.nextStart(historyTokens, FILLED_AFTER_MOVE)
+    return this.generateWithinWindow(await Prompt.of(history, historyTokens, steps.length), live)
+  }
+
+  protected async generateWithinWindow(prompt: Prompt, live: LiveText | undefined): Promise<Outcome> {
+    const history = this.#history
+    const start = history.nextStart(this.settings.historyTokens, FILLED_AFTER_MOVE)
     // Once for a step: a long summary could fill the window again.
-    if (start !== undefined && history.answer.repeat === undefined && hasRecords(this.#call.input)) {
+    if (start !== undefined && history.answer.repeat === undefined) {
       const window = await this.#moveWindow(start)
       return { window, repeat: {}, compacted: prompt.isCompacted ? prompt.detached() : null }
     }
     try {
-      return await this.#generate(prompt, live)
+      return await this.generate(prompt, live)
     } catch (error) {
-      if (!isPromptTooLong(error) || !hasRecords(this.#call.input)) throw error
+      if (!isPromptTooLong(error)) throw error
       return this.#shrink(error)
     }
   }
@@ -147,7 +154,7 @@ class ModelCall {
   #restore(): void {
     const { answer, steps, initialMessages } = this.#history
     const omitted = answer.steps.length - steps.length
-    const { runtimeContext = {}, toolsContext = {} } = { ...this.#settings, ...this.#prepared }
+    const { runtimeContext = {}, toolsContext = {} } = { ...this.settings, ...this.#prepared }
     this.#steps = answer.steps.map((tokens, index) => ({
       ...restoreStep(steps[index - omitted] ?? { parts: [], messages: [] }, tokens, index),
       runtimeContext,
@@ -164,14 +171,14 @@ class ModelCall {
       entries,
     } = history
     const left = history.moveTo(start)
-    if (!this.#settings.summarize || left.length === 0) return history.window
+    if (!this.settings.summarize || left.length === 0) return history.window
     // The steps that leave make no sense without their question, even if that stays.
     const messages = entries.filter(one => one.number < start).flatMap(one => one.messages)
     if (messages.length === 0) return history.window
     const options = { ...scopeOf(this.#call, history), summary, messages, abortSignal: this.#call.signal }
     return {
       ...history.window,
-      summary: await summaryOf(this.#settings, options, usage => this.#count(usage)),
+      summary: await summaryOf(this.settings, options, usage => this.#count(usage)),
     }
   }
 
@@ -195,13 +202,13 @@ class ModelCall {
     const exceptions = { ...unshrunk.exceptions, [cause.number]: canRepeat ? 'without-results' : 'omitted' }
     const window = { ...unshrunk, exceptions } as Window
     if (canRepeat) return { window, repeat: { hasStarted: true }, compacted: null }
-    await notify(this.#settings.onError, { error: thrown })
+    await notify(this.settings.onError, { error: thrown })
     const { name, message } = new ModelCallError(thrown)
     return { window, error: { name, message, code: REJECTED } }
   }
 
-  async #generate(prompt: Prompt, live: LiveText | undefined): Promise<Outcome> {
-    const { tools, prepareStep, onStepEnd } = this.#settings
+  protected async generate(prompt: Prompt, live: LiveText | undefined): Promise<Outcome> {
+    const { tools, prepareStep, onStepEnd } = this.settings
     const steps = this.#steps
     if (prepareStep !== undefined || this.#replacement !== undefined) prompt.remember()
     const { step, isLast, output } = await generateStep(await this.#stepSettings(prompt.providerIds), {
@@ -210,14 +217,14 @@ class ModelCall {
       earlier: steps,
       live,
     })
-    const recorded = this.#record(step, prompt)
-    const message = contentProblem("the model's answer", [recorded.parts, recorded.record], this.#settings)
+    const recorded = this.record(step, prompt)
+    const message = contentProblem("the model's answer", [recorded.parts, recorded.record], this.settings)
     if (message !== undefined) return { error: { name: 'TooLarge', code: 'TooLarge', message } }
     const { window, data } = this.#history
-    const hasMoved = hasRecords(this.#call.input) && !isDeepStrictEqual(window, data.window)
+    const hasMoved = !isDeepStrictEqual(window, data.window)
     const outcome = { step: recorded, ...(hasMoved && { window }) }
     if (!isLast) {
-      const compacted = this.#compacted(prompt)
+      const compacted = this.compacted(prompt)
       return {
         ...outcome,
         ...(this.#prepared && { prepared: this.#prepared }),
@@ -230,9 +237,8 @@ class ModelCall {
     return { ...outcome, end: step.finishReason, ...(output !== undefined && { output }) }
   }
 
-  #record(step: SdkStep, prompt: Prompt): RecordedStep {
-    const settings = this.#settings
-    if (!hasRecords(this.#call.input)) return recordStep(step, settings)
+  protected record(step: SdkStep, prompt: Prompt): RecordedStep {
+    const settings = this.settings
     const { toolCallConcurrency, prepareCall } = settings
     if (prepareCall !== undefined && toolCallConcurrency !== undefined)
       this.#prepared = { ...this.#prepared, toolCallConcurrency }
@@ -243,8 +249,7 @@ class ModelCall {
     return searches ? { ...recorded, record: { ...recorded.record!, activeTools } } : recorded
   }
 
-  #compacted(prompt: Prompt): Compacted | null | undefined {
-    if (!hasRecords(this.#call.input)) return undefined
+  protected compacted(prompt: Prompt): Compacted | null | undefined {
     if (this.#replacement !== undefined) return prompt.replacedBy(this.#replacement)
     return this.#history.answer.compacted !== undefined && !prompt.isCompacted ? null : undefined
   }
@@ -259,7 +264,7 @@ class ModelCall {
       onAbort,
       onLanguageModelCallEnd,
       prepareStep,
-    } = this.#settings
+    } = this.settings
     const { answer } = this.#history
     const position = { steps: this.#steps, stepNumber: this.#steps.length }
     const positioned = (callback: Parameters<typeof notify>[0]) =>
@@ -272,7 +277,7 @@ class ModelCall {
       answer[STORED_NAME.invalidOutputs] > 0 ||
       answer.repeat?.hasStarted
     return {
-      ...this.#settings,
+      ...this.settings,
       ...this.#prepared,
       model: withOwnIds(model, this.#call.idempotencyKey, providerIds),
       tools: withFound(await offeredTools(tools, this.#call.actor.key), found),
@@ -292,11 +297,11 @@ class ModelCall {
     options: Parameters<NonNullable<Settings['prepareStep']>>[0],
     providerIds: Map<string, string>,
   ) {
-    const result = await this.#settings.prepareStep!({
+    const result = await this.settings.prepareStep!({
       ...options,
       ...scopeOf(this.#call, this.#history),
-      model: resolveModel(this.#settings.model),
-      initialInstructions: this.#settings.instructions,
+      model: resolveModel(this.settings.model),
+      initialInstructions: this.settings.instructions,
       initialMessages: this.#initialMessages,
       responseMessages: this.#responseMessages as typeof options.responseMessages,
     })
@@ -316,11 +321,11 @@ class ModelCall {
   }
 
   async #notifyEnd(steps: readonly SdkStep[], stoppedBy: string): Promise<void> {
-    if (this.#settings.onEnd === undefined) return
+    if (this.settings.onEnd === undefined) return
     const finalStep = steps.at(-1)!
     const { text, reasoning, reasoningText, response } = finalStep
     const usage = steps.map(one => one.usage).reduce(addUsage)
-    await notify(this.#settings.onEnd, {
+    await notify(this.settings.onEnd, {
       ...finalStep,
       ...Object.fromEntries(LISTS.map(name => [name, steps.flatMap((one): unknown[] => one[name] ?? [])])),
       text,
@@ -338,7 +343,7 @@ class ModelCall {
   /** @throws ModelCallError except for a final failure that only a result can report: it has used tokens, or `prepareCall` allows no retry */
   #failed(thrown: unknown): ModelResult {
     const usage = this.#usage
-    const { maxRetries, prepareCall } = this.#settings
+    const { maxRetries, prepareCall } = this.settings
     if (NoObjectGeneratedError.isInstance(thrown))
       return { usage, [STORED_NAME.invalidOutput]: mismatchOf(thrown) }
     const error = new ModelCallError(thrown)

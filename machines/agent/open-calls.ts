@@ -39,14 +39,16 @@ export interface Rules extends Settings {
   readonly subAgents: ReadonlySet<string>
 }
 
+export type ToolOutput = Extract<ToolResponse, { type: 'TOOL_OUTPUT' }>
+
 export class OpenCalls {
+  /** Added to the inputs of activities. */
+  readonly mark: Partial<typeof WITH_RECORDS> = WITH_RECORDS
   readonly #rules: Rules
   readonly #data: AgentData
   readonly #effects: Effect[]
-  readonly #mayRecord: boolean
 
-  constructor(rules: Rules, data: AgentData, effects: Effect[], mayRecord: boolean) {
-    this.#mayRecord = mayRecord
+  constructor(rules: Rules, data: AgentData, effects: Effect[]) {
     this.#rules = rules
     this.#data = data
     this.#effects = effects
@@ -71,7 +73,6 @@ export class OpenCalls {
       ...this.#rules,
       ...answerOf(this.#data).prepared,
     }
-    const format = this.#mayRecord && WITH_RECORDS
     const free = toolCallConcurrency - this.open.filter(one => one.state === 'running').length
     const ready = this.open.filter(one => one.state === 'ready' && one.runner !== 'event')
     for (const { toolCallId, toolName, runner } of ready.slice(0, Math.max(0, free))) {
@@ -79,7 +80,7 @@ export class OpenCalls {
       const source = { id: toolCallId, src: TOOL_SOURCE + toolName }
       this.#effects.push(
         runner === 'execute'
-          ? { type: 'invoke', ...source, input: { toolCallId, toolName, input, ...format } }
+          ? { type: 'invoke', ...source, input: { toolCallId, toolName, input, ...this.mark } }
           : {
               type: 'spawn',
               ...source,
@@ -87,7 +88,7 @@ export class OpenCalls {
               syncSnapshot: false,
             },
       )
-      this.#change(toolCallId, { state: 'running', ...(runner === 'execute' && format) })
+      this.#change(toolCallId, { state: 'running', ...(runner === 'execute' && this.mark) })
     }
   }
 
@@ -102,9 +103,13 @@ export class OpenCalls {
       []
     if (subAgent !== undefined) this.#effects.push({ type: 'send', to: subAgent, event })
     else if (event.type === 'TOOL_APPROVAL') this.#decide(toolCallId, event.approved, event.reason)
-    else if (this.#mayRecord && typeof event.errorText === 'string') this.fail(toolCallId, event.errorText)
-    else this.complete(toolCallId, event.output)
+    else this.takeOutput(event)
     return true
+  }
+
+  protected takeOutput({ toolCallId, errorText, output }: ToolOutput): void {
+    if (typeof errorText === 'string') this.fail(toolCallId, errorText)
+    else this.complete(toolCallId, output)
   }
 
   /** Returns whether one of them was not delivered before. */

@@ -9,7 +9,6 @@ import { encode, encodedLength } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type { Effect, StepContext, Stimulus } from '../../actors/model/logic.js'
 import { STORED_NAME } from '../../actors/model/stored-names.js'
 import type { WorkflowData } from '../workflow/workflow-data.js'
@@ -38,7 +37,6 @@ import {
   type RecordedStep,
   type Rewound,
   stepIdOf,
-  WITH_RECORDS,
 } from './state.js'
 import type { AgentEvent, AgentInput, WaitingCall } from './types.js'
 
@@ -52,7 +50,7 @@ type Report = {
   readonly waiting: readonly WaitingCall[]
 }
 
-type Message = Extract<AgentEvent<unknown>, { type: 'MESSAGE' }>
+export type Message = Extract<AgentEvent<unknown>, { type: 'MESSAGE' }>
 
 const REPORT = 'agent.report'
 const INVALID_OUTPUTS_MAX = 3
@@ -69,31 +67,28 @@ export const NEW_AGENT: AgentData = {
 
 export class Transition {
   readonly effects: Effect[] = []
-  readonly #rules: Rules
+  protected readonly rules: Rules
   readonly #context: StepContext
   readonly #before: AgentData
-  readonly #data: AgentData
+  protected readonly data: AgentData
   readonly #calls: OpenCalls
-  /** False while a cluster writes format 4, which lacks what `FORMAT_OF.agentRecords` lists. */
-  readonly #mayRecord: boolean
   #used = noUsage()
   /** Set when the actor ends. */
   #result: Pick<WorkflowData, 'status' | 'output' | 'error'> | undefined
 
-  constructor(rules: Rules, before: AgentData, context: StepContext) {
-    this.#rules = rules
+  constructor(rules: Rules, before: AgentData, context: StepContext, Calls = OpenCalls) {
+    this.rules = rules
     this.#context = context
     this.#before = before
-    this.#data = { ...before, ...(before.answer && { answer: { ...before.answer } }) }
-    this.#mayRecord = mayUse(context, FORMAT_OF.agentRecords)
-    this.#calls = new OpenCalls(rules, this.#data, this.effects, this.#mayRecord)
+    this.data = { ...before, ...(before.answer && { answer: { ...before.answer } }) }
+    this.#calls = new Calls(rules, this.data, this.effects)
   }
 
   start(input: unknown): void {
-    assertNone(inputProblem(input, this.#rules))
-    if (this.#mayRecord) this.#data.window = { first: 0 }
-    if (input === undefined || input === null) this.#data.isConversation = true
-    else this.#enqueue({ parts: promptParts(input as AgentInput) }, input as AgentInput)
+    assertNone(inputProblem(input, this.rules))
+    this.data.window = { first: 0 }
+    if (input === undefined || input === null) this.data.isConversation = true
+    else this.enqueue({ parts: promptParts(input as AgentInput) }, input as AgentInput)
   }
 
   /** Returns whether the stimulus was handled. */
@@ -108,7 +103,7 @@ export class Transition {
 
   /** Starts what is due, and returns the next state. */
   finish(): WorkflowData {
-    const data = this.#data
+    const data = this.data
     if (this.#result === undefined) this.#proceed()
     data.waiting = this.#calls.waiting
     this.#setTimers()
@@ -127,11 +122,11 @@ export class Transition {
 
   #receive(given: ActorEvent): boolean {
     // Events of other actors have not been checked yet.
-    if (given.type !== REPORT) assertNone(eventProblem(given, this.#rules))
-    if (this.#mayRecord) assertNone(newFieldsProblem(given, this.#rules))
+    if (given.type !== REPORT) assertNone(eventProblem(given, this.rules))
+    assertNone(this.optionsProblem(given))
     if (given.type === DELIVERED) return this.#calls.setDelivered(given.toolCallIds as unknown[])
     const event = given as AgentEvent<unknown> | Report
-    if (event.type === 'MESSAGE') return this.#data.isConversation && this.#message(event)
+    if (event.type === 'MESSAGE') return this.data.isConversation && this.message(event)
     if (event.type === 'STOP') return this.#stop()
     if (event.type !== REPORT) return this.#calls.receive(event)
     this.#count(event.usage)
@@ -140,66 +135,69 @@ export class Transition {
     return true
   }
 
-  #message(event: Message): boolean {
+  protected optionsProblem(event: ActorEvent): string | undefined {
+    return newFieldsProblem(event, this.rules)
+  }
+
+  protected partsOf({ message }: Message): Part[] {
+    return userParts(message)
+  }
+
+  protected message(event: Message): boolean {
     const { message, replaces, interrupts, responses = [] } = event
-    const data = this.#data
-    const parts = userParts(message, this.#mayRecord)
+    const data = this.data
+    const parts = this.partsOf(event)
     if (parts.length === 0) return false
-    if (replaces !== undefined) this.#requireRecords('replace a message')
     const { id, metadata } = typeof message === 'string' ? ({} as Partial<UIMessage>) : message
     const known = [...data.messages, ...data.queued.map(one => one.message)].find(one => one.id === id)
-    const isRepeated = known !== undefined && this.#isSame(known.parts, parts)
-    if (isRepeated && (replaces ?? id) === id && this.#resume(known, event)) return true
+    const isRepeated = known !== undefined && this.isSame(known.parts, parts)
+    if (isRepeated && (replaces ?? id) === id && this.resume(known, event)) return true
     if (isRepeated && replaces === undefined) return false
-    if (this.#mayRecord) {
-      if (interrupts && data.waiting.length > 0) answerOf(data).isInterrupted = true
-      for (const response of responses) this.#calls.receive(response)
-    }
+    if (interrupts && data.waiting.length > 0) answerOf(data).isInterrupted = true
+    for (const response of responses) this.#calls.receive(response)
     const keepsId = typeof id === 'string' && (known === undefined || replaces === id)
-    const details = this.#mayRecord && metadata !== undefined && { metadata }
-    this.#enqueue({ parts, ...(keepsId && id !== '' && { id }), ...details }, event)
+    const details = metadata !== undefined && { metadata }
+    this.enqueue({ parts, ...(keepsId && id !== '' && { id }), ...details }, event)
     return true
   }
 
   /** Equal Blobs are different objects. */
-  #isSame(one: readonly Part[], other: readonly Part[]): boolean {
-    return this.#mayRecord ? Buffer.compare(encode(one), encode(other)) === 0 : isDeepStrictEqual(one, other)
+  protected isSame(one: readonly Part[], other: readonly Part[]): boolean {
+    return Buffer.compare(encode(one), encode(other)) === 0
   }
 
   /** Continues the answer to a message if it has failed, so that its tools do not run again. Returns whether it has. */
-  #resume(message: UIMessage, { replaces, options }: Message): boolean {
-    const { messages, queued, answer, lastAnswer } = this.#data
+  protected resume(message: UIMessage, { replaces, options }: Message): boolean {
+    const { messages, queued, answer, lastAnswer } = this.data
     const isLast =
       answer === undefined && queued.length === 0 && message === messages.findLast(one => one.role === 'user')
     if (!isLast || lastAnswer?.end !== 'failed') return false
     const { end: _, error, ...failed } = lastAnswer
     // The provider may have refused one of the answer's steps.
     if (replaces !== undefined && error?.code === REJECTED) return false
-    if (this.#data.window?.exceptions?.[failed.question] === 'omitted') return false
-    this.#data.answer = {
+    if (this.data.window?.exceptions?.[failed.question] === 'omitted') return false
+    this.data.answer = {
       ...failed,
       phase: 'tool',
       [STORED_NAME.invalidOutputs]: 0,
-      ...(this.#mayRecord && options !== undefined && { options }),
+      ...(options !== undefined && { options }),
     }
-    delete this.#data.error
+    delete this.data.error
     return true
   }
 
-  #enqueue(
+  protected enqueue(
     given: Partial<UIMessage> & { parts: Part[] },
     { options, replaces }: Pick<Message, 'options' | 'replaces'>,
   ): void {
     const unique = `${this.#context.seq}-${(this.#context.seed >>> 0).toString(36)}`
     const { id = `message-${unique}`, ...content } = given
     const entry: Queued = { answerId: `answer-${unique}`, message: { id, role: 'user', ...content } }
-    if (options !== undefined && this.#rules.prepareCall !== undefined)
-      this.#requireRecords('pass call options')
-    const replaced = this.#data.queued.findIndex(one => one.message.id === replaces)
-    const before = replaced === -1 ? this.#data.queued : this.#data.queued.slice(0, replaced)
-    const earlier = this.#data.queued[replaced]
+    const replaced = this.data.queued.findIndex(one => one.message.id === replaces)
+    const before = replaced === -1 ? this.data.queued : this.data.queued.slice(0, replaced)
+    const earlier = this.data.queued[replaced]
     const target = earlier === undefined ? replaces : earlier.replaces
-    const details = this.#mayRecord && {
+    const details = {
       ...(options !== undefined && { options }),
       ...(target !== undefined && { replaces: target }),
     }
@@ -211,20 +209,15 @@ export class Transition {
     if (queued.length > 1)
       assertNone(
         contentProblem('the queue of messages', queued, {
-          ...this.#rules,
+          ...this.rules,
           fileBytesMax: Number.POSITIVE_INFINITY,
         }),
       )
-    this.#data.queued = queued
-  }
-
-  #requireRecords(what: string): void {
-    if (!this.#mayRecord)
-      throw new Error(`cannot ${what}: that needs format 5. Upgrade all members of the cluster first`)
+    this.data.queued = queued
   }
 
   #stop(): boolean {
-    const { answer } = this.#data
+    const { answer } = this.data
     if (answer === undefined || answer.phase === 'stopping') return false
     if (answer.phase === 'tool') this.#end('stopped')
     else {
@@ -241,13 +234,13 @@ export class Transition {
   #timer(id: string, event: ActorEvent): boolean {
     if (id === 'approval') this.#calls.denyUnapproved('nobody approved it in time')
     else if (id === 'total') this.#fail(failure('Timeout', 'the answer took longer than timeout.totalMs'))
-    else if (id === 'idle') this.#succeed(this.#rules.output === undefined ? this.#lastText : undefined)
+    else if (id === 'idle') this.#succeed(this.rules.output === undefined ? this.#lastText : undefined)
     else return this.#receive(event)
     return true
   }
 
   #done(id: string, output: unknown): void {
-    const { archive } = this.#data
+    const { archive } = this.data
     if (id === 'model') this.#modelResult(output as ModelResult)
     else if (id === 'rewind') this.#rewind(output as Rewound | null)
     else if (id === 'stopping') {
@@ -255,26 +248,26 @@ export class Transition {
       if (parts.length > 0) this.#addStep({ parts, calls: [], updates: [], tokens: [0, 0] })
       this.#end('stopped')
     } else if (archive.storing.includes(id))
-      this.#data.archive = { ...archive, storing: archive.storing.filter(one => one !== id) }
+      this.data.archive = { ...archive, storing: archive.storing.filter(one => one !== id) }
     else this.#calls.complete(id, output)
   }
 
   #error(id: string, error: ErrorValue): void {
     if (id === 'model') this.#fail(error)
     else if (id === 'stopping') this.#end('stopped')
-    else if (id === 'rewind' || this.#data.archive.storing.includes(id)) this.#failActor(error)
+    else if (id === 'rewind' || this.data.archive.storing.includes(id)) this.#failActor(error)
     else this.#calls.failWith(id, error)
   }
 
   #modelResult(result: ModelResult): void {
     const { usage, step, prepared, end, output, error, window, compacted, repeat } = result
     const mismatch = result[STORED_NAME.invalidOutput]
-    const answer = answerOf(this.#data)
+    const answer = answerOf(this.data)
     this.#count(usage)
     answer.phase = 'tool'
     answer[STORED_NAME.invalidOutputs] = mismatch === undefined ? 0 : answer[STORED_NAME.invalidOutputs] + 1
     if (prepared !== undefined) answer.prepared = prepared
-    if (window !== undefined) this.#data.window = window
+    if (window !== undefined) this.data.window = window
     if (compacted === null) delete answer.compacted
     else if (compacted !== undefined) answer.compacted = compacted
     if (repeat !== undefined) answer.repeat = repeat
@@ -286,14 +279,14 @@ export class Transition {
   }
 
   #addStep({ parts, calls, updates, tokens, record }: RecordedStep): void {
-    const answer = answerOf(this.#data)
+    const answer = answerOf(this.data)
     for (const update of updates) this.#calls.update(update)
     // A large one is not stored twice: `chatMessages` takes it from the record.
     for (const { late } of record?.results ?? [])
       if (late !== undefined && encodedLength(late) < INLINE_BYTES_MAX) this.#calls.update(late)
     const start = { type: 'step-start' as const, ...(record && { record }) }
     const piece: UIMessage = { id: answer.id, role: 'assistant', parts: [start, ...parts] }
-    this.#data.messages = joinPieces([...this.#data.messages, piece])
+    this.data.messages = joinPieces([...this.data.messages, piece])
     answer.steps = [...answer.steps, tokens]
     answer.calls = calls
     delete answer.repeat
@@ -301,29 +294,29 @@ export class Transition {
 
   #count(usage: LanguageModelUsage): void {
     this.#used = addUsage(this.#used, usage)
-    this.#data.usage = addUsage(this.#data.usage, usage)
+    this.data.usage = addUsage(this.data.usage, usage)
   }
 
   #checkBudget(): void {
-    const { tokenBudget = Number.POSITIVE_INFINITY } = this.#rules
-    const used = this.#data.usage.totalTokens ?? 0
+    const { tokenBudget = Number.POSITIVE_INFINITY } = this.rules
+    const used = this.data.usage.totalTokens ?? 0
     if (used >= tokenBudget)
       this.#failActor(failure('BudgetSpent', `${used} tokens are used, of ${tokenBudget}`))
   }
 
   #end(end: EndedAnswer['end'], output?: unknown): void {
     this.#closeAnswer({ end })
-    if (this.#data.isConversation) return
+    if (this.data.isConversation) return
     if (output !== undefined) this.#succeed(output)
-    else if (this.#rules.output === undefined) this.#succeed(this.#lastText)
+    else if (this.rules.output === undefined) this.#succeed(this.#lastText)
     else this.#failActor(failure('NoOutput', `the answer ended with '${end}' before there was an output`))
   }
 
   /** A conversation continues after a failed answer. */
   #fail(error: ErrorValue): void {
-    this.#data.error = error
+    this.data.error = error
     this.#closeAnswer({ end: 'failed', error })
-    if (!this.#data.isConversation) this.#result = { status: 'error', error }
+    if (!this.data.isConversation) this.#result = { status: 'error', error }
   }
 
   #failActor(error: ErrorValue): void {
@@ -332,45 +325,48 @@ export class Transition {
   }
 
   #succeed(output: unknown): void {
-    const { usage, lastAnswer: { end = 'stop' } = {} } = this.#data
-    const reason = this.#mayRecord && { finishReason: end === 'failed' ? 'error' : end }
-    this.#result = { status: 'done', output: { text: this.#lastText, output, usage, ...reason } }
+    this.#result = { status: 'done', output: this.outputWith(output) }
+  }
+
+  protected outputWith(output: unknown): Record<string, unknown> {
+    const { usage, lastAnswer: { end = 'stop' } = {} } = this.data
+    return { text: this.#lastText, output, usage, finishReason: end === 'failed' ? 'error' : end }
   }
 
   get #lastText(): string {
-    const last = piecesOf(this.#data.messages.slice(-1)).at(-1)
+    const last = piecesOf(this.data.messages.slice(-1)).at(-1)
     return last?.role === 'assistant' ? textOf(last.parts) : ''
   }
 
   get #hasFiles(): boolean {
-    return this.#data.messages.at(-1)!.parts.some(part => part.type === 'file')
+    return this.data.messages.at(-1)!.parts.some(part => part.type === 'file')
   }
 
   #closeAnswer(ending: Pick<EndedAnswer, 'end' | 'error'>): void {
-    const { answer } = this.#data
+    const { answer } = this.data
     if (answer === undefined) return
     if (answer.phase !== 'tool') this.effects.push({ type: 'stop', id: answer.phase })
     this.#calls.abort(`the answer ended (${ending.end})`)
-    const { window } = this.#data
+    const { window } = this.data
     const isRefused = ending.error?.code === REJECTED
     if (window !== undefined && answer.steps.length === 0 && !isRefused && this.#hasFiles)
-      this.#data.window = { ...window, exceptions: { ...window.exceptions, [answer.question]: 'with-files' } }
+      this.data.window = { ...window, exceptions: { ...window.exceptions, [answer.question]: 'with-files' } }
     delete answer.repeat
     // Only a failed answer can be resumed.
     if (ending.end !== 'failed') delete answer.compacted
-    this.#data.lastAnswer = { ...answer, ...ending }
-    delete this.#data.answer
+    this.data.lastAnswer = { ...answer, ...ending }
+    delete this.data.answer
   }
 
   #proceed(): void {
-    const data = this.#data
+    const data = this.data
     if (data.answer?.isInterrupted) {
       this.#calls.dismissWaiting('the user sent a new message instead')
       if (data.answer.calls.length === 0) this.#end('tool-calls')
     }
     const replacing = data.queued.find(one => one.replaces !== undefined)
     if (replacing !== undefined) this.#startRewind(replacing)
-    else if (data.answer === undefined) this.#beginNextAnswer()
+    else if (data.answer === undefined) this.beginNextAnswer()
     const { answer } = data
     // Pages are made only here, so the last question and its answer stay in an idle conversation's state.
     if (answer?.phase !== 'tool') return
@@ -384,19 +380,19 @@ export class Transition {
     this.#checkBudget()
     if (this.#result !== undefined) return
     answer.phase = 'model'
-    const input = { step: stepIdOf(answer), ...(this.#mayRecord && WITH_RECORDS) }
+    const input = { step: stepIdOf(answer), ...this.#calls.mark }
     this.effects.push({ type: 'invoke', id: 'model', src: 'model', input })
   }
 
-  #beginNextAnswer(): void {
-    const data = this.#data
+  protected beginNextAnswer(): void {
+    const data = this.data
     const [next, ...later] = data.queued
     if (next === undefined) return
     const question = data.archive.pieces + piecesOf(data.messages).length
     data.queued = later
     data.messages = [...data.messages, next.message]
     const { answerId: id, options } = next
-    const wasQueued = this.#mayRecord && this.#before.answer !== undefined && data.lastAnswer !== undefined
+    const wasQueued = this.#before.answer !== undefined && data.lastAnswer !== undefined
     data.answer = {
       id,
       question,
@@ -412,7 +408,7 @@ export class Transition {
 
   /** The message that is replaced may be in a page, which only an activity can read. */
   #startRewind({ answerId, replaces: messageId }: Queued): void {
-    const data = this.#data
+    const data = this.data
     if (data.rewindsFor !== undefined || data.archive.storing.length > 0) return
     data.rewindsFor = answerId
     this.effects.push({ type: 'invoke', id: 'rewind', src: 'rewind', input: { messageId } })
@@ -420,7 +416,7 @@ export class Transition {
 
   /** @param rewound null if the message to replace never arrived: then the new one is just the next */
   #rewind(rewound: Rewound | null): void {
-    const data = this.#data
+    const data = this.data
     const index = data.queued.findIndex(one => one.answerId === data.rewindsFor)
     delete data.rewindsFor
     if (index === -1) return
@@ -438,9 +434,9 @@ export class Transition {
   }
 
   #setTimers(): void {
-    const { approvalMs, idleMs, timeout } = this.#rules
+    const { approvalMs, idleMs, timeout } = this.rules
     const delays = { approval: approvalMs, idle: idleMs, total: getTotalTimeoutMs(timeout) }
-    const [before, now] = [timerKeys(this.#before), timerKeys(this.#data)]
+    const [before, now] = [timerKeys(this.#before), timerKeys(this.data)]
     for (const id of ['approval', 'idle', 'total'] as const) {
       if (before[id] === now[id]) continue
       const delayMs = delays[id]
@@ -453,7 +449,7 @@ export class Transition {
   #report(): void {
     const from = this.#context.self
     const caller = callerOf(from)
-    const { waiting } = this.#data
+    const { waiting } = this.data
     if (caller === undefined) return
     if (this.#used.totalTokens === 0 && isDeepStrictEqual(waiting, this.#before.waiting)) return
     const event: Report = { type: REPORT, from, toolCallId: caller.toolCallId, usage: this.#used, waiting }
