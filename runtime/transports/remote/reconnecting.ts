@@ -1,5 +1,5 @@
 /**
- * The loop that repeats requests, and opens streams again, while a runtime cannot be reached. Its pauses grow, for up to `remoteAwayMsMax`
+ * The loop that repeats requests, and opens streams and feeds again, while a runtime cannot be reached. Its pauses grow, for up to `remoteAwayMsMax`
  * or without end.
  *
  * Invariants: a wait ends at once when the client is closed; an error from the runtime itself is never retried.

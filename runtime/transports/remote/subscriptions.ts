@@ -19,7 +19,7 @@ import { nothing } from '../../handle/wait.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { Barrier } from './barrier.js'
 import { type Outage, type Reconnecting, streamEnded } from './reconnecting.js'
-import type { FeedListener, FeedRequest, Transport } from './transport.js'
+import type { FeedRequest, Transport } from './transport.js'
 
 interface SubscriptionDeps {
   readonly transport: Transport
@@ -158,6 +158,9 @@ interface Subscriber {
   readonly buffered: CommittedState[]
 }
 
+/** Not an outage: the next feed is opened at once. */
+const FEED_ENDED = Symbol('ended')
+
 /** The states of one actor, for all listeners in this client. */
 class SharedFeed {
   readonly #request: FeedRequest
@@ -218,32 +221,24 @@ class SharedFeed {
     subscriber.after = 0
     this.#first = new Promise(resolve => (this.#resolveFirst = resolve))
     const outage = this.#newOutage()
-    const open = () => {
-      if (this.#isClosed) return
-      const { address, isForEnd, isCompact } = this.#request
-      try {
-        this.#closeFeed = this.#deps.transport.watch(
-          { address, after: this.#after, isForEnd, isCompact },
-          listener,
-        )
-      } catch (error) {
-        listener.lost(error)
-      }
+    const recover = async (error: unknown) => {
+      if (error === FEED_ENDED || this.#isClosed) return
+      return isRemoved(error, this.#after) ? this.#receive(undefined) : outage.waitOut(error)
     }
-    const listener: FeedListener = {
-      answered: outage.answered,
-      next: view => this.#receive(view),
-      ended: open,
-      lost: error => {
-        if (this.#isClosed) return
-        if (!isRemoved(error, this.#after))
-          return void outage.waitOut(error).then(open, why => this.#fail(why))
-        this.#receive(undefined)
-        open()
-      },
-    }
-    open()
+    this.#deps.reconnecting.retry(() => this.#follow(outage), recover).catch(why => this.#fail(why))
     return this.#first
+  }
+
+  /** Opens a feed after the last state. Rejects when that ends or is lost. */
+  #follow({ answered }: Outage): Promise<void> {
+    return new Promise((resolve, lost) => {
+      if (this.#isClosed) return resolve()
+      const { address, isForEnd, isCompact } = this.#request
+      this.#closeFeed = this.#deps.transport.watch(
+        { address, after: this.#after, isForEnd, isCompact },
+        { answered, next: view => this.#receive(view), ended: () => lost(FEED_ENDED), lost },
+      )
+    })
   }
 
   /** A further subscriber reads the current state, which must not be older than the one with which the feed has begun. */
