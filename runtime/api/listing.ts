@@ -23,6 +23,8 @@ export interface ListingDeps {
   readonly bindings: Bindings | undefined
   /** Runs all time slices, yielding to other work between them. */
   scan<Result>(slices: TimeSliced<Result>): Promise<Result>
+  /** Lets other work run, if there is any. */
+  turn?(): Promise<void>
 }
 
 /** A page. @throws UnknownTypeError, NoActorsOfTypeError, InvalidEventError for invalid conditions */
@@ -34,14 +36,12 @@ export async function listed(
   const order = orderOf(filter, after)
   if (filter.orderBy !== undefined && filter.type === undefined)
     throw new InvalidEventError("'orderBy'", `the type that has '${order!.attribute}'`, 'no type')
-  const { journal, clock, limits } = deps
-  const { pageRowsMax } = limits
-  const page = {
-    after,
-    withTimes: true,
-    limit: Math.min(limit ?? pageRowsMax, pageRowsMax),
-  }
-  const found = await deps.scan(journal.listing({ ...rootsOf(filter, clock), ...page }))
+  const { pageRowsMax } = deps.limits
+  const rows = Math.min(limit ?? pageRowsMax, pageRowsMax)
+  const query = { ...rootsOf(filter, deps.clock), after, withTimes: true, limit: rows }
+  // Otherwise a reader of many pages would block all other work.
+  if (after !== undefined) await deps.turn?.()
+  const found = await deps.scan(deps.journal.listing(query))
   return found.map(listedView)
 }
 

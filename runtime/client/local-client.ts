@@ -2,16 +2,15 @@
 
 import { resolve } from 'node:path'
 import type { AnyActorLogic } from 'xstate'
-import type { Api } from '../../actors/contract/contract.js'
+import type { Api, Input } from '../../actors/contract/contract.js'
 import type { CompactReply, Stats } from '../../actors/contract/views.js'
 import { InvalidEventError, UnknownTypeError } from '../../actors/errors/errors.js'
-import { type Address, addressOf, idOf } from '../../actors/model/address.js'
+import { addressOf } from '../../actors/model/address.js'
 import type { Where } from '../../actors/model/attributes.js'
 import { behavior, type Definition } from '../../actors/model/definition.js'
-import { orderOf, positionOf, startBounds } from '../../actors/model/list.js'
-import { toMs, withMs } from '../../actors/options/duration.js'
+import { orderOf } from '../../actors/model/list.js'
+import { withMs } from '../../actors/options/duration.js'
 import { filterFields, hasFields, isString } from '../../actors/options/field-checks.js'
-import type { ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
 import { type ConsoleHandler, consoleHandler } from '../console/console-handler.js'
@@ -29,6 +28,7 @@ import {
 import { LocalActorHandle } from '../handle/actor-handle.js'
 import { callOptions } from '../handle/call-options.js'
 import type { ActorService } from '../handle/service.js'
+import { listedActors } from '../handle/service.js'
 import type { ActorHandle, Listed, ListOptions, Query } from '../handle/types.js'
 import type { AccessOptions } from '../transports/http/access.js'
 import type { HttpHandler } from '../transports/http/exchange.js'
@@ -133,37 +133,23 @@ export class LocalClient {
     query: Query<NoInfer<Found>> = {},
   ): AsyncIterable<Listed<Found>> {
     this.#assertKnown(definition)
-    const { clock, limits, logger } = this.#service
-    callOptions.list.assertForCall(query, definition.type, logger)
-    const { limit = Number.POSITIVE_INFINITY, orderBy, order, where, idleMs, prefix } = query
+    callOptions.list.assertForCall(query, definition.type, this.#service.logger)
+    const { limit, orderBy, order, where, idleMs, prefix } = query
     const { olderThanMs, newerThanMs } = query
     assertQuery(definition, { orderBy, where, idleMs, prefix, olderThanMs, newerThanMs })
     orderOf({ orderBy, order })
-    let after: Address | undefined
-    for (let left = limit; left > 0; ) {
-      const rows = Math.min(Math.ceil(left), limits.pageRowsMax)
-      const page = await this.#service.list({
-        ...filterOf(definition, query, clock.now()),
-        after,
-        ...defined({ orderBy, order }),
-        withTimes: true,
-        limit: rows,
-      })
-      for (const { address, version, value, seq, startedAt, enteredAt, attributes = {} } of page) {
-        const times = defined({ startedAt, enteredAt })
-        yield {
-          id: address,
-          key: idOf(address).key,
-          version,
-          value,
-          seq,
-          ...times,
-          attributes: attributes as Found,
-        }
-        if (--left === 0) return
+    const request = { ...filterOf(definition, query), ...defined({ orderBy, order, limit }) }
+    for await (const one of listedActors(this.#service, request)) {
+      const { id, key, version, value, seq, startedAt, enteredAt, attributes = {} } = one
+      yield {
+        id,
+        key,
+        version,
+        value,
+        seq,
+        ...defined({ startedAt, enteredAt }),
+        attributes: attributes as Found,
       }
-      if (page.length < rows) return
-      after = positionOf(page.at(-1)!, { orderBy, order })
     }
   }
 
@@ -173,7 +159,7 @@ export class LocalClient {
   ): Promise<number> {
     this.#assertKnown(definition)
     assertQuery(definition, query)
-    return this.#service.count(filterOf(definition, query, this.#service.clock.now()))
+    return this.#service.api.count(filterOf(definition, query))
   }
 
   compact(): Promise<CompactReply> {
@@ -215,22 +201,10 @@ function assertQuery({ type }: Definition, query: object): void {
   if (problem !== undefined) throw new InvalidEventError(type, 'a valid query', `that ${problem}`)
 }
 
-function filterOf(
-  { type }: Definition,
-  query: ListOptions & { readonly where?: object },
-  nowMs: number,
-): ListFilter {
-  const { state, tag, status, version, retrying, idleMs, where, prefix, ...ages } = query
-  return {
-    roots: true,
-    type,
-    state,
-    tag,
-    status,
-    version,
-    retrying,
-    idleSince: idleMs === undefined ? undefined : nowMs - toMs(idleMs),
-    ...startBounds(withMs(ages), nowMs),
-    ...defined({ where: where as Where | undefined, prefix }),
-  }
+function filterOf({ type }: Definition, query: ListOptions & { readonly where?: object }): Input<'count'> {
+  const { state, tag, status, version, retrying, idleMs, where, prefix, ...ages } = withMs(query)
+  // The verbs take whole milliseconds.
+  const [olderThanMs, newerThanMs] = [ages.olderThanMs, ages.newerThanMs].map(ms => ms && Math.round(ms))
+  const filter = { state, tag, status, version, retrying, idleMs, olderThanMs, newerThanMs, prefix }
+  return { type, ...defined({ ...filter, where: where as Where | undefined }) }
 }

@@ -1,17 +1,18 @@
 /**
  * The one interface through which handles, features and verbs reach actors: `ShardService` implements it in this process, and
- * `RemoteService` over a transport. It has the verbs of the contract, and what must not cost a view: sending commands and reading states.
+ * `RemoteService` over a transport. It has the verbs of the contract, and what must not cost a view or an encoding: sending commands, and
+ * reading states and entries.
  */
 
-import type { Api } from '../../actors/contract/contract.js'
-import type { ActorView, HeartbeatView, QuarantineView } from '../../actors/contract/views.js'
+import type { Api, Input } from '../../actors/contract/contract.js'
+import type { ActorView, HeartbeatView, ListedView, QuarantineView } from '../../actors/contract/views.js'
 import type { ErrorValue, PerdureError } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
+import { positionOf } from '../../actors/model/list.js'
 import type { ActorLogic, ActorSnapshot } from '../../actors/model/logic.js'
 import type { BlobStore } from '../../actors/ports/blobs.js'
-import type { ListedActor, ListFilter, ListQuery } from '../../actors/ports/journal.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import type { Sender, Target } from './admission.js'
 import type { Submitter } from './send-order.js'
@@ -79,8 +80,10 @@ export interface ActorService extends Sender, Submitter, StateSource {
   /** The client's definitions. */
   readonly bindings: Bindings
   readonly blobs: BlobStore
-  /** Operations, events and everything else that has a verb. */
+  /** Operations, lists, events and everything else that has a verb. */
   readonly api: Api
+  /** Whether the runtime has the same `limits`. Otherwise its pages may be shorter. */
+  readonly sharesLimits: boolean
   /** The actor as last committed, or as it was after entry `atSeq`. @throws LaterEntryError */
   getState(address: Address, atSeq?: number): Promise<CommittedState | undefined>
   /** Runs a selector where the actor is. Absent: the caller runs it on the result of `getState`. @throws PerdureError */
@@ -89,10 +92,29 @@ export interface ActorService extends Sender, Submitter, StateSource {
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void
   /** The entries after `after`, oldest first. Keeps one page in memory. */
   entries(address: Address, after: number): AsyncIterable<JournalEntry>
-  /** A page of actors, in address order. */
-  list(query: ListQuery): Promise<readonly ListedActor[]>
-  /** How many roots there are. */
-  count(query: ListFilter): Promise<number>
 }
 
 export type Recipient = Target<ActorService>
+
+/** Up to `limit` root actors, from as many pages of the verb `list` as that takes. */
+export async function* listedActors(
+  { api, limits, sharesLimits }: ActorService,
+  { limit = Number.POSITIVE_INFINITY, after, ...query }: Input<'list'>,
+): AsyncGenerator<ListedView> {
+  for (let left = limit; left > 0; ) {
+    const rows = Math.min(Math.ceil(left), limits.pageRowsMax)
+    const page: readonly ListedView[] = await api.list({ ...query, after, limit: rows })
+    yield* page
+    const last = page.at(-1)
+    if (last === undefined || (sharesLimits && page.length < rows)) return
+    left -= page.length
+    after = positionOf({ ...last, address: last.id }, query)
+  }
+}
+
+/** As `listedActors`. */
+export async function listedAddresses(service: ActorService, request: Input<'list'>): Promise<Address[]> {
+  const addresses: Address[] = []
+  for await (const { id } of listedActors(service, request)) addresses.push(id)
+  return addresses
+}

@@ -7,7 +7,7 @@ import { ERASED } from '../../actors/model/audit.js'
 import type { Caller } from '../../actors/model/caller.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import type { ShardHost } from '../engine/shard-host.js'
-import type { ActorService } from '../handle/service.js'
+import type { ShardService } from './shard-service.js'
 
 const CHILDREN_PAGE = 100
 
@@ -25,7 +25,7 @@ export function assertErasable(address: Address): void {
 export async function eraseActor(
   address: Address,
   { host, journal }: { readonly host: ShardHost; readonly journal: Journal },
-  service: Pick<ActorService, 'submit' | 'mintId' | 'list'>,
+  service: ShardService,
   caller: Caller | undefined,
 ): Promise<EraseReply> {
   assertErasable(address)
@@ -42,7 +42,9 @@ export async function eraseActor(
   await terminate(address)
   // Children that were stopped before may still run their clean-up.
   for (let after = `${address}/`; ; ) {
-    const page = await service.list({ type: typeOf(address), status: 'active', after, limit: CHILDREN_PAGE })
+    await service.turn()
+    const query = { type: typeOf(address), status: 'active', after, limit: CHILDREN_PAGE } as const
+    const page = await service.scan(service.journal.listing(query))
     const children = page.map(one => one.address).filter(one => rootOf(one) === address)
     await Promise.all(children.map(terminate))
     if (children.length < CHILDREN_PAGE) break

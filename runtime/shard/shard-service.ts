@@ -13,14 +13,7 @@ import type { BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand, CommandOutcome, Delivery, LetterReceipt } from '../../actors/ports/inbox.js'
-import type {
-  Journal,
-  ListedActor,
-  ListFilter,
-  ListQuery,
-  StoredDeadLetter,
-  TimeSliced,
-} from '../../actors/ports/journal.js'
+import type { Journal, StoredDeadLetter, TimeSliced } from '../../actors/ports/journal.js'
 import { required } from '../../actors/util/invariant.js'
 import { isWorkflowMistake } from '../../machines/index.js'
 import type { FollowedStep } from '../engine/dispatch/followers.js'
@@ -96,6 +89,7 @@ export class ShardService implements ActorService {
   readonly logger: ActorService['logger']
   readonly revisions: OwnerRevisions
   readonly sendOrder: SendOrder
+  readonly sharesLimits = true
   readonly #deps: ShardServiceDeps
   readonly #blobGate: BlobGate
   /** Resolves when all readers that wait for a turn have had it. */
@@ -225,7 +219,7 @@ export class ShardService implements ActorService {
   /** Without the commands that wait for their actor's code. */
   async deadLetters(after: string | undefined, limit: number): Promise<StoredDeadLetter[]> {
     const letters: StoredDeadLetter[] = []
-    for (let last = after; ; await this.#turn()) {
+    for (let last = after; ; await this.turn()) {
       const { host, journal } = this.#open()
       const rows = host.heldForCode.count > 0 ? this.limits.pageRowsMax : limit
       const page = journal.deadLetters(last, rows)
@@ -290,7 +284,7 @@ export class ShardService implements ActorService {
 
   eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
     const { followers } = this.#open().host
-    return journalEvents(request, { journal: () => this.journal, followers, turn: () => this.#turn() })
+    return journalEvents(request, { journal: () => this.journal, followers, turn: () => this.turn() })
   }
 
   onEnd(listener: (error: PerdureError) => void): () => void {
@@ -352,7 +346,7 @@ export class ShardService implements ActorService {
       for (const [index, entry] of page.entries()) {
         if (entry.position > end) return
         // Also at the beginning of each page, since a few large entries take as long as many small ones.
-        if (read > 0 && (index === 0 || read % readShareEntriesMax === 0)) await this.#turn()
+        if (read > 0 && (index === 0 || read % readShareEntriesMax === 0)) await this.turn()
         yield entry
         read++
       }
@@ -361,19 +355,9 @@ export class ShardService implements ActorService {
   }
 
   /** Lets other work run. All readers together get one time slice in each round of the event loop. */
-  #turn(): Promise<void> {
+  turn(): Promise<void> {
     this.#turns = this.#turns.then(() => new Promise(resolve => this.clock.soon(resolve)))
     return this.#turns
-  }
-
-  async list(query: ListQuery): Promise<readonly ListedActor[]> {
-    // Otherwise a reader of many pages would block all other work.
-    if (query.after !== undefined) await this.#turn()
-    return this.scan(this.#open().journal.listing(query))
-  }
-
-  async count(query: ListFilter): Promise<number> {
-    return this.scan(this.#open().journal.counting(query))
   }
 
   /** Runs a scan of the journal. All scans together get one time slice in each round of the event loop. @throws UnavailableError once it has ended */
@@ -382,9 +366,9 @@ export class ShardService implements ActorService {
       this.#open()
       const slice = slices.next()
       if (slice.done === true) return slice.value
-      await this.#turn()
+      await this.turn()
       for (let turns = 1; turns < TURNS_BETWEEN_SLICES && !this.#open().host.isIdle; turns++)
-        await this.#turn()
+        await this.turn()
     }
   }
 

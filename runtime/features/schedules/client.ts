@@ -21,6 +21,7 @@ import { LocalActorHandle } from '../../handle/actor-handle.js'
 import { admitInput } from '../../handle/admission.js'
 import { lazyBehavior, noRuntime } from '../../handle/lazy-behavior.js'
 import type { ActorService } from '../../handle/service.js'
+import { listedActors, listedAddresses } from '../../handle/service.js'
 import type { ActorHandle } from '../../handle/types.js'
 import { tickOf } from './activities.js'
 import { legacyAccess } from './legacy-access.js'
@@ -74,20 +75,14 @@ export async function scheduleOf<L extends AnyActorLogic>(
 
 /** All schedules that are not removed, ordered by id. */
 export async function* schedulesOf(service: ActorService): AsyncGenerator<ListedSchedule> {
-  const query = { type: SCHEDULE_TYPE, status: 'active', limit: service.limits.pageRowsMax } as const
-  for (let after: Address = ''; ; ) {
-    const page = await service.list({ ...query, after })
-    for (const { address } of page) {
-      const handle: Handle = new LocalActorHandle(address, scheduleBehavior(), service)
-      const found = await handle.getSnapshot()
-      if (found === undefined || found.matches({ clock: 'removed' })) continue
-      const { id, plan, next, paused, started, skipped, failed, failure } = found.context
-      const { pattern, ...options } = plan
-      const nextAt = next === undefined ? undefined : new Date(next)
-      yield { id, ...pattern, ...options, next: nextAt, paused, started, skipped, failed, failure }
-    }
-    if (page.length < query.limit) return
-    after = page.at(-1)!.address
+  for await (const { id: address } of listedActors(service, { type: SCHEDULE_TYPE, status: 'active' })) {
+    const handle: Handle = new LocalActorHandle(address, scheduleBehavior(), service)
+    const found = await handle.getSnapshot()
+    if (found === undefined || found.matches({ clock: 'removed' })) continue
+    const { id, plan, next, paused, started, skipped, failed, failure } = found.context
+    const { pattern, ...options } = plan
+    const nextAt = next === undefined ? undefined : new Date(next)
+    yield { id, ...pattern, ...options, next: nextAt, paused, started, skipped, failed, failure }
   }
 }
 
@@ -286,14 +281,8 @@ export function scheduleAccess(service: ActorService, bindings: Bindings): Sched
     async keys(type, after, limit, status) {
       if (!bindings.has(type)) return []
       const rows = Math.min(limit, service.limits.pageRowsMax)
-      const page = await service.list({
-        type,
-        roots: true,
-        after: addressOf(type, after),
-        limit: rows,
-        ...(status && { status }),
-      })
-      return page.map(({ address }) => idOf(address).key)
+      const request = { type, after: addressOf(type, after), limit: rows, ...(status && { status }) }
+      return (await listedAddresses(service, request)).map(address => idOf(address).key)
     },
     warn: (fields, message) => service.logger?.warn(fields, message),
     ...legacyAccess(service, handleOf),

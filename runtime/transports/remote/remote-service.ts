@@ -8,17 +8,14 @@
 
 import { addBlobSource } from '../../../actors/codec/blob.js'
 import { type Api, type Input, type VerbName, verbOf } from '../../../actors/contract/contract.js'
-import type { ListedView } from '../../../actors/contract/views.js'
 import { OverloadedError, PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import { assertMayResend } from '../../../actors/model/command-id.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
-import { positionOf } from '../../../actors/model/list.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/journal.js'
 import { BlobGate } from '../../engine/inbox/blobs.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { committedIn, EncodedApplied } from '../../handle/encoded-state.js'
@@ -75,6 +72,7 @@ export class RemoteService implements ActorService {
     read: hash => this.#readBlob(hash),
   }
   readonly sendOrder: SendOrder
+  readonly sharesLimits = false
   readonly #deps: RemoteDeps & { readonly reconnecting: Reconnecting }
   readonly #blobGate: BlobGate
   readonly #subscriptions: Subscriptions
@@ -319,33 +317,6 @@ export class RemoteService implements ActorService {
       yield* page
       if (page.length === 0) return
       last = page.at(-1)!.seq
-    }
-  }
-
-  /** Always lists root actors. Requests further pages until the requested one is full, since the runtime's pages may be smaller. */
-  async list({ limit, after, withTimes: _, ...filter }: ListQuery): Promise<readonly ListedActor[]> {
-    const listed: ListedActor[] = []
-    for (let last = after; listed.length < limit; ) {
-      const request = { ...this.#toInput(filter), after: last, limit: limit - listed.length }
-      const page: readonly ListedView[] = await this.api.list(request)
-      if (page.length === 0) break
-      listed.push(...page.map(({ id, ...one }) => ({ ...one, address: id })))
-      last = positionOf(listed.at(-1)!, filter)
-    }
-    return listed
-  }
-
-  async count(filter: ListFilter): Promise<number> {
-    return this.api.count(this.#toInput(filter))
-  }
-
-  #toInput({ roots: _, idleSince, startedFrom, startedUntil, ...same }: ListFilter): Input<'count'> {
-    const age = (at: number) => Math.max(0, Math.round(this.clock.now() - at))
-    return {
-      ...same,
-      ...(startedFrom !== undefined && { newerThanMs: age(startedFrom) }),
-      ...(startedUntil !== undefined && { olderThanMs: age(startedUntil) }),
-      ...(idleSince === undefined ? {} : { idleMs: Math.max(0, this.clock.now() - idleSince) }),
     }
   }
 

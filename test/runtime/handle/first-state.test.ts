@@ -32,8 +32,7 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
     followEvents: (address, listener) => service.followEvents(address, listener),
     onEnd: listener => service.onEnd(listener),
     entries: (address, after) => service.entries(address, after),
-    list: query => service.list(query),
-    count: query => service.count(query),
+    sharesLimits: true,
     async getState(address: Address, atSeq?: number) {
       const seen = await service.getState(address, atSeq)
       await held()

@@ -1,7 +1,9 @@
 /** A batch checks its query again in each actor's own step. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
+import type { Api } from '../../../../actors/contract/contract.js'
 import { activity, defineActor } from '../../../../machines/index.js'
 import { assertRefolds, deadLetters, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 
@@ -44,10 +46,10 @@ async function twoOrders() {
 
 /** Runs `change` after a batch has found its first page, before it gives its order. */
 function afterSearch(rt: Fixture, change: () => Promise<unknown>) {
-  const { service } = rt.engine
-  const list = service.list.bind(service)
-  service.list = async query => {
-    service.list = list
+  const api: { list: Api['list'] } = rt.engine.service.api
+  const { list } = api
+  api.list = async query => {
+    api.list = list
     const found = await list(query)
     await change()
     return found
