@@ -55,7 +55,7 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
   const { attempts: _, unheard: __, callerVersion: ___, ...original } = letter.command
   if (wasAppliedSince(original, open)) {
     open.resolvedLetters.set(id, { id, how: 'redriven' })
-    open.addToAuditLog(request)
+    stepper.tookEffect(request)
     return { ok: true, letter: { commandId, position: open.position, handled: true } }
   }
   const command = stepper.observe({ ...original, redriven: letter.id })
