@@ -15,19 +15,23 @@ import { blobJson, UNSTORED_BLOB, withBlobs } from './blob.js'
 import { hasOpaqueKeys } from './classes.js'
 import { describe, errorValueOf, stackOf } from './error-value.js'
 import { PlainWriter } from './plain-writer.js'
+import { ReceivedBytes } from './received-bytes.js'
 import { assemble, dismantle, dismantleBigint, dismantleString, LONG_BIGINT, type Parts } from './special.js'
+import { assertTreeFits } from './tree-size.js'
 import { unpackerOf } from './unpacker.js'
 
 /** Other MessagePack encoders, such as Go's, write 64-bit integers: those that fit a number are decoded as numbers. */
-const packr = new Packr({
+const OPTIONS = {
   useRecords: false,
   variableMapSize: true,
   useToJSON: false,
   // Documented by msgpackr but missing in its types.
   int64AsType: 'auto' as 'number',
-})
+}
 
+const packr = new Packr({ ...OPTIONS, structuredClone: false })
 const unpack = unpackerOf(packr)
+const unpackWithReferences = unpackerOf(new Packr(OPTIONS))
 
 /** First byte of an encoding with special values; MessagePack never begins with it. */
 const SPECIAL = 0xc1
@@ -105,13 +109,29 @@ function specialBytes(value: unknown, levels: number): Uint8Array {
   return bytes
 }
 
-/** The inverse of `encode`. */
+/** The inverse of `encode`, for bytes that Perdure has stored. */
 export function decode(bytes: Uint8Array): unknown {
+  return decodeWith(unpack, bytes)
+}
+
+/** A level of a value takes up to four in the stored form. */
+const received = new ReceivedBytes(4 * (LEVELS_MAX + 2))
+
+/**
+ * `decode` for bytes from another process, which any encoder may have written.
+ * @throws Error if they are invalid, or stand for a value that is out of proportion to their length.
+ */
+export function decodeReceived(bytes: Uint8Array): unknown {
+  const hasReferences = received.check(bytes, bytes[0] === SPECIAL ? 1 : 0)
+  return hasReferences ? normalize(decodeWith(unpackWithReferences, bytes)) : decode(bytes)
+}
+
+function decodeWith(read: typeof unpack, bytes: Uint8Array): unknown {
   if (bytes[0] === SPECIAL) {
     // Unpacked from a Buffer, byte strings become Buffers, which distinguishes them from objects.
-    return revive(unpack(Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.byteLength - 1)))
+    return revive(read(Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.byteLength - 1)))
   }
-  return unpack(bytes)
+  return read(bytes)
 }
 
 /**
@@ -119,6 +139,7 @@ export function decode(bytes: Uint8Array): unknown {
  * @throws UnserialisableError as `encode` does.
  */
 export function normalize<Value>(value: Value): Value {
+  copiedValues = 0
   const plain = plainCopy(value, 0)
   if (plain !== NOT_PLAIN) return plain as Value
   rewriteRoot(value, stored)
@@ -127,13 +148,19 @@ export function normalize<Value>(value: Value): Value {
 
 const NOT_PLAIN = Symbol('not plain')
 
-/** Checks and copies in one pass. `NOT_PLAIN` at the first part that may not be storable. */
+/** Values that are copied or rewritten before the size of the whole is checked (tree-size.ts). A string counts as one for 16 characters. */
+const UNCHECKED_VALUES_MAX = 256 * 1024
+let copiedValues = 0
+
+/** Checks and copies in one pass. `NOT_PLAIN` at the first part that may not be storable, and for a value that may be too large. */
 function plainCopy(value: unknown, depth: number): unknown {
   if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean') return value
   if (value === undefined || value === null) return value
   if (typeof value !== 'object' || depth > LEVELS_MAX) return NOT_PLAIN
   const prototype = prototypeHere(value)
   if (prototype === Array.prototype) {
+    copiedValues += (value as unknown[]).length
+    if (copiedValues > UNCHECKED_VALUES_MAX) return NOT_PLAIN
     const items = [...(value as unknown[])]
     for (let index = 0; index < items.length; index++) {
       const item = plainCopy(items[index], depth + 1)
@@ -145,6 +172,7 @@ function plainCopy(value: unknown, depth: number): unknown {
   if (prototype !== Object.prototype || Object.getOwnPropertySymbols(value).length > 0) return NOT_PLAIN
   const fields: Record<string, unknown> = {}
   for (const key of Object.keys(value)) {
+    if (++copiedValues > UNCHECKED_VALUES_MAX) return NOT_PLAIN
     const item = plainCopy((value as Record<string, unknown>)[key], depth + 1)
     if (item === NOT_PLAIN || key === '__proto__') return NOT_PLAIN
     fields[key] = item
@@ -313,13 +341,33 @@ let levelsMax = 0
 function rewriteRoot(value: unknown, form: Form, levels = LEVELS_MAX): unknown {
   keyPath.length = 0
   levelsMax = levels
-  return rewrite(value, form, 0)
+  const [outerRoot, outerLeft] = [root, uncheckedLeft]
+  root = value
+  uncheckedLeft = UNCHECKED_VALUES_MAX
+  try {
+    return rewrite(value, form, 0)
+  } finally {
+    root = outerRoot
+    uncheckedLeft = outerLeft
+  }
+}
+
+/** The value that is being rewritten, and how much more of it may be before its size is checked. */
+let root: unknown
+let uncheckedLeft = 0
+
+function countRewritten(values: number): void {
+  uncheckedLeft -= values
+  if (uncheckedLeft >= 0) return
+  uncheckedLeft = Number.POSITIVE_INFINITY
+  assertTreeFits(root, levelsMax)
 }
 
 /** The value itself if everything in it is plain; otherwise a copy with special values rewritten. */
 function rewrite(value: unknown, form: Form, depth: number): unknown {
   switch (typeof value) {
     case 'string':
+      countRewritten(value.length >> 4)
       return value.isWellFormed() ? value : form.special(dismantleString(value))
     case 'number':
       return value === 0 || !Number.isFinite(value) ? form.number(value) : value
@@ -345,12 +393,15 @@ function rewriteObject(value: object, form: Form, depth: number): unknown {
   if (value instanceof SharedList) return rewriteArray([...value], form, depth)
   const special = dismantle(value)
   if (special === undefined) return refuse(value instanceof Blob ? UNSTORED_BLOB : describe(value))
-  if (Buffer.isBuffer(special.parts)) return form.special(special)
-  return form.special({ kind: special.kind, parts: rewrite(special.parts, form, depth + 1) })
+  if (!Buffer.isBuffer(special.parts))
+    return form.special({ kind: special.kind, parts: rewrite(special.parts, form, depth + 1) })
+  countRewritten(special.parts.length >>> 4)
+  return form.special(special)
 }
 
 function rewriteArray(value: unknown[], form: Form, depth: number): unknown {
   let copied: unknown[] | undefined
+  countRewritten(value.length)
   for (let index = 0; index < value.length; index++) {
     const item = value[index]
     keyPath.push(index)
@@ -369,6 +420,7 @@ function rewritePlain(value: Record<string, unknown>, form: Form, depth: number)
   if (Object.getOwnPropertySymbols(value).length > 0) refuse('an object with a symbol for a key')
   for (const key in value) {
     const item = value[key]
+    countRewritten(1 + (key.length >> 4))
     if (form.reserved(key)) {
       reserved = true
       break
@@ -384,9 +436,12 @@ function rewritePlain(value: Record<string, unknown>, form: Form, depth: number)
 }
 
 function rewriteReserved(value: object, form: Form, depth: number): unknown {
+  // Its stored form is nested as that of a Map. A payload that nearly overflows the stack would be accepted, and then fail its commit.
+  const levels = levelsMax === limits.payloadDepthMax ? 3 : 1
   const entries = Object.entries(value).map(([key, item]): [string, unknown] => {
+    countRewritten(1 + (key.length >> 4))
     keyPath.push(key)
-    const next = rewrite(item, form, depth + 1)
+    const next = rewrite(item, form, depth + levels)
     keyPath.pop()
     return [key, next]
   })
@@ -402,7 +457,10 @@ function revive(value: unknown): unknown {
   }
   const object = value as Record<string, unknown>
   const tagged = object[TAG] as [string, unknown] | undefined
-  if (tagged !== undefined) return assemble(tagged[0], revive(tagged[1]))
+  if (tagged !== undefined) {
+    if (typeof tagged?.[0] !== 'string') throw new Error('a special value without its kind')
+    return assemble(tagged[0], revive(tagged[1]))
+  }
   for (const key in object) object[key] = revive(object[key])
   return object
 }

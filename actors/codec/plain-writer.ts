@@ -9,6 +9,7 @@
 import { prototypeHere } from '../util/objects.js'
 import { itemsOf, SharedList } from '../util/shared-list.js'
 import { type EncodedGroup, GROUP_ITEMS, groupsOf, KEPT_ITEMS_MIN } from './kept-list.js'
+import { assertTreeFits } from './tree-size.js'
 
 const INITIAL_BYTES = 16 * 1024
 /** If a large value has made the buffer larger than that, the buffer is released. */
@@ -32,6 +33,9 @@ export class PlainWriter {
   #end = 0
   #levels = 0
   #checksSymbols = true
+  /** The value that `write` or `item` is writing, until its size has been checked, and where it begins. */
+  #unchecked: unknown
+  #uncheckedAt = 0
 
   /** @param levelsMax nesting depth allowed for the engine's own values. */
   constructor(isReserved: IsReserved, levelsMax: number) {
@@ -73,7 +77,7 @@ export class PlainWriter {
     const start = this.#end
     this.#levels = levels
     this.#checksSymbols = checksSymbols
-    if (this.#value(value, 0)) return true
+    if (this.#root(value, 0)) return true
     this.#end = start
     return false
   }
@@ -91,7 +95,7 @@ export class PlainWriter {
 
   /** Writes the next item of the list, if it is plain. */
   item(value: unknown): boolean {
-    return this.#value(value, 1)
+    return this.#root(value, 1)
   }
 
   /** `item` for a string. */
@@ -120,6 +124,16 @@ export class PlainWriter {
 
   setUint32(at: number, value: number): void {
     this.#view.setUint32(at, value, true)
+  }
+
+  /** @throws UnserialisableError if the value is too large. */
+  #root(value: unknown, depth: number): boolean {
+    if (typeof value !== 'object') return this.#value(value, depth)
+    this.#unchecked = value
+    this.#uncheckedAt = this.#end
+    const isPlain = this.#value(value, depth)
+    this.#unchecked = undefined
+    return isPlain
   }
 
   /** Not a `switch`: V8 would compute the name of the type, where it compiles these comparisons to type checks. */
@@ -279,6 +293,12 @@ export class PlainWriter {
   #ensureCapacity(length: number): void {
     const needed = this.#end + length
     if (needed <= this.#bytes.length) return
+    // Checked only where the buffer grows, which costs other values nothing.
+    if (needed - this.#uncheckedAt > KEPT_BYTES_MAX) {
+      const value = this.#unchecked
+      this.#unchecked = undefined
+      assertTreeFits(value, this.#levels)
+    }
     const larger = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2))
     this.#bytes.copy(larger, 0, 0, this.#end)
     this.#use(larger)

@@ -80,6 +80,7 @@ function dismantleReference({ address, instance }: Reference): Parts {
 
 /** Restores a value. Its parts must be restored already. */
 export function assemble(kind: string, parts: unknown): unknown {
+  if (!fits(kind, parts)) throw new Error(`an invalid value of kind '${kind}'`)
   switch (kind) {
     case 'bare':
       return decodeInstance(parts) ?? Object.assign(Object.create(null), ownEntries(parts))
@@ -110,6 +111,37 @@ export function assemble(kind: string, parts: unknown): unknown {
     default:
       return assembleBinary(kind, parts as Buffer)
   }
+}
+
+/** Parts may come from outside, and constructors convert what they are given: `new Uint8Array(4e9)` allocates that much. */
+function fits(kind: string, parts: unknown): boolean {
+  switch (kind) {
+    case 'bare':
+    case 'object':
+      return Array.isArray(parts) && parts.every(entry => typeof entry?.[0] === 'string')
+    case 'map':
+    case 'set':
+    case 'blob':
+      return Array.isArray(parts)
+    case 'date':
+      return typeof parts === 'number'
+    case 'regexp':
+      return Array.isArray(parts) && parts.every(part => typeof part === 'string')
+    case 'ref':
+      return typeof (Array.isArray(parts) ? parts[0] : parts) === 'string'
+    case 'bigint':
+      return typeof parts === 'string'
+    case 'error': {
+      const { name, message, fields } = Object(parts) as Partial<ErrorParts>
+      return typeof name === 'string' && typeof message === 'string' && fits('object', fields)
+    }
+    default:
+      return parts instanceof Uint8Array || !isBinary(kind)
+  }
+}
+
+function isBinary(kind: string): boolean {
+  return ['bytes', 'buffer', 'arraybuffer', 'utf16'].includes(kind) || Object.hasOwn(arrays, kind)
 }
 
 const BIGINT_END = 10n ** BigInt(BIGINT_DIGITS_MAX)
@@ -182,10 +214,10 @@ function assembleError(parts: ErrorParts): Error {
 }
 
 function assembleBinary(kind: string, parts: Buffer): unknown {
-  const bytes = new Uint8Array(parts)
-  if (kind === 'bytes') return bytes
-  if (kind === 'arraybuffer') return bytes.buffer
-  if (Object.hasOwn(arrays, kind)) return new arrays[kind as keyof typeof arrays](bytes.buffer)
+  if (kind === 'bytes') return new Uint8Array(parts)
+  if (kind === 'arraybuffer') return new Uint8Array(parts).buffer
+  if (Object.hasOwn(arrays, kind))
+    return new arrays[kind as keyof typeof arrays](new Uint8Array(parts).buffer)
   throw new Error(
     `cannot decode a stored value of kind '${kind}': it was written by a newer version of Perdure`,
   )

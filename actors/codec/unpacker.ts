@@ -7,10 +7,10 @@ import type { Packr } from 'msgpackr'
 const MARK = Buffer.from('\uFEFF')
 
 /** For the type bytes 0xc0 to 0xdf: the size of the header, and of the length in it if data of that length follows. */
-const HEADER_BYTES = [
+export const HEADER_BYTES = [
   1, 1, 1, 1, 2, 3, 5, 3, 4, 6, 5, 9, 2, 3, 5, 9, 2, 3, 5, 9, 3, 4, 6, 10, 18, 2, 3, 5, 3, 5, 3, 5,
 ]
-const LENGTH_BYTES: Readonly<Record<number, number>> = {
+export const LENGTH_BYTES: Readonly<Record<number, number>> = {
   196: 1,
   197: 2,
   198: 4,

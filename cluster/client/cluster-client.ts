@@ -7,7 +7,7 @@
  */
 
 import { type ConsumerMessages, DeliverPolicy, type StreamInfo } from '@nats-io/jetstream'
-import { decode, encode, toErrorValue } from '../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../actors/codec/codec.js'
 import type { Input } from '../../actors/contract/contract.js'
 import {
   BlobsUnsupportedError,
@@ -125,7 +125,7 @@ export class ClusterClient {
   async #requestBlobBucket(): Promise<void> {
     const how = { timeoutMs: this.#deps.limits.remoteReplyMsMax, isRead: true }
     const reply = await this.owners.ask(0, BLOBS_VERB, encode({ step: 'create' }), how)
-    const error = fromWireError((decode(reply) as { error?: unknown }).error)
+    const error = fromWireError((decodeReceived(reply) as { error?: unknown }).error)
     // A member of an earlier release does not know the verb.
     if (error !== undefined) throw error.code === 'InvalidEvent' ? new BlobsUnsupportedError() : error
   }

@@ -2,7 +2,7 @@
  * Events as a client receives them: published events from the stream `EVENTS`, and live events of running activities.
  */
 import type { MsgHdrs, NatsConnection } from '@nats-io/transport-node'
-import { decode, encode } from '../../actors/codec/codec.js'
+import { decodeReceived, encode } from '../../actors/codec/codec.js'
 import { fromTaggedJson } from '../../actors/codec/tagged-json.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
@@ -50,7 +50,7 @@ export function sourceOf(head: MsgHdrs): { incarnation: number; sequence: number
 
 export function eventIn(body: Uint8Array, head: MsgHdrs): ActorEvent {
   const isPacked = head.get(HEADER.contentType) === 'application/msgpack'
-  return (isPacked ? decode(body) : fromTaggedJson(Buffer.from(body).toString('utf8'))) as ActorEvent
+  return (isPacked ? decodeReceived(body) : fromTaggedJson(Buffer.from(body).toString('utf8'))) as ActorEvent
 }
 
 /** Events that running activities emit, as core NATS messages: they reach current subscribers and are not stored. */
@@ -84,7 +84,7 @@ export class LiveEvents {
 /** Undefined for another actor under the same root, and for a malformed message. */
 function eventOf(address: Address, bytes: Uint8Array): ActorEvent | undefined {
   try {
-    const [from, event] = decode(bytes) as [Address, ActorEvent]
+    const [from, event] = decodeReceived(bytes) as [Address, ActorEvent]
     return from === address && typeof event.type === 'string' ? event : undefined
   } catch {
     return undefined

@@ -8,7 +8,7 @@
  */
 
 import type { Msg } from '@nats-io/transport-node'
-import { decode, toErrorValue } from '../../actors/codec/codec.js'
+import { decodeReceived, toErrorValue } from '../../actors/codec/codec.js'
 import {
   InvalidEventError,
   JournalFullError,
@@ -459,7 +459,7 @@ export function readSentCommands(
   body: Uint8Array,
 ): { readonly commands: readonly Command[] } | { readonly found: string } {
   try {
-    const commands = decode(body)
+    const commands = decodeReceived(body)
     if (!Array.isArray(commands) || commands.length === 0) return { found: 'no list' }
     const invalid = commands.findIndex(one => !isCommand(one))
     return invalid === -1 ? { commands } : { found: `a list whose item ${invalid} is not a command` }

@@ -8,7 +8,7 @@
 
 import { MsgHdrsImpl } from '@nats-io/transport-node'
 import { parseJsonWithBlobs } from '../../actors/codec/blob.js'
-import { decode, takePayload, toErrorValue } from '../../actors/codec/codec.js'
+import { decodeReceived, takePayload, toErrorValue } from '../../actors/codec/codec.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
 
 export const HEADER = {
@@ -141,7 +141,7 @@ export function readBody(bytes: Uint8Array, type: string = JSON_TYPE): Read {
   if (media !== JSON_TYPE && media !== MSGPACK_TYPE)
     return { expected: `content-type ${JSON_TYPE} or ${MSGPACK_TYPE}`, found: `'${type}'` }
   try {
-    return takePayload(media === JSON_TYPE ? fromJson(bytes) : decode(bytes), true)
+    return takePayload(media === JSON_TYPE ? fromJson(bytes) : decodeReceived(bytes), true)
   } catch (error) {
     return { expected: `a body of ${media}`, found: toErrorValue(error).message }
   }

@@ -2,7 +2,7 @@
  * Encodes the result of a command for the subject on which its sender waits, and decodes it. This form is complete and used between
  * members and our own clients; replies in the public protocol are made in runtime/member/api/wire-service.ts.
  */
-import { decode, encode, toErrorValue } from '../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../actors/codec/codec.js'
 import { OutcomeUnknownError, PerdureError, UnavailableError } from '../../actors/errors/errors.js'
 import { fromWireError, toWireError, type WireError } from '../../actors/errors/wire-error.js'
 import type { ActorSnapshot } from '../../actors/model/logic.js'
@@ -135,5 +135,5 @@ export function readFrame(bytes: Uint8Array): StateFrame {
   const end = LENGTH_BYTES + (all.length < LENGTH_BYTES ? 0 : all.readUInt32LE())
   if (end > all.length) throw new Error(`${all.length} bytes are not a valid reply from a member`)
   const state = new Uint8Array(bytes.buffer, bytes.byteOffset + end, bytes.length - end)
-  return { head: decode(all.subarray(LENGTH_BYTES, end)), state }
+  return { head: decodeReceived(all.subarray(LENGTH_BYTES, end)), state }
 }

@@ -134,8 +134,10 @@ function sharedLength(patch: Buffer): number {
 
 /** Base and result are without their first `skipped` bytes, which are those of the first two runs. */
 function applyRuns(before: Buffer, patch: Buffer, skipped: number): Buffer {
-  const after = Buffer.allocUnsafeSlow(patch.readUInt32LE(0) - skipped)
-  const runs = patch.readUInt32LE(4)
+  const [length, runs] = [patch.readUInt32LE(0) - skipped, patch.readUInt32LE(4)]
+  if (length > Math.min(runs, RUNS_MAX + 3) * before.length + patch.length)
+    throw new RangeError(`a patch with a result of ${length} bytes`)
+  const after = Buffer.allocUnsafeSlow(length)
   let literalAt = HEAD_BYTES + runs * RUN_BYTES
   let at = 0
   for (let index = 0; index < runs; index++) {
@@ -146,6 +148,7 @@ function applyRuns(before: Buffer, patch: Buffer, skipped: number): Buffer {
     at += patch.copy(after, at, literalAt, literalAt + literal)
     literalAt += literal
   }
+  if (at < length) throw new RangeError(`a patch that gives ${at} of ${length} bytes`)
   return after
 }
 

@@ -84,7 +84,9 @@ export function writeFrameHead(joined: Buffer, ends: readonly number[]): Buffer 
 }
 
 function frameCount(joined: Buffer): number {
-  return joined.readUInt32LE(0)
+  const count = joined.readUInt32LE(0)
+  if (frameHeadBytes(count) > joined.length) throw new RangeError(`${count} parts in ${joined.length} bytes`)
+  return count
 }
 
 /** The part at an index, from 0; a view, not a copy. */

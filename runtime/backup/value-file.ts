@@ -1,7 +1,7 @@
 /** A file of encoded values, each after its length, that is written and read without holding it in memory. */
 import { createHash } from 'node:crypto'
-import { closeSync, createReadStream, fsyncSync, openSync, readSync, writeFileSync } from 'node:fs'
-import { decode, encode, toErrorValue } from '../../actors/codec/codec.js'
+import { closeSync, createReadStream, fstatSync, fsyncSync, openSync, readSync, writeFileSync } from 'node:fs'
+import { decodeReceived, encode, toErrorValue } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
 
 const LENGTH_BYTES = 4
@@ -67,12 +67,14 @@ export async function writeValues<Value>(
   }
 }
 
-/** @throws SetupError `JournalCorrupt` if the file ends within a value */
+/** @throws SetupError `JournalCorrupt` if the file ends within a value, or has one that cannot be decoded */
 export function* readValues<Value>(file: string): Generator<Value> {
   const fd = openSync(file, 'r')
+  const { size } = fstatSync(fd)
   let rest = Buffer.alloc(0)
   const fill = (length: number): boolean => {
     if (rest.length >= length) return true
+    if (length > size) return false
     const more = Buffer.allocUnsafe(Math.max(BUFFER_BYTES, length - rest.length))
     rest = Buffer.concat([rest, more.subarray(0, readSync(fd, more))])
     return rest.length >= length
@@ -81,12 +83,20 @@ export function* readValues<Value>(file: string): Generator<Value> {
     while (fill(LENGTH_BYTES)) {
       const end = LENGTH_BYTES + rest.readUInt32LE(0)
       if (!fill(end)) break
-      yield decode(rest.subarray(LENGTH_BYTES, end)) as Value
+      yield valueIn(file, rest.subarray(LENGTH_BYTES, end)) as Value
       rest = rest.subarray(end)
     }
     if (rest.length > 0) throw damaged(file, 'it ends within a value')
   } finally {
     closeSync(fd)
+  }
+}
+
+function valueIn(file: string, bytes: Uint8Array): unknown {
+  try {
+    return decodeReceived(bytes)
+  } catch (error) {
+    throw damaged(file, `it has ${toErrorValue(error).message}`)
   }
 }
 

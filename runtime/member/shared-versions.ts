@@ -4,7 +4,7 @@
  * copies them into its journal, and checks its own actors again when it is claimed.
  */
 
-import { decode, encode } from '../../actors/codec/codec.js'
+import { decodeReceived, encode } from '../../actors/codec/codec.js'
 import { digest } from '../../actors/codec/digest.js'
 import type { Description, Stats } from '../../actors/contract/views.js'
 import { SetupError } from '../../actors/errors/errors.js'
@@ -182,7 +182,7 @@ async function askOwners({ client, layout, limits }: SharedVersionsDeps): Promis
     const subject = layout.names.owner(shard, verb)
     const { reply } = client.requests.ask(subject, `the owner of shard ${shard}`, encode({}), limits.leaseMs)
     return reply.then(
-      bytes => (decode(bytes) as { readonly result?: Result }).result,
+      bytes => (decodeReceived(bytes) as { readonly result?: Result }).result,
       () => undefined,
     )
   }

@@ -12,7 +12,7 @@
 
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, addressOf, typeOf } from '../../../actors/model/address.js'
@@ -119,7 +119,7 @@ export class ClusterErasure {
   /** Takes a step for the member that leads. Never rejects. */
   async answer(body: Uint8Array): Promise<Uint8Array> {
     try {
-      const request = decode(body) as Step
+      const request = decodeReceived(body) as Step
       if (request.step === 'events')
         return encode({ [RESULTS]: await this.#cleanGroups(request.root, request.done) })
       if (request.step === STORED_NAME.checkpoint)
@@ -204,7 +204,7 @@ export class ClusterErasure {
         })
       })
       try {
-        const answer = decode(await Promise.race([pending.reply, gone])) as StepReply<Result>
+        const answer = decodeReceived(await Promise.race([pending.reply, gone])) as StepReply<Result>
         if ('message' in answer) throw new UnavailableError(`member ${id}: ${answer.message}`)
         return answer[RESULTS]
       } finally {

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto'
 import { mkdir, open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -81,7 +81,7 @@ export class JournalTransfers {
   /** Never rejects. */
   async handle(body: Uint8Array): Promise<Uint8Array> {
     try {
-      return encode({ ok: true, chunk: await this.#read(decode(body) as Request) } satisfies Reply)
+      return encode({ ok: true, chunk: await this.#read(decodeReceived(body) as Request) } satisfies Reply)
     } catch (error) {
       return encode({ ok: false, message: toErrorValue(error).message } satisfies Reply)
     }
@@ -208,7 +208,7 @@ async function ask(
   const bytes = await new Promise<Uint8Array>((resolve, reject) => {
     pending.reply.then(resolve, reject).finally(signal && onAbort(signal, () => reject(signal.reason)))
   })
-  const reply = decode(bytes) as Reply
+  const reply = decodeReceived(bytes) as Reply
   if (reply.ok) return reply.chunk
   throw new UnavailableError(
     `member ${member} cannot send its journal of shard ${request.shard}: ${reply.message}`,

@@ -2,7 +2,7 @@
  * Requests the status of each member of a cluster.
  */
 
-import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
@@ -67,5 +67,7 @@ export async function requestMember(
   { body = encode({}), waitMs = memberMsMax }: { readonly body?: Uint8Array; readonly waitMs?: number } = {},
 ): Promise<MemberReply> {
   const subject = layout.names.member(member, verb)
-  return decode(await client.requests.ask(subject, `member ${member}`, body, waitMs).reply) as MemberReply
+  return decodeReceived(
+    await client.requests.ask(subject, `member ${member}`, body, waitMs).reply,
+  ) as MemberReply
 }

@@ -3,7 +3,7 @@
  * (which are alive, which shard is whose) is read from the buckets instead.
  */
 
-import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import { defined } from '../../../actors/util/defined.js'
@@ -108,7 +108,7 @@ async function replyTo(
   if (verb === 'drain') return { ok: true, ...(await member.drain()) }
   if (verb !== 'digest')
     return { ok: false, message: `expected the verb shards, drain or digest, found '${verb}'` }
-  const { shard, ...range } = decode(body) as DigestRequest
+  const { shard, ...range } = decodeReceived(body) as DigestRequest
   const journal = member.shard(shard)?.journal
   if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy on this member`)
   return { ok: true, digest: copyDigest(journal, range) }

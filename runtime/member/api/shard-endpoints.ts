@@ -2,7 +2,7 @@
  * Serves requests to the owner of a shard, from its takeover until just before its release.
  */
 
-import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import {
@@ -142,14 +142,14 @@ class ShardVerbs {
   /** Never rejects. @param type the type in the request's subject, for which alone its sender has permission */
   async handle(verb: string, body: Uint8Array, requester: Requester, type?: string): Promise<Uint8Array> {
     try {
-      if (type !== undefined && subjectTypeOf(verb, decode(body)) !== type)
+      if (type !== undefined && subjectTypeOf(verb, decodeReceived(body)) !== type)
         throw new PerdureError(
           'InvalidEvent',
           `'${verb}' on the subject of the type '${type}' must be about that type`,
         )
       if (verb === 'unfollow') return this.#unfollow(Buffer.from(body).toString('latin1'))
       if (verb === 'follow') return await this.#follow(readFeedRequest(body), requester)
-      const result = await this.#result(verb, decode(body))
+      const result = await this.#result(verb, decodeReceived(body))
       if (isFiltered(verb)) return encode({ ok: true, result, format: CURRENT_FORMAT })
       // An actor whose start is held has been acknowledged, so it is not reported as missing.
       const waits = verb === 'get' && result === undefined ? this.#waitError(body) : undefined
@@ -167,7 +167,10 @@ class ShardVerbs {
     const { heldForCode } = this.#deps.shard.host
     if (!heldForCode.isActive) return undefined
     try {
-      const { address, token } = decode(body) as { readonly address?: string; readonly token?: string }
+      const { address, token } = decodeReceived(body) as {
+        readonly address?: string
+        readonly token?: string
+      }
       return heldForCode.waitError(address ?? readAttemptToken(token!).actor)
     } catch {
       // It is about no actor.

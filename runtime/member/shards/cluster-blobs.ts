@@ -10,7 +10,7 @@
  */
 
 import { blobHashesIn, storedHashOf } from '../../../actors/codec/blob.js'
-import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import {
   BlobNotFoundError,
   BlobsUnsupportedError,
@@ -136,7 +136,7 @@ export class BlobCollector {
     const how = { timeoutMs: 2 * limits.remoteReplyMsMax, isRead: true }
     const lists = await Promise.all(
       Array.from({ length: client.shards }, async (_, shard) => {
-        const response = decode(await client.owners.ask(shard, BLOBS_VERB, encode(request), how))
+        const response = decodeReceived(await client.owners.ask(shard, BLOBS_VERB, encode(request), how))
         const { ok, result } = response as { ok: boolean; result: string[] }
         if (!ok) throw errorIn(response)
         return new Set(result)

@@ -1,6 +1,6 @@
 /** Queues in a cluster: polls go to the coordinator, reports to the owners of their actors, and shards reach each other. */
 
-import { decode, encode } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { LeasedTask, ReportResult } from '../../../actors/contract/queues.js'
 import type { Limits } from '../../../actors/limits/limits.js'
@@ -20,7 +20,7 @@ export function queueNetwork(shard: number, client: ClusterClient, limits: Limit
     send: async (to, message) => {
       // Tickets make it safe to send a message to the next owner as well, but the reply to grants must be awaited.
       const isRead = message.type === 'changed' || message.grants.length === 0
-      const response = decode(
+      const response = decodeReceived(
         await client.owners.ask(to, QUEUE_VERB, encode(message), {
           timeoutMs: limits.shardAwayMsMax,
           isRead,

@@ -1,6 +1,6 @@
 /** Sends verbs of the contract to the owners of shards. */
 
-import { decode, encode } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode } from '../../../actors/codec/codec.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
@@ -57,7 +57,7 @@ export class ShardRequests {
   }
 
   async of<Result>(shard: number, verb: VerbName, input: object): Promise<Result> {
-    const response = decode(await this.#send(shard, verb, encode(input), subjectTypeOf(verb, input)))
+    const response = decodeReceived(await this.#send(shard, verb, encode(input), subjectTypeOf(verb, input)))
     const { ok, result, format } = response as { ok: boolean; result: Result; format?: number }
     if (!ok) {
       const error = errorIn(response)

@@ -4,7 +4,7 @@
  */
 
 import type { Socket } from 'node:net'
-import { decode, encode } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -59,7 +59,7 @@ export function overChannel(connection: ControlConnection, byHttp: Verbs, option
     }
     const body = encode({ verb, input })
     if (body.length > channel.bytesMax) return instead()
-    const response = Object(decode(await channel.request(body, waitMs + limits.remoteReplyMsMax)))
+    const response = Object(decodeReceived(await channel.request(body, waitMs + limits.remoteReplyMsMax)))
     if (response.ok !== true) throw errorIn(response)
     return response.result
   }

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { asPublicError, errorBody, internalError } from '../../../actors/errors/wire-error.js'
@@ -96,7 +96,7 @@ export class ChannelServer {
 function requestIn(body: Uint8Array): { readonly verb: ChannelVerb; readonly input: object } {
   let found: string
   try {
-    const { verb, input } = Object(decode(body))
+    const { verb, input } = Object(decodeReceived(body))
     if (CHANNEL_VERBS.includes(verb)) return { verb, input }
     found = `'${String(verb).slice(0, 64)}'`
   } catch (error) {

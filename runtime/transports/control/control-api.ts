@@ -7,7 +7,7 @@
 
 import { StringDecoder } from 'node:string_decoder'
 import { createParser } from 'eventsource-parser'
-import { decode, encode } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode } from '../../../actors/codec/codec.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Verb } from '../../../actors/contract/schema.js'
 import { PerdureError, TooLargeError } from '../../../actors/errors/errors.js'
@@ -211,7 +211,7 @@ async function* received(
     // The data are base64.
     const charsMax = 2 * limits.remoteReplyBytesMax
     for await (const { event, data, id } of serverEvents(opened.chunks, charsMax)) {
-      const value = decode(Buffer.from(data, 'base64'))
+      const value = decodeReceived(Buffer.from(data, 'base64'))
       if (event === 'failed') throw errorIn(value)
       if (id !== undefined) onId?.(id)
       if (event === name) yield value

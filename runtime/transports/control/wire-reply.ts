@@ -1,5 +1,5 @@
 /** Decodes a response, and throws the error it holds as the other side has thrown it. */
-import { decode } from '../../../actors/codec/codec.js'
+import { decodeReceived } from '../../../actors/codec/codec.js'
 import { type PerdureError, type SetupError, UnavailableError } from '../../../actors/errors/errors.js'
 import { fromWireError } from '../../../actors/errors/wire-error.js'
 import { MSGPACK } from '../http/paths.js'
@@ -20,7 +20,8 @@ export function errorIn(value: unknown, status?: number): PerdureError | SetupEr
 
 function read({ status, type, body }: WireReply): Record<string, unknown> {
   try {
-    const value: unknown = type === MSGPACK ? decode(body) : JSON.parse(Buffer.from(body).toString('utf8'))
+    const value: unknown =
+      type === MSGPACK ? decodeReceived(body) : JSON.parse(Buffer.from(body).toString('utf8'))
     if (typeof value === 'object' && value !== null) return value as Record<string, unknown>
   } catch {
     throw unexpectedReply(

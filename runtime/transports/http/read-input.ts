@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { parseJsonWithBlobs, reviveJsonBlobs } from '../../../actors/codec/blob.js'
-import { decode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decodeReceived, toErrorValue } from '../../../actors/codec/codec.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Schema, Verb } from '../../../actors/contract/schema.js'
 import { USE_A_BLOB } from '../../../actors/errors/errors.js'
@@ -174,7 +174,7 @@ export async function bodyOf(request: HttpRequest, limits: Limits): Promise<unkn
   if (bytes.length === 0) return undefined
   const type = mediaType(request.headers['content-type'])
   try {
-    if (type === MSGPACK) return decode(bytes)
+    if (type === MSGPACK) return decodeReceived(bytes)
     if (isJson(type)) return parseJsonWithBlobs(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch (error) {
     throw badRequest('body', `valid ${type}`, toErrorValue(error).message)
@@ -201,7 +201,7 @@ export async function unexpectedBodyOf(request: HttpRequest, limits: Limits): Pr
   const bytes = Buffer.from(content)
   const type = mediaType(headers['content-type'])
   try {
-    return type === MSGPACK ? decode(bytes) : JSON.parse(bytes.toString())
+    return type === MSGPACK ? decodeReceived(bytes) : JSON.parse(bytes.toString())
   } catch {
     return isReadable(type) ? undefined : Object.fromEntries(new URLSearchParams(bytes.toString()))
   }

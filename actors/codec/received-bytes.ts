@@ -1,0 +1,174 @@
+/**
+ * Checks MessagePack from another program before msgpackr reads it. msgpackr's extensions let a few bytes stand for a value of any size:
+ * a reference repeats a value, and a record repeats its keys. This pass adds up what they stand for, without building anything.
+ *
+ * Invariant: bytes that pass are decoded in time and memory that are linear in their length.
+ */
+import { HEADER_BYTES, LENGTH_BYTES } from './unpacker.js'
+
+/** What references may add to a message. Records may add as much, and `KEY_BYTES_PER_BYTE` for each byte of the message. */
+const REPEATED_BYTES_MAX = 4 * 1024 * 1024
+const KEY_BYTES_PER_BYTE = 32
+/** More than the longest bigint that can be stored. */
+const BIGINT_BYTES_MAX = 2_048
+
+const EXTENSION = {
+  undefined: 0x00,
+  bigint: 0x42,
+  error: 0x65,
+  id: 0x69,
+  reference: 0x70,
+  record: 0x72,
+  set: 0x73,
+  typedArray: 0x74,
+  regexp: 0x78,
+  timestamp: 0xff,
+} as const
+
+const FIXED_EXTENSION_1 = 0xd4
+const FIXED_EXTENSION_4 = 0xd6
+/** Once a record is defined, its id replaces one of the integers from here to 127. */
+const FIRST_RECORD = 0x40
+const NO_BYTES: Uint8Array = new Uint8Array(0)
+
+export class ReceivedBytes {
+  readonly #levelsMax: number
+  #bytes = NO_BYTES
+  #at = 0
+  #referencedBytes = 0
+  #keyBytes = 0
+  readonly #records = new Map<number, { readonly keys: number; readonly bytes: number }>()
+  /** The size as a tree of each value that has an id. */
+  readonly #sizes = new Map<number, number>()
+
+  constructor(levelsMax: number) {
+    this.#levelsMax = levelsMax
+  }
+
+  /** Returns whether the value at `start` has references. @throws Error that says what was found */
+  check(bytes: Uint8Array, start: number): boolean {
+    this.#bytes = bytes
+    this.#at = start
+    this.#referencedBytes = 0
+    this.#keyBytes = 0
+    try {
+      this.#value(0)
+      if (this.#at < bytes.length) throw new Error(`${bytes.length - this.#at} bytes after the value`)
+      return this.#sizes.size > 0
+    } finally {
+      this.#bytes = NO_BYTES
+      if (this.#records.size > 0) this.#records.clear()
+      if (this.#sizes.size > 0) this.#sizes.clear()
+    }
+  }
+
+  #value(depth: number): void {
+    if (depth > this.#levelsMax) throw new Error('a value that is nested too deeply')
+    const type = this.#number(1)
+    if (type < FIRST_RECORD || type >= 0xe0) return
+    if (type < 0x80) return this.#fields(type, depth)
+    if (type < 0x90) return this.#values(2 * (type - 0x80), depth)
+    if (type < 0xa0) return this.#values(type - 0x90, depth)
+    if (type < 0xc0) return this.#skip(type - 0xa0)
+    if (type >= 0xdc) return this.#values(this.#number(type % 2 === 0 ? 2 : 4) * (type < 0xde ? 1 : 2), depth)
+    if (type === 0xc1) throw new Error('the byte 0xc1, which MessagePack does not use')
+    if (type >= FIXED_EXTENSION_1 && type <= 0xd8)
+      return this.#extension(type, 1 << (type - FIXED_EXTENSION_1), depth)
+    const lengthBytes = LENGTH_BYTES[type]
+    if (lengthBytes === undefined) return this.#skip((HEADER_BYTES[type - 0xc0] ?? 1) - 1)
+    const length = this.#number(lengthBytes)
+    if (type >= 0xc7 && type <= 0xc9) this.#extension(type, length, depth)
+    else this.#skip(length)
+  }
+
+  #values(count: number, depth: number): void {
+    for (let index = 0; index < count; index++) this.#value(depth + 1)
+  }
+
+  #extension(type: number, length: number, depth: number): void {
+    const kind = this.#number(1)
+    if (kind === EXTENSION.undefined || kind === EXTENSION.timestamp || kind === EXTENSION.typedArray)
+      return this.#skip(length)
+    if (kind === EXTENSION.bigint && length <= BIGINT_BYTES_MAX) return this.#skip(length)
+    if (type === FIXED_EXTENSION_4 && kind === EXTENSION.id) return this.#identified(this.#number(4), depth)
+    if (type === FIXED_EXTENSION_4 && kind === EXTENSION.reference) return this.#reference(this.#number(4))
+    if (type === FIXED_EXTENSION_1 && kind === EXTENSION.record) return this.#record(this.#number(1), depth)
+    const isList = kind === EXTENSION.set || kind === EXTENSION.error || kind === EXTENSION.regexp
+    if (type !== FIXED_EXTENSION_1 || !isList)
+      throw new Error(`an extension of type ${kind} with ${length} bytes, which is not supported`)
+    this.#skip(length)
+    const count = this.#listLength()
+    // Name and message, or source and flags.
+    const strings = kind === EXTENSION.set ? 0 : Math.min(count, 2)
+    this.#strings(strings)
+    this.#values(count - strings, depth)
+  }
+
+  #identified(id: number, depth: number): void {
+    const before = this.#treeBytes
+    this.#sizes.delete(id)
+    this.#value(depth + 1)
+    if (this.#sizes.has(id)) throw new Error(`two values with the id ${id}`)
+    this.#sizes.set(id, this.#treeBytes - before)
+  }
+
+  get #treeBytes(): number {
+    return this.#at + this.#referencedBytes + this.#keyBytes
+  }
+
+  #reference(id: number): void {
+    const size = this.#sizes.get(id)
+    if (size === undefined) throw new Error('a reference to no earlier value, as in a cycle')
+    this.#referencedBytes += size
+    if (this.#referencedBytes > REPEATED_BYTES_MAX)
+      throw new Error(`references that stand for more than ${REPEATED_BYTES_MAX} bytes`)
+  }
+
+  #record(id: number, depth: number): void {
+    const start = this.#at
+    const keys = this.#listLength()
+    this.#strings(keys)
+    const type = FIRST_RECORD | (id & 0x3f)
+    this.#records.set(type, { keys, bytes: this.#at - start })
+    this.#fields(type, depth)
+  }
+
+  #fields(type: number, depth: number): void {
+    const record = this.#records.size === 0 ? undefined : this.#records.get(type)
+    if (record === undefined) return
+    this.#keyBytes += record.bytes
+    const bytesMax = REPEATED_BYTES_MAX + KEY_BYTES_PER_BYTE * this.#bytes.length
+    if (this.#keyBytes > bytesMax) throw new Error(`records whose keys stand for more than ${bytesMax} bytes`)
+    this.#values(record.keys, depth)
+  }
+
+  #listLength(): number {
+    const type = this.#number(1)
+    if (type >= 0x90 && type < 0xa0) return type - 0x90
+    if (type === 0xdc || type === 0xdd) return this.#number(type === 0xdc ? 2 : 4)
+    throw new Error('an extension without its list')
+  }
+
+  #strings(count: number): void {
+    for (let index = 0; index < count; index++) {
+      const type = this.#number(1)
+      if (type >= 0xa0 && type < 0xc0) this.#skip(type - 0xa0)
+      else if (type >= 0xd9 && type <= 0xdb) this.#skip(this.#number(1 << (type - 0xd9)))
+      else throw new Error('an extension with another value in place of a string')
+    }
+  }
+
+  /** Reads an unsigned integer. */
+  #number(length: number): number {
+    const start = this.#at
+    this.#skip(length)
+    let number = 0
+    for (let at = start; at < this.#at; at++) number = number * 256 + (this.#bytes[at] as number)
+    return number
+  }
+
+  #skip(length: number): void {
+    this.#at += length
+    if (this.#at > this.#bytes.length) throw new Error('bytes that end within a value')
+  }
+}
