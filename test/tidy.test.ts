@@ -15,6 +15,7 @@ const TEST_KINDS = [
   'scenarios',
   'simulation',
   'ledger',
+  'fuzz',
   'integration',
   'examples',
   'bench',
