@@ -20,6 +20,8 @@ export interface Plan extends Setup {
   readonly actors: readonly Actor[]
   readonly groups: readonly RootType[]
   readonly moves: readonly Move[]
+  /** Whether `perdure verify` runs at the end, which costs a process. */
+  readonly verifies: boolean
 }
 
 /** A real data directory costs ten times as much as the test runtime. */
@@ -72,5 +74,6 @@ export function drawPlan(
     actors,
     groups: Array.from({ length: random.pick([0, 0, 0, 0, 1, 1, 2]) }, () => random.pick(actors).type),
     moves: [...starts, ...others],
+    verifies: seed % (3 * DIRECTORY_EVERY) === 0,
   }
 }

@@ -72,7 +72,7 @@ async function finish(
     const { broken, open } = await judge(scene)
     if (broken.length > 0) return broken
     if (open.length === 0 && !hasActed)
-      return scene.hasRunChanges
+      return scene.hasRunChanges || !plan.verifies
         ? []
         : (await host.verify()).map(one => `promise 3: the code is unchanged, but verify names ${one}`)
     if (host.kind === 'virtual' ? round >= ROUNDS_MAX : elapsed() > (options.timeoutMs ?? TIMEOUT_MS))
