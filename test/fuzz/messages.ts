@@ -120,7 +120,7 @@ const withBody = verbNames
 export async function openHttp(): Promise<{ target: Target; close(): Promise<void> }> {
   const runtime = await engineFixture([box])
   const target: Target = async dice => {
-    const { http } = dice.oneIn(2) ? verbOf('tell') : dice.pick(withBody)
+    const { http } = dice.oneIn(2) ? verbOf('send') : dice.pick(withBody)
     const fields = http.body?.fields ?? []
     const withFields = (value: unknown) =>
       Object.fromEntries(fields.map(name => [name, dice.oneIn(2) ? value : plainValue(dice, 1)]))
