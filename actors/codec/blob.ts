@@ -231,9 +231,7 @@ let carried: { readonly blobs: Blob[]; readonly replace: (blob: Blob) => Blob } 
 const PLACEHOLDER = '?'.repeat(HASH_CHARS)
 
 /** False until this process has encoded or decoded a blob. Until then no value needs to be searched for them. */
-export function areBlobsUsed(): boolean {
-  return registry.areUsed
-}
+export const blobUse: { readonly areUsed: boolean } = registry
 
 /**
  * Runs a function that encodes, decodes or copies. Each blob, stored or not, passes through as it is, or as `replace` returns it. The encoded

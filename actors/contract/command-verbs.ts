@@ -1,15 +1,10 @@
-/**
- * The mapping between the commands that clients may send and the verbs of the contract, in both directions. Nothing is validated here.
- */
+/** Relates the commands that clients may send to the verbs of the contract. Nothing is validated here. */
 
 import { InvalidEventError } from '../errors/errors.js'
 import { CALLER_REASON_CHARS_MAX, type Caller } from '../model/caller.js'
-import type { Command, MessageCommand, Operation, OperatorCommand, StartCommand } from '../model/command.js'
+import type { Command } from '../model/command.js'
 import type { Api, Input } from './contract.js'
 import type { AskReply, ReceiptReply } from './views.js'
-
-/** The input of a verb, once its command has an id. */
-type Identified<Name extends 'start' | 'send' | 'terminate'> = Input<Name> & { readonly id: string }
 
 /** The caller of an operation that has no reason of its own, with the reason of the request. */
 export function callerOf({
@@ -26,50 +21,7 @@ export function callerOf({
   }
 }
 
-export function toStartCommand(request: Identified<'start'>): StartCommand {
-  const { address, id, input, trace } = request
-  const caller = callerOf(request)
-  return {
-    kind: 'start',
-    commandId: id,
-    target: address,
-    input,
-    ...(trace !== undefined && { trace }),
-    ...(caller && { caller }),
-  }
-}
-
-export function toMessageCommand(request: Identified<'send'>): MessageCommand {
-  const { address, id, event, delayMs, trace, start, isCall, caller } = request
-  return {
-    kind: 'message',
-    commandId: id,
-    target: address,
-    event,
-    ...(delayMs !== undefined && { delayMs }),
-    ...(trace !== undefined && { trace }),
-    ...(start && { start: { input: start.input } }),
-    ...(isCall === true && { isCall }),
-    ...(caller && { caller }),
-  }
-}
-
-export function toEndCommand(
-  type: 'terminate' | 'cancel',
-  { address, id, reason, trace, caller }: Identified<'terminate'>,
-): OperatorCommand {
-  const operation = { type, reason } as Operation
-  return {
-    kind: 'operator',
-    commandId: id,
-    target: address,
-    order: operation,
-    ...(trace !== undefined && { trace }),
-    ...(caller && { caller }),
-  }
-}
-
-/** The operation of a command that `toEndCommand` has made. */
+/** The operation of a command that terminates or cancels for a client. */
 export function endRequestIn(
   command: Command,
 ): { readonly type: 'terminate' | 'cancel'; readonly reason: string } | undefined {

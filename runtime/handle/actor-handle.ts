@@ -52,6 +52,8 @@ import type {
 } from './types.js'
 import { Deadline } from './wait.js'
 
+const NO_OPTIONS = Object.freeze({})
+
 type ToSnapshot<L extends AnyActorLogic> = (committed: CommittedState) => DurableSnapshot<L>
 
 type Selected<S, K extends keyof S> = S[K] extends (...args: never[]) => infer R ? R : never
@@ -111,7 +113,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   async send(
     event: EventFromLogic<L>,
-    options: { id?: string; start?: InputFrom<L>; delayMs?: Duration } = {},
+    options: { id?: string; start?: InputFrom<L>; delayMs?: Duration } = NO_OPTIONS,
   ): Promise<Receipt> {
     this.#assertNames(callOptions.send, options)
     const command = messageCommand(this.#to, event, withStart(this.#to, options))
@@ -125,7 +127,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   async ask(
     event: EventFromLogic<L>,
-    options: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> } = {},
+    options: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> } = NO_OPTIONS,
   ): Promise<Applied<L>> {
     this.#assertNames(callOptions.ask, options)
     const { until } = options
@@ -295,7 +297,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   #assertNames(names: OptionNames<never>, options: unknown): void {
-    names.assertForCall(options, this.id, this.#service.logger)
+    if (options !== NO_OPTIONS) names.assertForCall(options, this.id, this.#service.logger)
   }
 
   get #root(): Address {

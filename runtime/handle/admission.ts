@@ -4,7 +4,8 @@
  */
 
 import { type PayloadCopy, takeIncoming } from '../../actors/codec/codec.js'
-import { toEndCommand, toMessageCommand, toStartCommand } from '../../actors/contract/command-verbs.js'
+import { callerOf } from '../../actors/contract/command-verbs.js'
+import type { Input } from '../../actors/contract/contract.js'
 import {
   InvalidEventError,
   InvalidKeyError,
@@ -18,6 +19,7 @@ import {
   type ActorEvent,
   COMMAND_ID_CHARS_MAX,
   type MessageCommand,
+  type Operation,
   type OperatorCommand,
   type StartCommand,
 } from '../../actors/model/command.js'
@@ -252,4 +254,50 @@ function mapMaybePromise<Input, Output>(
   make: (value: Input) => Output | Promise<Output>,
 ): Output | Promise<Output> {
   return value instanceof Promise ? value.then(make) : make(value)
+}
+
+/** The input of a verb, once its command has an id. */
+type Identified<Name extends 'start' | 'send' | 'terminate'> = Input<Name> & { readonly id: string }
+
+export function toStartCommand(request: Identified<'start'>): StartCommand {
+  const { address, id, input, trace } = request
+  const caller = callerOf(request)
+  return {
+    kind: 'start',
+    commandId: id,
+    target: address,
+    input,
+    ...(trace !== undefined && { trace }),
+    ...(caller && { caller }),
+  }
+}
+
+export function toMessageCommand(request: Identified<'send'>): MessageCommand {
+  const { address, id, event, delayMs, trace, start, isCall, caller } = request
+  return {
+    kind: 'message',
+    commandId: id,
+    target: address,
+    event,
+    ...(delayMs !== undefined && { delayMs }),
+    ...(trace !== undefined && { trace }),
+    ...(start && { start: { input: start.input } }),
+    ...(isCall === true && { isCall }),
+    ...(caller && { caller }),
+  }
+}
+
+export function toEndCommand(
+  type: 'terminate' | 'cancel',
+  { address, id, reason, trace, caller }: Identified<'terminate'>,
+): OperatorCommand {
+  const operation = { type, reason } as Operation
+  return {
+    kind: 'operator',
+    commandId: id,
+    target: address,
+    order: operation,
+    ...(trace !== undefined && { trace }),
+    ...(caller && { caller }),
+  }
 }

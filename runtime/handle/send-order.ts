@@ -1,12 +1,17 @@
 /**
  * Sends a client's commands to one root actor and its children in the order of the calls, also while an asynchronous schema checks one of
- * them. The checks run at the same time; only the sending waits. A command that is refused, times out or is aborted meanwhile is never sent.
+ * them (`SendOrder`) or its blobs are stored (`BlobGate`). The checks run at the same time; only the sending waits. A command that is refused,
+ * times out or is aborted meanwhile is never sent.
  */
 
+import { blobHashesIn, blobUse } from '../../actors/codec/blob.js'
 import { OverloadedError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
 import { type Address, rootOf } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
+import type { BlobStore } from '../../actors/ports/blobs.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
+import { BlobUpload, blobsIn } from '../engine/inbox/blobs.js'
 import { Deadline, nothing, type Reached, type Waiter } from './wait.js'
 
 /** The caller needs only to know that its command is durable. */
@@ -161,4 +166,71 @@ export class SendOrder {
       leave()
     }
   }
+}
+
+/** Sends commands after their blobs are stored. Later commands for the same root actor wait behind them; others do not. */
+export class BlobGate {
+  /** For each root, resolves once its last waiting command was sent or has failed. */
+  readonly #last = new Map<Address, Promise<unknown>>()
+  readonly #limits: Limits
+  #waiting = 0
+
+  constructor(limits: Limits) {
+    this.#limits = limits
+  }
+
+  /** Whether the command has to go through `send`. */
+  delays(command: Command): boolean {
+    return this.passed(command.target) !== undefined || hasBlobs(command)
+  }
+
+  /** Resolves once the commands that wait for that actor were sent; undefined if none waits. */
+  passed(address: Address): Promise<unknown> | undefined {
+    return this.#last.size === 0 ? undefined : this.#last.get(rootOf(address))
+  }
+
+  /** The blobs stay pinned until `submit` has settled. @throws OverloadedError, and as `BlobUpload.store` */
+  async send<Result>(
+    command: Command,
+    store: BlobStore,
+    submit: (stored: Command) => Promise<Result>,
+    prepare?: (stored: Command) => Promise<void>,
+  ): Promise<Result> {
+    const root = rootOf(command.target)
+    if (this.#waiting >= this.#limits.inboxCommandsMax)
+      throw new OverloadedError('the queue of commands behind a Blob', this.#waiting, command.target)
+    const upload = new BlobUpload(command.target, store, this.#limits)
+    const turn = async () => {
+      await upload.retain(hashesInPoint(command))
+      const stored = await upload.store(command)
+      await prepare?.(stored)
+      // Wrapped, so that the next command does not wait for the reply.
+      return { reply: submit(stored) }
+    }
+    const sent = this.#last.get(root)?.then(turn) ?? turn()
+    const done = () => {
+      this.#waiting--
+      if (this.#last.get(root) === last) this.#last.delete(root)
+    }
+    const last: Promise<unknown> = sent.then(done, done)
+    this.#last.set(root, last)
+    this.#waiting++
+    try {
+      return await (await sent).reply
+    } finally {
+      upload.release()
+    }
+  }
+}
+
+/** A reset or fork carries its blobs in encoded form. */
+function hashesInPoint(command: Command): readonly string[] {
+  return command.kind === 'operator' && 'point' in command.order ? blobHashesIn(command.order.point) : []
+}
+
+function hasBlobs(command: Command): boolean {
+  return (
+    (blobUse.areUsed && blobsIn(command).length > 0) ||
+    (command.kind === 'operator' && hashesInPoint(command).length > 0)
+  )
 }

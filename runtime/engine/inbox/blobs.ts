@@ -4,10 +4,9 @@
  */
 import { createHash } from 'node:crypto'
 import {
-  areBlobsUsed,
   asLoaded,
   asStored,
-  blobHashesIn,
+  blobUse,
   chunksOf,
   isLazy,
   readBlob,
@@ -15,15 +14,9 @@ import {
   withBlobs,
 } from '../../../actors/codec/blob.js'
 import { copyKnown, encodedLength } from '../../../actors/codec/codec.js'
-import {
-  BlobNotFoundError,
-  InvalidEventError,
-  OverloadedError,
-  TooLargeError,
-} from '../../../actors/errors/errors.js'
+import { BlobNotFoundError, InvalidEventError, TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import { type Address, rootOf } from '../../../actors/model/address.js'
-import type { Command } from '../../../actors/model/command.js'
+import type { Address } from '../../../actors/model/address.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import { required } from '../../../actors/util/invariant.js'
 
@@ -37,16 +30,7 @@ const NONE: readonly Blob[] = []
 
 /** The blobs in a value that has passed the codec. */
 export function blobsIn(value: unknown): readonly Blob[] {
-  return areBlobsUsed() ? withBlobs(() => encodedLength(value)).blobs : NONE
-}
-
-/** A reset or fork carries its blobs in encoded form. */
-function hashesInPoint(command: Command): readonly string[] {
-  return command.kind === 'operator' && 'point' in command.order ? blobHashesIn(command.order.point) : []
-}
-
-function hasBlobs(command: Command): boolean {
-  return blobsIn(command).length > 0 || (command.kind === 'operator' && hashesInPoint(command).length > 0)
+  return blobUse.areUsed ? withBlobs(() => encodedLength(value)).blobs : NONE
 }
 
 export async function hashOf(blob: Blob): Promise<string> {
@@ -168,59 +152,4 @@ export async function withLoadedBlobs<Value>(value: Value, store: BlobStore): Pr
     return content === undefined ? blob : asLoaded(blob, content)
   }
   return withBlobs(() => copyKnown(value), replace).result
-}
-
-/** Sends commands after their blobs are stored. Later commands for the same root actor wait behind them; others do not. */
-export class BlobGate {
-  /** For each root, resolves once its last waiting command was sent or has failed. */
-  readonly #last = new Map<Address, Promise<unknown>>()
-  readonly #limits: Limits
-  #waiting = 0
-
-  constructor(limits: Limits) {
-    this.#limits = limits
-  }
-
-  /** Whether the command has to go through `send`. */
-  delays(command: Command): boolean {
-    return this.passed(command.target) !== undefined || hasBlobs(command)
-  }
-
-  /** Resolves once the commands that wait for that actor were sent; undefined if none waits. */
-  passed(address: Address): Promise<unknown> | undefined {
-    return this.#last.size === 0 ? undefined : this.#last.get(rootOf(address))
-  }
-
-  /** The blobs stay pinned until `submit` has settled. @throws OverloadedError, and as `BlobUpload.store` */
-  async send<Result>(
-    command: Command,
-    store: BlobStore,
-    submit: (stored: Command) => Promise<Result>,
-    prepare?: (stored: Command) => Promise<void>,
-  ): Promise<Result> {
-    const root = rootOf(command.target)
-    if (this.#waiting >= this.#limits.inboxCommandsMax)
-      throw new OverloadedError('the queue of commands behind a Blob', this.#waiting, command.target)
-    const upload = new BlobUpload(command.target, store, this.#limits)
-    const turn = async () => {
-      await upload.retain(hashesInPoint(command))
-      const stored = await upload.store(command)
-      await prepare?.(stored)
-      // Wrapped, so that the next command does not wait for the reply.
-      return { reply: submit(stored) }
-    }
-    const sent = this.#last.get(root)?.then(turn) ?? turn()
-    const done = () => {
-      this.#waiting--
-      if (this.#last.get(root) === last) this.#last.delete(root)
-    }
-    const last: Promise<unknown> = sent.then(done, done)
-    this.#last.set(root, last)
-    this.#waiting++
-    try {
-      return await (await sent).reply
-    } finally {
-      upload.release()
-    }
-  }
 }

@@ -8,7 +8,6 @@
  */
 
 import type { AuditView } from '../../../actors/contract/audit.js'
-import { toEndCommand, toMessageCommand, toStartCommand } from '../../../actors/contract/command-verbs.js'
 import type { Api, Input, VerbName } from '../../../actors/contract/contract.js'
 import type {
   AskReply,
@@ -27,6 +26,7 @@ import type { ClusterClient, CommandOptions } from '../../../cluster/index.js'
 import type { Deploy } from '../../engine/ports/shard-options.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { callerVersionFor } from '../../engine/step/create-actor.js'
+import { toEndCommand, toMessageCommand, toStartCommand } from '../../handle/admission.js'
 import { EventQueue, resumedEvents } from '../../handle/events.js'
 import type { Tracing } from '../../observe/tracing.js'
 import { forwardingApi } from '../../views/forwarding-api.js'
