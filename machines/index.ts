@@ -8,7 +8,7 @@ export type { ActorDefinition, AnyDefinition, Searchable, Selectors } from './co
 export { isInWindow, runDeterministically, type WindowContext } from './common/deterministic-window.js'
 export { seedWithActor } from './common/random.js'
 export { PoolWarning } from './common/random-pools.js'
-export { isReservedType } from './common/reserved-events.js'
+export { isReservedType } from './common/schemas.js'
 export { calls } from './define/calls.js'
 export {
   type DefinitionOptions,

@@ -1,6 +1,6 @@
 /**
- * Runs the Standard Schemas of a definition. `input` and `events` parse: the actor gets what they return. `schemas` only
- * checks.
+ * What an actor accepts: no event of a reserved type, and only what passes the Standard Schemas of its definition. `input` and
+ * `events` parse: the actor gets what they return. `schemas` only checks.
  *
  * Both run before a command is accepted, so that the sender is refused at once. The value that an actor gets is parsed in its
  * step, by the schemas of its own version (runtime/engine/step/parse-command.ts). A step cannot wait, so the result of an
@@ -216,4 +216,27 @@ function then<Value, Next>(
 
 function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null
+}
+
+/** Whether only the engine may send events of this type. */
+export function isReservedType(type: string): boolean {
+  return type.startsWith('xstate.') || type.startsWith('$')
+}
+
+const observablePrefixes = [
+  'xstate.done.actor.',
+  'xstate.error.actor.',
+  'xstate.snapshot.',
+  'xstate.done.state.',
+]
+
+/**
+ * Whether a machine may name this type in `on`. Reserved types are allowed only where XState offers no other way to observe
+ * a spawned child.
+ */
+export function mayListenFor(type: string): boolean {
+  return (
+    !isReservedType(type) ||
+    observablePrefixes.some(prefix => type.startsWith(prefix) && type.length > prefix.length)
+  )
 }

@@ -5,7 +5,7 @@
 import type { AnyActorLogic } from 'xstate'
 import { encode } from '../../actors/codec/codec.js'
 import { childAddress } from '../../actors/model/address.js'
-import { mayListenFor } from '../common/reserved-events.js'
+import { mayListenFor } from '../common/schemas.js'
 import { isMachine, kindOf } from '../invoke/logic-kind.js'
 import { sourceTag } from '../invoke/source-tag.js'
 import { inertMachine } from '../statechart/interpreter/inert-machine.js'

@@ -9,7 +9,7 @@ import { behavior, type Definition } from '../../actors/model/definition.js'
 import { A_DURATION, toMs } from '../../actors/options/duration.js'
 import { suggestion } from '../../actors/options/option-names.js'
 import { here } from '../../actors/util/here.js'
-import { isReservedType } from '../common/reserved-events.js'
+import { isReservedType } from '../common/schemas.js'
 import { isMachine } from '../invoke/logic-kind.js'
 import { Problems } from './problems.js'
 

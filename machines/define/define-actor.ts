@@ -36,7 +36,6 @@ import { type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
 import type { ActorDefinition, AnyDefinition, Selectors } from '../common/definition-types.js'
-import { isReservedType } from '../common/reserved-events.js'
 import type {
   AnySchema,
   AnySchemas,
@@ -45,7 +44,7 @@ import type {
   SchemaType,
   SentInput,
 } from '../common/schema-types.js'
-import { checksOf, parserOf, type Schemas } from '../common/schemas.js'
+import { checksOf, isReservedType, parserOf, type Schemas } from '../common/schemas.js'
 import { isMachine, kindOf } from '../invoke/logic-kind.js'
 import { activityStructure } from '../invoke/source-structure.js'
 import { sourceStructure, tagged } from '../invoke/source-tag.js'

@@ -13,7 +13,7 @@ import type { ActorEvent } from '../../actors/model/command.js'
 import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type { ActorLogic, Effect, StepContext } from '../../actors/model/logic.js'
 import { runDeterministically } from '../common/deterministic-window.js'
-import { isReservedType } from '../common/reserved-events.js'
+import { isReservedType } from '../common/schemas.js'
 import { statelessSnapshot } from '../statechart/interpreter/transition-logic.js'
 
 /** A store's snapshot; extensions may add fields to it. */

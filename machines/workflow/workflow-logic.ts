@@ -25,7 +25,7 @@ import type {
 import { required } from '../../actors/util/invariant.js'
 import { closeWindow, openWindow, runDeterministically } from '../common/deterministic-window.js'
 import { seedAfter } from '../common/random.js'
-import { isReservedType } from '../common/reserved-events.js'
+import { isReservedType } from '../common/schemas.js'
 import { Body, type BodyDefinition, type BodyInput } from './body.js'
 import type { StoredCall } from './calls.js'
 import { canRunBy, newBody, rulesFor } from './legacy.js'

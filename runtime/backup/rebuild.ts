@@ -30,7 +30,7 @@ import {
   openJournal,
   type SourceEntry,
 } from '../../journal/index.js'
-import { indexOf } from '../engine/commit/record-index.js'
+import { indexOf } from '../engine/commit/open-commit.js'
 import { revive } from '../engine/step/actor-instance.js'
 import { applyCommand } from '../engine/step/apply-command.js'
 import { Bindings } from '../engine/step/bindings.js'

@@ -3,7 +3,7 @@
  * with its `spawn`.
  */
 
-import { childIn } from '../interpreter/stored-children.js'
+import { childIn } from '../interpreter/stored-state.js'
 import type { AnyStateMachine } from '../interpreter/types.js'
 import type { ActionArgs, Op, RunningStep, SpawnedChild, SpawnedChildOptions } from './running-step.js'
 

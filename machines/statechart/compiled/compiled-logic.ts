@@ -6,6 +6,7 @@
  * executor (interpreter/xstate-logic.ts), so each can continue with states that the other stored.
  */
 
+import { matchesState, type StateValue } from 'xstate'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Step, StepContext } from '../../../actors/model/logic.js'
 import { required } from '../../../actors/util/invariant.js'
@@ -13,25 +14,24 @@ import { setOwn } from '../../../actors/util/objects.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import { closeWindow, openWindow } from '../../common/deterministic-window.js'
 import { Executor } from '../interpreter/executor.js'
+import type { HistoryValue } from '../interpreter/state-tree.js'
 import {
   childrenObject,
+  historyNodes,
   ManyChildren,
   manyChildrenOf,
-  setManyChildren,
-} from '../interpreter/stored-children.js'
-import {
-  historyNodes,
   readStored,
   restoring,
   revive,
+  setManyChildren,
   splitSnapshot,
   storedNodes,
 } from '../interpreter/stored-state.js'
 import type { AnyStateMachine } from '../interpreter/types.js'
+import { type AnyStateNode, home, type OpenSnapshot } from '../interpreter/types.js'
 import { assignOp, stopChildOp } from './child-actions.js'
 import { CompiledMachine } from './compiled-machine.js'
 import type { Configuration, MicrostepPlan } from './configuration.js'
-import { configurationOf, MachineState } from './machine-state.js'
 import { merged, type Op, RunningStep } from './running-step.js'
 import { none, selectEventlessTransitions, unhandled } from './select-transitions.js'
 import type { Transition } from './transition.js'
@@ -231,4 +231,86 @@ function contextOp(machine: AnyStateMachine): Op | undefined {
   return assignOp(machine, ({ spawn, event, self }) =>
     context({ spawn, input: (event as { input?: unknown }).input, self }),
   )
+}
+
+const active: unique symbol = Symbol('perdure.configuration')
+const compiled: unique symbol = Symbol('perdure.machine')
+
+/** The parts of a state besides its configuration. */
+interface StateParts {
+  readonly status: OpenSnapshot['status']
+  readonly context: unknown
+  readonly historyValue: HistoryValue
+  readonly output: unknown
+  readonly error: unknown
+}
+
+/** The normalized configuration of a state. */
+function configurationOf(state: MachineState): Configuration {
+  return state[active]
+}
+
+/**
+ * An actor's state in the compiled executor. It is also the snapshot that users get: it has the same members as an XState
+ * snapshot, and XState's functions accept it.
+ */
+export class MachineState implements OpenSnapshot {
+  status: OpenSnapshot['status']
+  output: unknown
+  error: unknown
+  context: unknown
+  value: unknown
+  tags: ReadonlySet<string>
+  children: Record<string, unknown>
+  historyValue: HistoryValue
+  readonly machine: AnyStateMachine
+  readonly _nodes: AnyStateNode[];
+  [home]: string | undefined
+  readonly [active]: Configuration
+  readonly [compiled]: CompiledMachine
+
+  constructor(
+    machine: CompiledMachine,
+    configuration: Configuration,
+    parts: StateParts,
+    children: Record<string, unknown>,
+  ) {
+    this.status = parts.status
+    this.output = parts.output
+    this.error = parts.error
+    this.context = parts.context
+    this.value = configuration.value
+    this.tags = configuration.tags
+    this.children = children
+    this.historyValue = parts.historyValue
+    this.machine = machine.machine
+    this._nodes = configuration.nodes as AnyStateNode[]
+    this[home] = undefined
+    this[active] = configuration
+    this[compiled] = machine
+  }
+
+  matches(partial: StateValue): boolean {
+    return matchesState(partial, this.value as StateValue)
+  }
+
+  hasTag(tag: string): boolean {
+    return this.tags.has(tag)
+  }
+
+  /** Whether the event has an enabled transition with a target or actions. Runs guards. */
+  can(event: ActorEvent): boolean {
+    const scope = { context: this.context, event, configuration: this[active] }
+    return this[compiled].selectTransitions(this[active], scope).some(({ hasEffect }) => hasEffect)
+  }
+
+  getMeta(): Record<string, unknown> {
+    const withMeta = this[active].nodes.filter(({ meta }) => meta !== undefined)
+    return Object.fromEntries(withMeta.map(({ id, meta }) => [id, meta]))
+  }
+
+  toJSON(): object {
+    const { status, output, error, context, value, tags, children, historyValue } = this
+    return { status, output, error, context, value, tags: [...tags], children, historyValue }
+  }
 }

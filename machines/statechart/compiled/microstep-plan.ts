@@ -19,7 +19,7 @@ import {
   isInFinalState,
   regionsOf,
 } from '../interpreter/state-tree.js'
-import { childIn } from '../interpreter/stored-children.js'
+import { childIn } from '../interpreter/stored-state.js'
 import type { AnyStateNode } from '../interpreter/types.js'
 import type { CompiledStates } from './compiled-states.js'
 import type { Configuration, MicrostepPlan } from './configuration.js'

@@ -7,7 +7,7 @@ import type { ActorEvent } from '../../../actors/model/command.js'
 import { setOwn } from '../../../actors/util/objects.js'
 import { VersionedMap } from '../../../actors/util/versioned-map.js'
 import type { ActiveStates, HistoryValue } from '../interpreter/state-tree.js'
-import { type AnyChildren, manyChildrenOf } from '../interpreter/stored-children.js'
+import { type AnyChildren, manyChildrenOf } from '../interpreter/stored-state.js'
 import { type SelfReference, type StepSystem, sendToSpawned } from '../interpreter/system.js'
 import type { OpenSnapshot, SpawnedActor } from '../interpreter/types.js'
 

@@ -9,11 +9,11 @@
 import { type Address, type InstanceId, Reference } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Effect } from '../../../actors/model/logic.js'
-import { isReservedType } from '../../common/reserved-events.js'
+import { isReservedType } from '../../common/schemas.js'
 import { runAction } from './custom-action.js'
 import { ChildReference, childAddressOf, childIdUnder } from './references.js'
 import type { SpawnEpochs } from './spawned-children.js'
-import { type AnyChildren, childIn, hasChildIn } from './stored-children.js'
+import { type AnyChildren, childIn, hasChildIn } from './stored-state.js'
 import { SelfReference, type StepSystem } from './system.js'
 import type { ListedAction, SpawnedActor } from './types.js'
 

@@ -14,14 +14,13 @@ import type {
   Stimulus,
 } from '../../../actors/model/logic.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
-import { isReservedType } from '../../common/reserved-events.js'
+import { isReservedType } from '../../common/schemas.js'
 import { effectsOf } from './effects.js'
 import { inertMachine } from './inert-machine.js'
 import { CACHED_CHILD_IDS_MAX } from './references.js'
 import { sourcesOf } from './sources.js'
 import { resolveSpawnedChildren, spawnEpochs, unchanged } from './spawned-children.js'
-import { manyChildrenOf } from './stored-children.js'
-import { canonicalSnapshot, encodeSnapshot } from './stored-state.js'
+import { canonicalSnapshot, encodeSnapshot, manyChildrenOf } from './stored-state.js'
 import { StepSystem } from './system.js'
 import { type AnyStateMachine, home, type OpenSnapshot } from './types.js'
 

@@ -9,7 +9,7 @@ import { Reference } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { ActorLogic, ActorSnapshot, Effect, StepContext } from '../../../actors/model/logic.js'
 import { runDeterministically } from '../../common/deterministic-window.js'
-import { isReservedType } from '../../common/reserved-events.js'
+import { isReservedType } from '../../common/schemas.js'
 import type { LogicShape } from '../../invoke/logic-kind.js'
 
 interface ReducerState {

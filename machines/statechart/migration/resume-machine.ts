@@ -13,7 +13,7 @@ import type { ActorLogic, Effect, Source, StepContext } from '../../../actors/mo
 import { type Child, childInstance, type Invocation, type Timer } from '../../../actors/model/record.js'
 import { WorkInProgressError } from '../../../actors/model/revision.js'
 import { runDeterministically } from '../../common/deterministic-window.js'
-import type { StoredChild } from '../interpreter/stored-children.js'
+import type { StoredChild } from '../interpreter/stored-state.js'
 import { type Rest, readStored, storedNodes } from '../interpreter/stored-state.js'
 import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.js'
 import { machineOf } from '../machine-of.js'

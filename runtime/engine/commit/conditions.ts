@@ -12,7 +12,7 @@ import { repetition } from '../step/recent-commands.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
 import type { Extension } from './extension.js'
 import type { OpenCommit } from './open-commit.js'
-import { indexOf } from './record-index.js'
+import { indexOf } from './open-commit.js'
 import { refuse, refusedBy } from './unapplied.js'
 
 export const conditions: Extension = {
