@@ -237,7 +237,7 @@ export function stackOf(thrown: unknown): string {
 
 function headOf(error: unknown): string {
   if (typeof error !== 'object' || error === null) return thrownText(error).slice(0, HEAD_CHARS_MAX)
-  const name = read(error, 'name')
+  const name = nameOf(error)
   return `${typeof name === 'string' ? name : 'Error'}: ${messageOf(error)}`.slice(0, HEAD_CHARS_MAX)
 }
 

@@ -273,3 +273,22 @@ test("with onStop: 'wait' a cancelled workflow aborts the attempt on a worker, a
   end.open()
   assert.equal((await handle.waitFor('done', { timeoutMs: TIMEOUT_MS })).status, 'stopped')
 })
+
+test("a worker's error keeps its name, its fields and the errors that it has collected", async t => {
+  const { job, runtime, url, worker } = await fixture(t, { retry: { attempts: 1 } })
+  class Bounced extends Error {
+    readonly retry = 'tomorrow'
+    readonly errors = [new RangeError('full')]
+    readonly request = { headers: 'SECRET' }
+  }
+  for (const [key, where] of [{}, { url }].entries()) {
+    await using _worker = await worker(() => Promise.reject(new Bounced('no')), where)
+    await (await startJobs(runtime, job, 1, key))()
+    const history = await historyOf(runtime.actor(job, String(key)))
+    const errors = history.flatMap(({ command }) =>
+      command.kind === 'result' && command.outcome.status === 'error' ? command.outcome.error : [],
+    )
+    const collected = [{ name: 'RangeError', message: 'full' }]
+    assert.deepEqual(errors, [{ name: 'Bounced', message: 'no', errors: collected, retry: 'tomorrow' }])
+  }
+})

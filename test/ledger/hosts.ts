@@ -16,7 +16,7 @@ import type { Outside } from './outside.js'
 
 export type HostKind = 'virtual' | 'directory' | 'cluster'
 
-export interface Setup extends Pick<Settings, 'hasOneSlot' | 'hasRetention'> {
+export interface Setup extends Pick<Settings, 'hasOneSlot' | 'isSlotShared' | 'hasRetention'> {
   readonly host: HostKind
   readonly limits: NonNullable<RuntimeOptions['limits']>
 }

@@ -35,6 +35,10 @@ export const receiptOf = (step: string): string => `receipt of ${step}`
 /** Names the move of a client or an operator that is being made. */
 export const clientContext = new AsyncLocalStorage<string>()
 
+class GatewayDown extends Error {
+  readonly status = 503
+}
+
 export class Outside {
   /** Activities and consumers that ran in the async context of a client. */
   readonly inheritedContexts: string[] = []
@@ -78,7 +82,7 @@ export class Outside {
     if (fault !== 'down') this.#faults = this.#faults.filter(one => one !== found)
     const isDone = fault !== 'down' && fault !== 'flaky'
     this.calls.push({ step, key, isDone })
-    if (!isDone) throw new Error('the gateway is down')
+    if (!isDone) throw new GatewayDown('the gateway is down')
     const receipt = this.#receipts.get(key) ?? receiptOf(step)
     this.#receipts.set(key, receipt)
     if (fault === 'lost') throw new Error('the connection was reset')

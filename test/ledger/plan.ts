@@ -70,6 +70,7 @@ export function drawPlan(
     host,
     limits: Object.fromEntries(Object.entries(LOW_LIMITS).filter(() => random.chance(0.12))),
     hasOneSlot: random.chance(0.15),
+    isSlotShared: seed % 2 === 0,
     hasRetention: random.chance(0.2),
     actors,
     groups: Array.from({ length: random.pick([0, 0, 0, 0, 1, 1, 2]) }, () => random.pick(actors).type),

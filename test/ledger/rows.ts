@@ -5,7 +5,6 @@
  * - code that uses the result of a `shield` after a cancellation;
  * - a task that handles calls and fails;
  * - a workflow whose record reaches `recordBytesMax`;
- * - the class and the fields of an error, and limits by a function as `limitKey`;
  * - a member that is paused and wakes after it has lost its shards;
  * - consumer groups of a cluster whose event stream expires or is lost, and blobs in published events;
  * - a blob that is stored again while it is deleted;

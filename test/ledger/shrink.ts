@@ -56,7 +56,7 @@ export function report(plan: Plan, { lines, findings }: Result): string {
   const setup = [
     ...Object.entries(plan.limits).map(([name, value]) => `${name} ${value}`),
     ...plan.groups.map(type => `a consumer group on ${type}`),
-    ...(plan.hasOneSlot ? ['one slot'] : []),
+    ...(plan.hasOneSlot ? [plan.isSlotShared ? 'one shared slot' : 'one slot'] : []),
     ...(plan.hasRetention ? ['retention'] : []),
   ]
   return [

@@ -135,3 +135,16 @@ test("a machine that changes an instance in its context in place fails in a test
   await assert.rejects(handle.send({ type: 'IN_PLACE' }), /in place/)
   assert.equal((await handle.ask({ type: 'COPY' })).snapshot.context.money.amount.toNumber(), 3)
 })
+
+test('an instance is stored as the nearest of the classes that match, in whatever order they were defined', () => {
+  class Shape {}
+  class Polygon extends Shape {}
+  class Square extends Polygon {}
+  class Tile extends Square {}
+  for (const [name, Class] of Object.entries({ Polygon, Shape, Square, Renamed: Square }))
+    defineClass(name, { is: value => value instanceof Class, encode: () => 0, decode: () => new Class() })
+  assert.deepEqual(
+    [Shape, Polygon, Square, Tile].map(Class => JSON.parse(toJson(new Class())).$class),
+    ['Shape', 'Polygon', 'Square', 'Square'],
+  )
+})

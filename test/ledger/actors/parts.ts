@@ -17,6 +17,8 @@ export interface Code {
 export interface Settings {
   /** Whether only one call of the gateway may run at a time. */
   readonly hasOneSlot: boolean
+  /** Whether that slot is a tenant's, which all its payments and files share, instead of one for each name of the activity. */
+  readonly isSlotShared: boolean
   /** Whether the account's history is pruned, and linked actors are deleted after their end. */
   readonly hasRetention: boolean
   readonly sleepMs: number
@@ -60,11 +62,13 @@ export function schemaAdding(fields: object): z.ZodType<{ name: string }> {
   return { '~standard': { version: 1, vendor: 'ledger', validate } } as never
 }
 
-export function activities(outside: Outside, { hasOneSlot, attemptMs }: Settings) {
+export function activities(outside: Outside, { hasOneSlot, isSlotShared, attemptMs }: Settings) {
   const call = (attempt: ActivityArguments<string>) =>
     outside.call(attempt.input, attempt.idempotencyKey, attempt)
   const options = { retry: { attempts: 2, initialMs: 1 }, attemptMs, overallMs: '1000d' } as const
-  const pay = activity(call, { ...options, ...(hasOneSlot && { concurrency: 1 }) })
+  const shared = hasOneSlot &&
+    isSlotShared && { concurrency: 1, limitKey: () => 'tenant', limitGroup: 'gateway' }
+  const pay = activity(call, { ...options, ...(hasOneSlot && { concurrency: 1 }), ...shared })
   return {
     pay,
     payEach: each(pay, { concurrency: 2 }),
@@ -74,10 +78,13 @@ export function activities(outside: Outside, { hasOneSlot, attemptMs }: Settings
         outside.call(attempt.input, `none-${outside.calls.length}`, attempt),
       { once: true, attemptMs },
     ),
-    file: activity(async (attempt: ActivityArguments<{ step: string; file: Blob }>) => {
-      await attempt.input.file.text()
-      return outside.call(attempt.input.step, attempt.idempotencyKey, attempt)
-    }, options),
+    file: activity(
+      async (attempt: ActivityArguments<{ step: string; file: Blob }>) => {
+        await attempt.input.file.text()
+        return outside.call(attempt.input.step, attempt.idempotencyKey, attempt)
+      },
+      { ...options, ...shared },
+    ),
     ask: asks<Incoming, number>('account', 'count', { timeoutMs: '30d' }),
     callTeller: calls<Incoming, string>('teller'),
   }

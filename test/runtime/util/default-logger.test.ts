@@ -62,3 +62,25 @@ test('writes through a replaced process.stderr.write', async () => {
   const { stdout, stderr } = await run(`process.stderr.write = line => process.stdout.write(line);${LOG}`)
   assert.deepEqual([linesOf(stdout).length, stderr], [2, ''])
 })
+
+test('writes any value, and errors without the requests that are attached to them', async () => {
+  const program = `
+    const log = logger.child({})
+    const cycle = { get broken() { throw new Error('no') } }
+    cycle.self = cycle
+    const failure = Object.assign(new Error('declined'), { status: 402, config: { token: 'SECRET' } })
+    log.info({ cycle, sizes: new Map([['a', new Set([1])]]), run() {}, nested: [failure] }, 'fields')
+    log.info([1, 2], 'list')
+    log.error(failure)
+    logger.warn({ cycle, url: new URL('https://a.test/') }, 'own')`
+  const missing = `Module.prototype.require = () => { throw new Error('not installed') }`
+  for (const { stderr } of await Promise.all([run(program), run(missing + program)])) {
+    const [fields, list, error, own] = linesOf(stderr)
+    assert.deepEqual(
+      [fields.cycle, fields.sizes, fields.run, fields.nested[0].status, list.value, own.url],
+      [{ self: '[Circular]' }, [['a', [1]]], '[Function: run]', 402, [1, 2], 'https://a.test/'],
+    )
+    assert.deepEqual([error.msg, error.err.type, error.err.status], ['declined', 'Error', 402])
+    assert.doesNotMatch(stderr, /SECRET/)
+  }
+})

@@ -44,7 +44,7 @@ async function triesOf(thrown: () => never, retry: object): Promise<number[]> {
 }
 
 suite('an error', () => {
-  for (const name of ['RateLimitError', 'ApiError', 'ECONNRESET'])
+  for (const name of ['RateLimitError', 'ApiError', 'Error', 'ECONNRESET'])
     test(`is final if nonRetryable lists ${name}: its class, base class or cause's code`, async () => {
       assert.equal((await triesOf(refuse, { nonRetryable: [name] })).length, 1)
     })

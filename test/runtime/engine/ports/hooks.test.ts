@@ -4,6 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { pino } from 'pino'
 import { assign, createActor, sendTo, setup, toPromise } from 'xstate'
 import {
+  type ActivityArguments,
   type ActorErrorReport,
   activity,
   defineActor,
@@ -275,4 +276,30 @@ test('hooks of the wrong type are refused', t => {
     [{ onActorError: 'log' }, /option onActorError: expected a function, found string/],
   ] as const)
     assert.throws(() => fixture(t, { actors: [shop], ...(hooks as object) }), { message })
+})
+
+test("a copy of an activity's arguments has all of them, also if an interceptor passes it on", async t => {
+  const { signal } = new AbortController()
+  let copy: ActivityArguments<unknown> | undefined
+  const sign = activity((call: ActivityArguments<unknown>) => {
+    copy = { ...call }
+    return copy.elsewhere()
+  })
+  const contract = workflow({
+    type: 'contract',
+    version: '1',
+    actors: { sign },
+    *run({ sign }) {
+      return yield* sign('ann')
+    },
+  })
+  const rt = fixture(t, {
+    actors: [contract],
+    aroundActivity: (call, next) => next({ ...call, signal } as never),
+  })
+  await rt.actor(contract, 'c').start()
+  await rt.advance(0)
+  assert.equal(copy?.signal, signal)
+  await rt.attempt(copy.token).complete('signed')
+  assert.equal(await rt.actor(contract, 'c').output(), 'signed')
 })

@@ -1,0 +1,135 @@
+/** What a stored error keeps of its class and its fields, and what it must not keep of an HTTP client's. */
+import assert from 'node:assert/strict'
+import { Socket } from 'node:net'
+import { suite, test } from 'node:test'
+import fc from 'fast-check'
+import { encode, toErrorValue, toJson } from '../../../actors/codec/codec.js'
+import { ERROR_BYTES_MAX } from '../../../actors/codec/error-value.js'
+import { errorOf, storedError } from '../../../actors/errors/wire-error.js'
+import { runs } from '../../support/effort.js'
+
+const withFields = (fields: object, message = 'no') => Object.assign(new Error(message), fields)
+
+test('an error has the name of its class, unless it has another that code may compare', () => {
+  class Unnamed extends Error {}
+  class Mistyped extends TypeError {}
+  class Named extends Error {
+    override name = 'PaymentError'
+  }
+  class Declined extends Named {}
+  const errors = [
+    new Unnamed(),
+    new Mistyped(),
+    new Declined(),
+    Object.assign(new Unnamed(), { name: 'Error' }),
+  ]
+  for (const again of [errors, errors.map(error => errorOf(toErrorValue(error)))])
+    assert.deepEqual(
+      again.map(toErrorValue).map(({ name, className }) => [name, className]),
+      [
+        ['Unnamed', undefined],
+        ['TypeError', 'Mistyped'],
+        ['PaymentError', 'Declined'],
+        ['Error', 'Unnamed'],
+      ],
+    )
+})
+
+test('a part that cannot be stored, or is too large, costs only that part', () => {
+  const cycle: Record<string, unknown> = { n: 1 }
+  cycle.self = cycle
+  const parts = { status: 402, at: new Date(0), url: new URL('https://a.test'), run() {}, cycle }
+  const all = { ...parts, list: [1, Symbol('s'), 3], page: 'x'.repeat(100_000), many: Array(1e9) }
+  const kept = { status: 402, at: new Date(0), cycle: { n: 1 }, list: [1, undefined, 3] }
+  const thrown = Object.defineProperty(withFields(all), 'lazy', {
+    enumerable: true,
+    get: () => assert.fail(),
+  })
+  assert.deepEqual(toErrorValue(thrown), { name: 'Error', message: 'no', ...kept })
+  const { many: _, ...details } = all
+  assert.deepEqual(toErrorValue(withFields({ details })).details, kept)
+})
+
+test('an error within the details is still the cause', () => {
+  const cause = withFields({ socket: new Socket(), port: 1 }, 'reset')
+  const stored = { name: 'Error', message: 'reset', port: 1 }
+  const { details, cause: kept } = toErrorValue(withFields({ details: { cause }, cause }))
+  assert.deepEqual([details, kept], [{ cause: stored }, stored])
+})
+
+suite('no secret is stored of an error in the shape of', () => {
+  const url = 'https://ann:SECRET@api.test/v1?page=2&api_key=SECRET'
+  const headers = { 'x-session': 'SECRET' }
+  const request = { url, headers, body: 'SECRET' }
+  const body = { type: 'card_error', payment_intent: { id: 'pi_1', client_secret: 'SECRET' } }
+  const shownBody = { type: 'card_error', payment_intent: { id: 'pi_1' } }
+  const hidden = (error: Error, name: string, value: unknown) => Object.defineProperty(error, name, { value })
+  const shapes: Record<string, [thrown: unknown, fields: object]> = {
+    axios: [
+      withFields({ status: 402, config: { data: 'SECRET' }, request: new Socket(), response: { headers } }),
+      { status: 402 },
+    ],
+    got: [
+      hidden(withFields({ options: request }, `POST ${url}`), 'response', { statusCode: 402 }),
+      { status: 402 },
+    ],
+    ky: [
+      withFields({ options: request, response: new Response('SECRET', { status: 402 }) }, `POST ${url}`),
+      { status: 402 },
+    ],
+    undici: [withFields({ statusCode: 402, headers, body }), { statusCode: 402, body: shownBody }],
+    Stripe: [
+      withFields({ ...body, raw: { ...body, headers }, headers, requestId: 'r' }),
+      { ...shownBody, requestId: 'r' },
+    ],
+    OpenAI: [
+      withFields({ status: 402, headers: new Headers(headers), error: body }),
+      { status: 402, error: shownBody },
+    ],
+    AWS: [
+      withFields({
+        $metadata: { httpStatusCode: 403 },
+        $response: request,
+        ...Object.fromEntries(
+          ['AWSAccessKeyId', 'CanonicalRequest', 'StringToSign', 'SignatureProvided', 'Token-0'].map(name => [
+            name,
+            'SECRET',
+          ]),
+        ),
+      }),
+      { $metadata: { httpStatusCode: 403 } },
+    ],
+    'the AI SDK': [
+      withFields({ url, requestBodyValues: request, responseHeaders: headers, maxTokens: 5 }),
+      { url: 'https://ann:[redacted]@api.test/v1?page=2&api_key=[redacted]', maxTokens: 5 },
+    ],
+    'a thrown response': [{ status: 402, headers, config: request }, { status: 402 }],
+  }
+  for (const [client, [thrown, fields]] of Object.entries(shapes))
+    test(client, () => {
+      const { name: _, message: __, ...kept } = storedError(thrown).error
+      assert.deepEqual(kept, fields)
+      const wrappers = [
+        thrown,
+        new Error('outer', { cause: thrown }),
+        new AggregateError([thrown]),
+        withFields({ original: thrown }),
+        withFields({ details: { thrown, url: new URL(url) } }),
+      ]
+      for (const wrapper of wrappers) assert.doesNotMatch(toJson(storedError(wrapper)), /SECRET/)
+    })
+})
+
+test('with any fields, an error is bounded, and stays the same when it is thrown again', () => {
+  const values = fc.anything({ withBigInt: true, withDate: true, withMap: true, withNullPrototype: true })
+  const names = fc.oneof(fc.string(), fc.constantFrom('toString', '__proto__', 'classInstance', 'className'))
+  fc.assert(
+    fc.property(fc.dictionary(names, values), fields => {
+      const error = Object.defineProperties(new Error('no'), Object.getOwnPropertyDescriptors(fields))
+      const stored = toErrorValue(error)
+      assert.ok(encode(stored).length <= ERROR_BYTES_MAX)
+      assert.deepEqual([toErrorValue(stored), toErrorValue(errorOf(stored))], [stored, stored])
+    }),
+    { numRuns: runs(200) },
+  )
+})

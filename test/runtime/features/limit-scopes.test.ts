@@ -1,0 +1,85 @@
+/** Which activities are counted together for a key that a function computes. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Backlog } from '../../../runtime/engine/ports/queues.js'
+import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { KeyTurns } from '../../../runtime/features/queues/key-turns.js'
+import { limitScopes } from '../../../runtime/features/queues/limit-scopes.js'
+import { type AnyDefinition, activity, each, workflow } from '../../../runtime/index.js'
+import { engineFixture } from '../../support/engine-fixture.js'
+
+/** Activities that never end, with one slot for each tenant. */
+function tenants() {
+  const begun: string[] = []
+  const limited = (label: string, limitGroup?: string) =>
+    activity(({ input }: { input: string }) => new Promise(() => begun.push(`${label} ${input}`)), {
+      concurrency: 1,
+      limitKey: tenant => tenant,
+      limitGroup,
+    })
+  return { begun, limited }
+}
+
+type Limited = ReturnType<ReturnType<typeof tenants>['limited']>
+
+/** Calls the activity for two tenants, directly and through `each`. */
+function caller(type: string, send: Limited, more: { version?: string; previous?: AnyDefinition[] } = {}) {
+  return workflow({
+    type,
+    version: '1',
+    ...more,
+    actors: { send, sendAll: each(send) },
+    *run({ send, sendAll, all }) {
+      yield* all([send('a'), sendAll(['a', 'b'])])
+    },
+  })
+}
+
+async function startAll(types: readonly ReturnType<typeof caller>[]) {
+  await using rt = await engineFixture(types)
+  for (const type of types) await rt.actor(type, 'k').start()
+  await rt.advance(0)
+}
+
+test("an activity counts once under all its names and in all types, and apart from another type's of that name", async () => {
+  const { begun, limited } = tenants()
+  const mail = limited('mail')
+  await startAll([caller('order', mail), caller('invoice', mail), caller('alert', limited('sms'))])
+  assert.deepEqual(begun.sort(), ['mail a', 'mail b', 'sms a', 'sms b'])
+})
+
+test('the activities of a group share the limit of each key', async () => {
+  const { begun, limited } = tenants()
+  await startAll([
+    caller('read', limited('crm', 'crm')),
+    caller('write', limited('crm', 'crm')),
+    caller('post', limited('chat', 'chat')),
+  ])
+  assert.deepEqual(begun.sort(), ['chat a', 'chat b', 'crm a', 'crm b'])
+  assert.throws(() => activity(async () => {}, { concurrency: 1, limitGroup: 'crm' }), /limitKey: 'crm'/)
+})
+
+test('an activity counts together with those of its name in other versions of the type', () => {
+  const { limited } = tenants()
+  const previous = [caller('order', limited('old'))]
+  const types = [caller('order', limited('new'), { version: '2', previous }), caller('alert', limited('sms'))]
+  const [current, old, other] = limitScopes(new Bindings(types).defined).values()
+  assert.deepEqual([current === old, current === other], [true, false])
+})
+
+test('while a member reports no scopes, keys are counted by the names of their activities', () => {
+  const report = (scope: string | undefined, running: number) => {
+    const throttle = { concurrency: 1, key: 'send', isPerKey: true } as const
+    const activity = { id: `${scope}`, src: 'send', queue: undefined, queueOptions: {}, throttle, scope }
+    const counts = { waiting: 1, waitedMs: 0, running }
+    const backlog: Backlog = { activity, ...counts, leased: 0, keys: [{ key: 'a', ...counts }] }
+    return { ticket: '', backlogs: [backlog], isReset: true, isComplete: true, room: 1 }
+  }
+  const turns = new KeyTurns(2)
+  const mayBegin = () => turns.first(0, 'mail', 0) !== undefined
+  turns.update(0, report('mail', 0), 0)
+  turns.update(1, report(undefined, 1), 0)
+  assert.equal(mayBegin(), false)
+  turns.update(1, report('sms', 1), 0)
+  assert.equal(mayBegin(), true)
+})
