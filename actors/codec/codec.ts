@@ -244,11 +244,15 @@ export function takePayload(value: unknown, isFresh = false): PayloadCopy {
   return { value: decode(bytes), bytes: bytes.length }
 }
 
-/** `takePayload` for a value that enters the engine. Its blobs stay as they are, until they are stored. */
-export function takeIncoming(value: unknown): PayloadCopy {
+/**
+ * `takePayload` for a value that enters the engine. Its blobs stay as they are, until they are stored.
+ * @param prepare replaces a value that is not plain
+ */
+export function takeIncoming(value: unknown, prepare?: (value: unknown) => unknown): PayloadCopy {
   const plain = plainLength(value, limits.payloadDepthMax)
   if (plain !== undefined) return { value: copy(value), bytes: plain }
-  return withBlobs(() => takePayload(value)).result
+  const prepared = prepare === undefined ? value : prepare(value)
+  return withBlobs(() => takePayload(prepared)).result
 }
 
 /**

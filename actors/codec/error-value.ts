@@ -82,7 +82,7 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
 }
 
 /** A class that sets no name inherits 'Error', which says nothing. Any other name stays, since code compares it. */
-function nameOf(thrown: object): unknown {
+export function nameOf(thrown: object): unknown {
   const name = read(thrown, 'name')
   if (name !== 'Error' || Object.hasOwn(thrown, 'name') || hasLegacyValues()) return name
   return classesOf(thrown)[0] ?? name

@@ -13,6 +13,7 @@ import {
 } from '../../../actors/codec/codec.js'
 import { stackOf } from '../../../actors/codec/error-value.js'
 import { PerdureError, ValueTooLargeError } from '../../../actors/errors/errors.js'
+import { withStorableErrors } from '../../../actors/errors/returned-errors.js'
 import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, identityOf, isBuiltIn } from '../../../actors/model/address.js'
 import { attemptToken } from '../../../actors/model/attempt-token.js'
@@ -311,7 +312,7 @@ export class Attempt {
     if (this.#ended) return
     let output: unknown
     try {
-      output = this.#within('a result', takeIncoming(given)).value
+      output = this.#within('a result', takeIncoming(given, withStorableErrors)).value
     } catch (cause) {
       return this.#refuseResult(cause)
     }

@@ -7,17 +7,24 @@ import { assertRefolds, engineFixture } from '../../../support/engine-fixture.js
 
 function collectingLogger() {
   const lines: unknown[] = []
-  return { lines, info: (fields: object, message: string) => lines.push([message, fields]), warn() {}, error() {} }
+  return {
+    lines,
+    info: (fields: object, message: string) => lines.push([message, fields]),
+    warn() {},
+    error() {},
+  }
 }
 
 test("XState's log action writes its line once, and not in a replay", async () => {
-  const actions = [log('paid'), log(({ event }) => event.cents, 'amount'), log()]
-  const machine = createMachine({ context: { n: 1 }, on: { PAY: { actions } } })
+  const machine = createMachine({
+    context: { n: 1 },
+    on: { PAY: { actions: [log('paid'), log(({ event }) => event.cents, 'amount'), log()] } },
+  })
   const order = defineActor({ type: 'order', version: '1', machine })
   const logger = collectingLogger()
   await using rt = await engineFixture([order], {}, logger)
   const [actor, event] = ['order/o', { type: 'PAY', cents: 9n }]
-  await rt.actor(order, 'o').start()
+  await rt.actor(order, 'o').start({})
   await rt.actor(order, 'o').send(event)
   await rt.crash()
   assertRefolds(rt)

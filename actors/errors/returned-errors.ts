@@ -1,0 +1,66 @@
+/**
+ * Errors within the result of an activity, such as those of `Promise.allSettled`. Each gets the name of its class. One to which an HTTP client
+ * has attached its request, or that cannot be stored as it is, keeps what a thrown one would.
+ */
+import { opaqueFormOf } from '../codec/classes.js'
+import { normalize } from '../codec/codec.js'
+import { isPlainObject } from '../codec/error-fields.js'
+import { ERROR_DEPTH_MAX, nameOf } from '../codec/error-value.js'
+import { limits } from '../limits/limits.js'
+import { isError } from '../util/objects.js'
+import { errorOf, storedError } from './wire-error.js'
+
+/** The value itself if it has no errors in its objects and arrays. */
+export function withStorableErrors(value: unknown): unknown {
+  return replaced(value, new Map(), 0)
+}
+
+function replaced(value: unknown, done: Map<object, unknown>, depth: number): unknown {
+  if (typeof value !== 'object' || value === null || depth > limits.payloadDepthMax) return value
+  if (done.has(value)) return done.get(value)
+  if (isError(value)) return opaqueFormOf(value) === undefined ? storable(value) : value
+  if (!Array.isArray(value) && !isPlainObject(value)) return value
+  // A cycle stays, and is refused later.
+  done.set(value, value)
+  let copy: object | undefined
+  for (const [key, item] of Object.entries(value)) {
+    const next = replaced(item, done, depth + 1)
+    if (Object.is(next, item)) continue
+    copy ??= Array.isArray(value)
+      ? [...value]
+      : Object.setPrototypeOf({ ...value }, Object.getPrototypeOf(value))
+    Reflect.defineProperty(copy as object, key, { value: next })
+  }
+  done.set(value, copy ?? value)
+  return copy ?? value
+}
+
+function storable(error: Error): Error {
+  try {
+    if (!hasAttachments(error, 0)) return withNames(normalize(error), error)
+  } catch {
+    // A field cannot be stored.
+  }
+  return errorOf(storedError(error).error)
+}
+
+/** An application's own errors may have `options` or a `token`, which it expects to get back. */
+function isAttached(name: string, field: unknown): boolean {
+  return typeof field === 'object' && /^\$?(request|response)$|headers$/i.test(name)
+}
+
+function hasAttachments(error: unknown, depth: number): boolean {
+  if (typeof error !== 'object' || error === null || !isError(error)) return false
+  if (depth > ERROR_DEPTH_MAX) return true
+  const fields = Object.entries(error)
+  const inner = [error.cause, Reflect.get(error, 'errors'), ...fields.map(([, field]) => field)].flat()
+  return (
+    fields.some(([name, field]) => isAttached(name, field)) ||
+    inner.some(one => hasAttachments(one, depth + 1))
+  )
+}
+
+function withNames(copy: Error, original: Error): Error {
+  if (copy.cause instanceof Error && original.cause instanceof Error) withNames(copy.cause, original.cause)
+  return Object.defineProperty(copy, 'name', { value: nameOf(original), writable: true, configurable: true })
+}
