@@ -17,6 +17,7 @@ import { agent } from '../../../machines/agent/index.js'
 import { workflow } from '../../../machines/index.js'
 import { createTestRuntime } from '../../../runtime/testing/index.js'
 import { agentFixture, type TestSettings } from '../../support/agent-fixture.js'
+import { historyOf } from '../../support/engine-fixture.js'
 
 async function opened(answers: readonly Answer[], settings: TestSettings = {}) {
   const fixture = await agentFixture(answers, () => settings)
@@ -30,7 +31,7 @@ const add = tool({
   inputSchema: z.object({ a: z.number(), b: z.number() }),
   execute: ({ a, b }, { toolCallId }) => {
     ids.push(toolCallId)
-    if (a < 0) throw new Error('no negative numbers')
+    if (a < 0) throw Object.assign(new Error('no negative numbers'), { status: 422 })
     return a + b
   },
 })
@@ -48,6 +49,10 @@ suite('an agent', () => {
     assert.equal(new Set(ids).size, 3)
     const results = fixture.server.prompts.at(-1)?.flatMap(one => (one.role === 'tool' ? one.content : []))
     assert.match(results!.sort().join('|'), /^3\|7\|.*Invalid input.*\|Error: no negative numbers$/s)
+    const causes = (await historyOf(fixture.actor)).flatMap(({ command }) =>
+      command.kind === 'result' && command.outcome.status === 'error' ? [command.outcome.error.cause] : [],
+    )
+    assert.deepEqual(causes, [{ name: 'Error', message: 'no negative numbers', status: 422 }])
   })
 
   for (const [kind, headers] of Object.entries<Record<string, string>>({

@@ -18,7 +18,7 @@ function collectingLogger() {
 test("XState's log action writes its line once, and not in a replay", async () => {
   const machine = createMachine({
     context: { n: 1 },
-    on: { PAY: { actions: [log('paid'), log(({ event }) => event.cents, 'amount'), log()] } },
+    on: { PAY: { actions: [log('paid'), log(({ event }) => Reflect.get(event, 'cents'), 'amount'), log()] } },
   })
   const order = defineActor({ type: 'order', version: '1', machine })
   const logger = collectingLogger()
