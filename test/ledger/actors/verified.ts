@@ -4,4 +4,4 @@ import { definitions } from './definitions.js'
 
 const { code, settings } = JSON.parse(process.env.LEDGER_CODE!)
 
-export const { order, job, wallet, shipment, account } = definitions(new Outside(), code, settings)
+export const { order, job, teller, wallet, shipment, account } = definitions(new Outside(), code, settings)
