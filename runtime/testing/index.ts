@@ -1,4 +1,12 @@
 /** `perdure/testing`: a real runtime on a real journal, with virtual time. */
+export { explore } from './explore/explore.js'
+export {
+  type Disturbance,
+  type Exploration,
+  type ExploredRun,
+  ExploreError,
+  type ExploreOptions,
+} from './explore/types.js'
 export { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.js'
 export {
   createTestRuntime,

@@ -4,7 +4,7 @@ import type { AnyActorLogic, InputFrom } from 'xstate'
 import { refuseOption } from '../../actors/contract/queues.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
-import type { ActivityCall, ActorLogic, Source } from '../../actors/model/logic.js'
+import type { ActivityCall, ActivitySource, ActorLogic, Source } from '../../actors/model/logic.js'
 import { wrapLogic } from '../../machines/statechart/machine-of.js'
 import { activitiesOf, behaviorsOf, expectedOneOf } from '../engine/step/activity-names.js'
 
@@ -34,37 +34,42 @@ export function assertReplaceable(activities: ActivityReplacements, names: Reado
   }
 }
 
+export function withReplacement(
+  source: ActivitySource,
+  run: ActivityReplacements[string] | undefined,
+): ActivitySource {
+  return run === undefined ? source : { ...source, run }
+}
+
+type Replace = (source: ActivitySource, name: string) => ActivitySource
+
+/** Replaces every activity, also those of older versions and of children. */
 export function withActivities<Of extends Definition>(
   definitions: readonly Of[],
-  activities: ActivityReplacements,
+  replace: Replace,
 ): readonly Of[] {
   return definitions.map(definition => ({
     ...definition,
-    [behavior]: replacedIn(definition[behavior], activities),
+    [behavior]: replacedIn(definition[behavior], replace),
   }))
 }
 
-function replacedIn(original: Behavior, activities: ActivityReplacements): Behavior {
+function replacedIn(original: Behavior, replace: Replace): Behavior {
   return {
     ...original,
-    logic: logicWith(original.logic, activities),
-    previous: original.previous.map(older => replacedIn(older, activities)),
+    logic: logicWith(original.logic, replace),
+    previous: original.previous.map(older => replacedIn(older, replace)),
   }
 }
 
-function logicWith(logic: ActorLogic, activities: ActivityReplacements): ActorLogic {
-  return wrapLogic(logic, { source: src => sourceWith(logic.source(src), activities[src], activities) })
+function logicWith(logic: ActorLogic, replace: Replace): ActorLogic {
+  return wrapLogic(logic, { source: src => sourceWith(logic.source(src), src, replace) })
 }
 
-function sourceWith(
-  source: Source | undefined,
-  run: ActivityReplacements[string] | undefined,
-  activities: ActivityReplacements,
-): Source | undefined {
-  if (source?.kind === 'child') return { ...source, logic: logicWith(source.logic, activities) }
-  if (run === undefined) return source
-  if (source?.kind === 'activity') return { ...source, run }
+function sourceWith(source: Source | undefined, name: string, replace: Replace): Source | undefined {
+  if (source?.kind === 'child') return { ...source, logic: logicWith(source.logic, replace) }
+  if (source?.kind === 'activity') return replace(source, name)
   return source?.kind === 'each' && source.of.kind === 'activity'
-    ? { ...source, of: { ...source.of, run } }
+    ? { ...source, of: replace(source.of, name) }
     : source
 }

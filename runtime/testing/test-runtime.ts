@@ -10,11 +10,12 @@ import { inspect } from 'node:util'
 import { decode, encode } from '../../actors/codec/codec.js'
 import { assertQueueSettings, type QueueSettings, refuseOption } from '../../actors/contract/queues.js'
 import { InvalidEventError } from '../../actors/errors/errors.js'
-import { type LimitOptions, limitsWith } from '../../actors/limits/limits.js'
+import { type LimitOptions, type Limits, limitsWith } from '../../actors/limits/limits.js'
 import { typeOf } from '../../actors/model/address.js'
-import type { Services } from '../../actors/model/logic.js'
+import type { ActivitySource, Services } from '../../actors/model/logic.js'
 import { A_DURATION, type Duration, toMs } from '../../actors/options/duration.js'
 import { OptionNames, warnOnce } from '../../actors/options/option-names.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import { within } from '../../actors/ports/timers.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
 import type { AnyDefinition } from '../../machines/index.js'
@@ -36,6 +37,7 @@ import {
   activityNames,
   assertReplaceable,
   withActivities,
+  withReplacement,
 } from './replaced-activities.js'
 import { SchemaClock } from './schema-clock.js'
 import { realTime, SkippingClock, VirtualClock } from './virtual-clock.js'
@@ -99,6 +101,12 @@ const ACTIVITY_WAIT_MS = 3_000
 const ACTIVITY_WAITS_MAX = 10
 
 export async function createTestRuntime(options: TestRuntimeOptions): Promise<TestRuntime> {
+  assertTestOptions(options)
+  return new VirtualTimeRuntime(options)
+}
+
+/** @throws SetupError `InvalidDefinition` */
+export function assertTestOptions(options: TestRuntimeOptions): void {
   const logger = options.logger ?? quietLogger()
   assertSupportedPlatform()
   TEST_RUNTIME_OPTIONS.assertForSetup(options, logger)
@@ -107,7 +115,6 @@ export async function createTestRuntime(options: TestRuntimeOptions): Promise<Te
     refuseOption('skipTime', 'true or false', options.skipTime)
   warnOfIgnoredOptions(options.actors, options.queues, logger)
   assertReplaceable(options.activities ?? {}, activityNames(options.actors))
-  return new VirtualTimeRuntime(options)
 }
 
 /** Additional options for the engine's own tests. */
@@ -116,6 +123,16 @@ export interface VirtualTimeOptions extends TestRuntimeOptions {
   readonly patienceMs?: number
   /** Whether a step that mutates its arguments fails. Default: true. */
   readonly isFrozen?: boolean
+}
+
+/** Where `explore` watches and disturbs a runtime. */
+interface Instruments {
+  activity(source: ActivitySource): ActivitySource
+  journal(directory: string, open: () => Journal): Journal
+  /** Whether the clock must stand still. */
+  isBusy(): boolean
+  /** Replaces the real time for which a wait continues when nothing is left to happen. */
+  stalledMs(): number | undefined
 }
 
 /** Exposes its engine and clock for the engine's own tests. */
@@ -127,8 +144,9 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly #givenUp = new Set<string>()
   /** The journal's position at which workers have exceeded the wait for activities. */
   #workersGivenUpAt: number | undefined
-  readonly #activityWaitMs: number
+  readonly activityWaitMs: number
   readonly #activityNames: ReadonlySet<string>
+  readonly #instruments: Instruments | undefined
   readonly #logger: HostLogger
   readonly actor: Runtime['actor']
   readonly list: Runtime['list']
@@ -143,23 +161,28 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly attempt: Runtime['attempt']
   readonly fetch: Runtime['fetch']
 
-  constructor(options: VirtualTimeOptions) {
+  constructor(options: VirtualTimeOptions, instruments?: Instruments) {
+    this.#instruments = instruments
     const startMs = Date.parse(options.now ?? '2026-01-01T00:00:00Z')
     if (Number.isNaN(startMs))
       throw new InvalidEventError('createTestRuntime', "'now' as an ISO 8601 time", `'${options.now}'`)
     this.clock =
       options.skipTime === true
-        ? new SkippingClock(startMs, () => this.#untilSkippable())
+        ? new SkippingClock(startMs, () => this.#untilSkippable(), instruments?.stalledMs)
         : new VirtualClock(startMs, realTime)
-    this.#activityWaitMs = activityWaitMsOf(options)
+    this.activityWaitMs = activityWaitMsOf(options)
     const schemas = new SchemaClock(this.clock)
     const { logger = quietLogger() } = options
     const limits = limitsWith(options.limits, logger)
     this.#logger = logger
     this.#activityNames = activityNames(options.actors)
+    const replaced = (source: ActivitySource, name: string) => {
+      const own = withReplacement(source, options.activities?.[name])
+      return instruments?.activity(own) ?? own
+    }
     this.directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
     this.engine = new EmbeddedRuntime({
-      actors: withActivities(options.actors, options.activities ?? {}).map(one => schemas.attach(one)),
+      actors: withActivities(options.actors, replaced).map(one => schemas.attach(one)),
       isFrozen: options.isFrozen ?? true,
       clock: this.clock,
       limits,
@@ -168,14 +191,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       hooks: hooksOf(options as Hooks),
       mintId: sequentialIds('test'),
       storeId: 'test',
-      openJournal: () =>
-        openDataDirectory({
-          path: this.directory,
-          clock: this.clock,
-          limits,
-          logger,
-          holder: thisProcess(),
-        }),
+      openJournal: () => this.#openJournal(limits),
       onAttempt: request => this.#noteCall(request),
     })
     this.actor = (definition, key) => this.engine.actor(schemas.attach(definition), key)
@@ -251,6 +267,21 @@ export class VirtualTimeRuntime implements TestRuntime {
     return this.stop()
   }
 
+  #openJournal(limits: Limits): Journal {
+    const options = {
+      path: this.directory,
+      clock: this.clock,
+      limits,
+      logger: this.#logger,
+      holder: thisProcess(),
+    }
+    if (this.#instruments === undefined) return openDataDirectory(options)
+    // The many runs of `explore` do not wait for the disk: their crashes leave the operating system running.
+    return this.#instruments.journal(this.directory, () =>
+      openDataDirectory({ ...options, durability: 'normal' }),
+    )
+  }
+
   /** An empty list for a misspelled name would pass a test that the activity never ran. */
   #reportUnknown(activity: string): void {
     const meant = nearMiss(activity, this.#activityNames)
@@ -283,7 +314,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       const { host, journal } = this.engine.shard
       if (host.isOver || !host.queues.awaitsWorkers || journal.position === this.#workersGivenUpAt) return
       if (journal.position !== position) [position, since] = [journal.position, realTime.elapsed()]
-      else if (realTime.elapsed() - since >= this.#activityWaitMs) this.#workersGivenUpAt = position
+      else if (realTime.elapsed() - since >= this.activityWaitMs) this.#workersGivenUpAt = position
     }
   }
 
@@ -298,7 +329,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       if (host !== this.engine.shard.host) continue
       if (host.isOver) return
       if (!host.isIdle || host.queues.isScanning || !this.engine.groups.isIdle) continue
-      if (areBlobsInTransfer()) {
+      if (areBlobsInTransfer() || this.#instruments?.isBusy() === true) {
         await realTime.pause()
         began = realTime.elapsed()
         firstSeen.clear()
@@ -307,12 +338,12 @@ export class VirtualTimeRuntime implements TestRuntime {
       const running = host.runner.runningKeys().filter(key => !this.#givenUp.has(key))
       if (running.length === 0) return
       const now = realTime.elapsed()
-      const isTooLong = now - began >= ACTIVITY_WAITS_MAX * this.#activityWaitMs
+      const isTooLong = now - began >= ACTIVITY_WAITS_MAX * this.activityWaitMs
       for (const key of running) {
         const since = firstSeen.get(key) ?? now
         firstSeen.set(key, since)
         // The activities of a schedule wait for nothing but the runtime, so its ticks do not depend on the machine's speed.
-        if ((isTooLong || now - since >= this.#activityWaitMs) && typeOf(key) !== SCHEDULE_TYPE)
+        if ((isTooLong || now - since >= this.activityWaitMs) && typeOf(key) !== SCHEDULE_TYPE)
           this.#givenUp.add(key)
       }
       await realTime.pause()

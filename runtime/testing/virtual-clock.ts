@@ -101,6 +101,7 @@ interface Wait {
  */
 export class SkippingClock extends VirtualClock {
   readonly #untilIdle: () => Promise<void>
+  readonly #stalledMs: (() => number | undefined) | undefined
   readonly #waits = new Set<Wait>()
   #soonTasks = 0
   /** Real time of the runtime's last work. */
@@ -108,9 +109,10 @@ export class SkippingClock extends VirtualClock {
   #isSkipping = false
   #isStopped = false
 
-  constructor(startMs: number, untilIdle: () => Promise<void>) {
+  constructor(startMs: number, untilIdle: () => Promise<void>, stalledMs?: () => number | undefined) {
     super(startMs, realTime)
     this.#untilIdle = untilIdle
+    this.#stalledMs = stalledMs
   }
 
   override soon(task: () => void): void {
@@ -134,6 +136,10 @@ export class SkippingClock extends VirtualClock {
     }
   }
 
+  failWaits(reason: string): void {
+    for (const { fail } of this.#waits) fail(reason)
+  }
+
   stop(): void {
     this.#isStopped = true
   }
@@ -152,10 +158,8 @@ export class SkippingClock extends VirtualClock {
       for (const { endsAt, fail } of this.#waits)
         if (endsAt !== undefined && endsAt <= now) fail('its default timeout has passed in real time')
       if (this.#isAwaited && this.ring(Number.POSITIVE_INFINITY)) this.#busyAt = now
-      else if (now - this.#busyAt < STALLED_MS_MAX) await realTime.pause()
-      else
-        for (const { fail } of this.#waits)
-          fail('no timer or activity is left, so only an event could end it')
+      else if (now - this.#busyAt < (this.#stalledMs?.() ?? STALLED_MS_MAX)) await realTime.pause()
+      else this.failWaits('no timer or activity is left, so only an event could end it')
     }
     this.#isSkipping = false
   }

@@ -15,10 +15,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Journal } from '../../actors/ports/journal.js'
+import { withOverrides } from '../../runtime/testing/with-overrides.js'
 import { copyJournal, openForTest, tearWal, walSize } from '../support/journal-files.js'
 import { MemoryJournal } from '../support/memory-journal.js'
 import type { Random } from './random.js'
-import { withOverrides } from './with-overrides.js'
 
 export interface Disk {
   /** Opens the journal from the disk's current contents. */
@@ -46,7 +46,7 @@ export class MemoryDisk implements Disk {
   open(): Journal {
     const wasKilled = this.#wasKilled
     this.#wasKilled = false
-    return withOverrides(this.#journal, { wasKilled })
+    return withOverrides<Journal>(this.#journal, { wasKilled })
   }
 
   async tear(write: () => Promise<void>): Promise<void> {

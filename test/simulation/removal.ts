@@ -13,6 +13,7 @@ import type { SqliteJournal } from '../../journal/index.js'
 import { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { Bindings } from '../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../runtime/engine/verify/verify.js'
+import { withOverrides } from '../../runtime/testing/with-overrides.js'
 import { MemoryJournal } from '../support/memory-journal.js'
 import { noteTakerWith } from '../support/note-taker.js'
 import { filesWith } from '../support/stored-text.js'
@@ -23,7 +24,6 @@ import { RunRecord } from './run-record.js'
 import { ProcessClock, Scheduler } from './scheduler.js'
 import { simulatedJournal } from './simulated-journal.js'
 import type { SimulationOptions, SimulationResult } from './simulation.js'
-import { withOverrides } from './with-overrides.js'
 
 const START_MS = Date.UTC(2026, 0, 1)
 const BUSY_MS = 2_000

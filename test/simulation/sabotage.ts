@@ -8,8 +8,8 @@ import type { ActorRecord } from '../../actors/model/record.js'
 import type { Delivery } from '../../actors/ports/inbox.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { itemsOf } from '../../actors/util/shared-list.js'
+import { withOverrides } from '../../runtime/testing/with-overrides.js'
 import type { Kind } from './kinds.js'
-import { withOverrides } from './with-overrides.js'
 
 export interface Sabotage {
   readonly name: string

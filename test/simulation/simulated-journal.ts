@@ -8,11 +8,11 @@
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Commit } from '../../actors/model/commit.js'
 import type { Journal } from '../../actors/ports/journal.js'
+import { withOverrides } from '../../runtime/testing/with-overrides.js'
 import type { Disk } from './disk.js'
 import type { DurableModel } from './durable-model.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
-import { withOverrides } from './with-overrides.js'
 
 export type WriteFault = 'none' | 'before' | 'inside' | 'after' | 'full' | 'errorBefore' | 'errorAfter'
 export type MaterializeFault = 'none' | 'before' | 'inside' | 'after'

@@ -1,0 +1,15 @@
+/** Shows how far a search has come. It writes whole lines, which test runners pass on, and nothing for a short search. */
+
+import { realTime } from '../virtual-clock.js'
+import type { ExploreOptions } from './types.js'
+
+const EVERY_MS = 2_000
+
+export function progressOnStderr(): NonNullable<ExploreOptions['onProgress']> {
+  let shownAt = realTime.elapsed()
+  return ({ done, total }) => {
+    if (realTime.elapsed() - shownAt < EVERY_MS) return
+    shownAt = realTime.elapsed()
+    process.stderr.write(`explore: ${done} of ${total} disturbances passed\n`)
+  }
+}

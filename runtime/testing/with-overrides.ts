@@ -1,0 +1,11 @@
+/** Replaces members of an object, also of one with private fields. */
+
+export function withOverrides<Of extends object>(original: Of, own: Partial<NoInfer<Of>>): Of {
+  return new Proxy(original, {
+    get(target, name) {
+      if (Object.hasOwn(own, name)) return Reflect.get(own, name)
+      const value: unknown = Reflect.get(target, name, target)
+      return typeof value === 'function' && !Object.hasOwn(target, name) ? value.bind(target) : value
+    },
+  })
+}
