@@ -7,9 +7,10 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { explore } from 'perdure/testing'
 import { PipelineFixture } from '../examples/orders/actors/pipeline-fixture.js'
 import { nameOf, type Path, pathsOf } from '../examples/orders/actors/pipeline-paths.js'
-import { runPath } from '../examples/orders/actors/pipeline-run.js'
+import { drive, type Ended, optionsFor } from '../examples/orders/actors/pipeline-run.js'
 import { isSoak } from '../support/effort.js'
 
 describe('the order pipeline, crashing at every commit of every path', () => {
@@ -20,22 +21,31 @@ describe('the order pipeline, crashing at every commit of every path', () => {
     it(`of an order with ${kind} payment and seller, up to ${mishapsMax} deviations`, async t => {
       const fixture = new PipelineFixture()
       const paths = pathsOf(kind, mishapsMax)
-      let deaths = 0
+      let crashes = 0
       for (const [index, path] of paths.entries()) {
-        const calm = await runPath(path, fixture)
         const shared = isSoak
           ? 0
           : Math.max(0, ...paths.slice(0, index).map(other => sharedMoves(path, other)))
-        for (let commit = calm.commitsBefore[shared]! + 1; commit <= calm.commits; commit++)
-          for (const written of [true, false]) {
-            const ended = await runPath(path, fixture, { commit, written })
-            const when = `${nameOf(path)}: commit ${commit}, ${written ? 'written' : 'lost'}`
-            assert.ok(ended.died, `${when}: it did not die`)
-            assert.deepEqual([ended.output, ended.effects], [calm.output, calm.effects], when)
-            deaths++
-          }
+        const positions: number[] = []
+        let calm: Ended | undefined
+        let ended: Ended
+        const tried = await explore(
+          () => ({
+            ...optionsFor(fixture),
+            async scenario(runtime) {
+              ended = await drive(path, 'o-1', fixture, runtime, (move, at) => (positions[move] ??= at))
+              calm ??= ended
+            },
+            check: () => assert.deepEqual(ended, calm, nameOf(path)),
+          }),
+          {
+            only: ({ kind, position }) => kind === 'crash' && position > positions[shared]!,
+            onProgress() {},
+          },
+        )
+        crashes += tried.length
       }
-      t.diagnostic(`${paths.length} paths, ${deaths} deaths`)
+      t.diagnostic(`${paths.length} paths, ${crashes} crashes`)
     })
 })
 

@@ -6,11 +6,10 @@ import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
 import { orderMachine } from '../../../../examples/orders/actors/order.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
-import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { isFull, slowTest } from '../../../support/effort.js'
 import { PipelineFixture } from './pipeline-fixture.js'
 import { nameOf, type Path, pathsOf } from './pipeline-paths.js'
-import { drive, runPath } from './pipeline-run.js'
+import { drive, type Ended, optionsFor } from './pipeline-run.js'
 import { transitionsOf } from './pipeline-transitions.js'
 
 /** Unreachable transitions. There are none. */
@@ -41,35 +40,24 @@ describe('the order pipeline', () => {
   })
 
   it('follows each path in a runtime as it does in the graph', async t => {
-    let commits = 0
     const paths = isFull ? [...single, ...split] : covering([...single, ...split])
-    for (const path of paths) {
-      const ended = await runPath(path, fixture)
-      commits += ended.commits
-      assertSound(path, ended)
-    }
-    t.diagnostic(`${paths.length} orders, ${commits} commits`)
+    await using runtime = await createTestRuntime(optionsFor(fixture))
+    for (const [nth, path] of paths.entries())
+      assertSound(path, await drive(path, `o-${nth}`, fixture, runtime))
+    t.diagnostic(`${paths.length} orders`)
   })
 
   slowTest(
     'follows the paths with at most one mishap on a journal on disk, crashing before every other move',
     async () => {
-      await using runtime = await createTestRuntime({
-        actors: [fixture.definition],
-        now: '2018-05-17T12:00:00Z',
-      })
-      const { engine, clock } = runtime as VirtualTimeRuntime
+      await using runtime = await createTestRuntime(optionsFor(fixture))
       const mishaps = single.filter(path => path.moves.filter(move => move.isMishap).length <= 1)
       const paths = isFull ? mishaps : covering(mishaps)
       for (const [nth, path] of paths.entries())
-        await drive(path, `o-${nth}`, fixture, {
-          engine,
-          clock,
-          beforeMove: async move => {
-            if (move % 2 === nth % 2) return
-            fixture.forget()
-            await runtime.crash()
-          },
+        await drive(path, `o-${nth}`, fixture, runtime, async move => {
+          if (move % 2 === nth % 2) return
+          fixture.forget()
+          await runtime.crash()
         })
       assert.ok(mishaps.length > 20)
     },
@@ -87,7 +75,7 @@ function covering(paths: readonly Path[]): readonly Path[] {
 }
 
 /** Asserts the invariants of any order, whatever its path. */
-function assertSound(path: Path, { output, effects }: Awaited<ReturnType<typeof runPath>>): void {
+function assertSound(path: Path, { output, effects }: Ended): void {
   const done = (deed: string) => effects.filter(effect => effect.startsWith(`${deed} `))
   const { outcome, charged, refunded, byHand } = output
   assert.equal(outcome, path.outcome, nameOf(path))
