@@ -24,7 +24,7 @@ const release = activity(async ({ actor, services }) => services.stock.release(a
 const machine = setup({
   types: {
     input: {} as Purchase & { key: string },
-    context: {} as Purchase & { key: string; dueCents: number; tracking?: string },
+    context: {} as Purchase & { key: string; dueCents: number; isWithdrawn?: true; tracking?: string },
     events: {} as { type: 'PAYMENT'; cents: number } | { type: 'CANCEL' },
   },
   actors: { reserve, release, ship: starts(shipment) },
@@ -41,8 +41,11 @@ const machine = setup({
         onDone: { target: 'unpaid', actions: assign({ dueCents: ({ event }) => event.output }) },
         onError: 'soldOut',
       },
+      // The release must wait for the reservation, or it could overtake it.
+      on: { CANCEL: { actions: assign({ isWithdrawn: true }) } },
     },
     unpaid: {
+      always: { guard: ({ context }) => context.isWithdrawn === true, target: 'releasing' },
       on: {
         PAYMENT: { guard: ({ context, event }) => event.cents === context.dueCents, target: 'shipping' },
         CANCEL: 'releasing',
@@ -68,6 +71,7 @@ export const order = defineActor({
   version: '1',
   input: Purchase.extend({ key: z.string() }),
   events: { PAYMENT: z.object({ cents: z.number().int().positive() }) },
+  cancelEvent: { type: 'CANCEL' }, // so that `perdure cancel` releases the stock too
 })
 
 export const actors = [order, shipment]

@@ -1,10 +1,11 @@
 /** The shop from its web API, with a real database and journal, and a virtual clock. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { createTestRuntime } from 'perdure/testing'
+import { createTestRuntime, explore } from 'perdure/testing'
 import { shopApp } from './app.ts'
-import { actors } from './order.ts'
+import { actors, order } from './order.ts'
 import { Stock } from './services.ts'
+import { shipment } from './shipment.ts'
 
 const TEAPOT = { sku: 'teapot', address: '1 High Street' }
 
@@ -57,3 +58,32 @@ test('a wrong order is refused with the field that is wrong', async t => {
   assert.equal(status, 400)
   assert.match(error, /quantity/)
 })
+
+for (const customer of ['pays', 'never pays'])
+  test(`whatever goes wrong when a customer ${customer}, only a paid teapot leaves the stock, in one parcel`, async () => {
+    await explore(() => {
+      const stock = new Stock(':memory:')
+      const parcels = new Set<string>()
+      const book = async (_address: string, key: string) => `TRACK-${parcels.add(key).size}`
+      let isPaid = false
+      return {
+        actors,
+        services: { stock, carrier: { book } },
+        async scenario(runtime) {
+          const handle = runtime.actor(order, 'o-1')
+          await handle.start({ ...TEAPOT, key: 'o-1' }, { until: 'unpaid' })
+          if (customer === 'pays') {
+            isPaid = (await handle.ask({ type: 'PAYMENT', cents: 4500 })).handled
+            await runtime.advance('8d')
+            await runtime.actor(shipment, 'o-1').send({ type: 'DELIVERED' })
+          }
+          await handle.output()
+        },
+        check() {
+          assert.equal(stock.available('teapot'), isPaid ? 0 : 1, 'the stock is wrong')
+          assert.equal(parcels.size, isPaid ? 1 : 0, 'the number of parcels is wrong')
+        },
+        cleanup: () => stock.close(),
+      }
+    })
+  })

@@ -1,11 +1,12 @@
-/**
- * Compensates completed steps when a later one fails. Failed compensations are reported to a person.
- */
+/** Compensates its steps when one fails or the trip is canceled. Failed compensations are listed for a person. */
 import { activity, workflow } from 'perdure'
 import { HOUR, runIfMain } from './run.js'
 
 type Part = 'flight' | 'hotel' | 'car'
-const book = activity(async ({ input }: { input: Part }) => `${input} booked`, { retry: { attempts: 3 } })
+const book = activity(async ({ input }: { input: Part }) => `${input} booked`, {
+  retry: { attempts: 3 },
+  onStop: 'wait', // or its compensation could overtake it
+})
 const cancel = activity(async ({ input }: { input: Part }) => `${input} cancelled`, {
   retry: { attempts: 5 },
 })
@@ -14,24 +15,30 @@ export const trip = workflow({
   type: 'trip',
   version: '1',
   actors: { book, cancel },
-  *run({ book, cancel }, parts: readonly Part[]) {
-    const booked: Part[] = []
+  context: { stuck: [] as Part[] },
+  *run({ book, cancel, shield, context }, parts: readonly Part[]) {
+    const toUndo: Part[] = []
+    let why: string
     try {
       for (const part of parts) {
-        booked.unshift(part) // before the step, since a failed booking may have taken effect
+        toUndo.unshift(part) // before the step, since a failed booking may have taken effect
         yield* book(part)
       }
+      toUndo.length = 0
       return { status: 'booked' as const }
     } catch (error) {
-      const stuck: Part[] = []
-      for (const part of booked)
-        try {
-          yield* cancel(part)
-        } catch {
-          stuck.push(part)
-        }
-      return { status: 'cancelled' as const, why: (error as Error).message, stuck }
+      why = (error as Error).message
+    } finally {
+      yield* shield(function* () {
+        for (const part of toUndo)
+          try {
+            yield* cancel(part)
+          } catch {
+            context.stuck.push(part)
+          }
+      })
     }
+    return { status: 'cancelled' as const, why, stuck: context.stuck }
   },
 })
 

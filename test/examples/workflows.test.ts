@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path'
 import { suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { createTestRuntime, type TestRuntimeOptions } from 'perdure/testing'
+import { createTestRuntime, explore, type TestRuntimeOptions } from 'perdure/testing'
 import { approval } from '../../examples/workflows/approval.js'
 import { pipeline } from '../../examples/workflows/chained.js'
 import { delivery, parcel } from '../../examples/workflows/children.js'
@@ -118,6 +118,32 @@ suite('the example workflows', () => {
     await runtime.pass(DAY)
     assert.deepEqual(await actor.output(), { status: 'cancelled', why: 'no car', stuck: ['hotel'] })
   })
+
+  for (const soldOut of ['nothing', 'hotel'])
+    test(`saga, with any disturbance when ${soldOut} is sold out`, async () => {
+      const parts = ['flight', 'hotel', 'car'] as const
+      await explore(() => {
+        const booked = new Set<string>()
+        return {
+          actors: [trip],
+          logger: { warn() {}, error() {} },
+          activities: {
+            async book({ input }) {
+              if (input === soldOut) throw new Error('sold out')
+              booked.add(input)
+            },
+            cancel: async ({ input }) => booked.delete(input),
+          },
+          scenario: runtime => runtime.actor(trip, 't').start(parts),
+          async check(runtime) {
+            const { status, output, context } = (await runtime.actor(trip, 't').getSnapshot())!
+            assert.notEqual(status, 'active')
+            const kept = output?.status === 'booked' ? parts : context.stuck.filter(part => part !== soldOut)
+            assert.deepEqual([...booked], kept)
+          },
+        }
+      })
+    })
 
   test('polling', async () => {
     let isReady = false
