@@ -70,7 +70,7 @@ export function transitionsTaken(
   try {
     machine.transition(state, event, scope as never)
   } finally {
-    closeWindow(window)
+    closeWindow(window, undefined)
     system.end()
   }
   return taken
