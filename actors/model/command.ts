@@ -131,6 +131,8 @@ export type Operation =
   | ({ readonly type: 'cancel'; readonly token: InvocationToken } & PassedReason)
   /** The same from outside, for any actor. */
   | { readonly type: 'cancel'; readonly reason: string }
+  /** From a workflow to itself: its record is full, so it runs its clean-up and ends with the error. */
+  | { readonly type: 'overflow'; readonly error: ErrorValue }
   /** From any actor: send a result without output to this invocation when this actor ends. Refused with `NotFound` if it is not active. */
   | { readonly type: 'watch'; readonly token: InvocationToken }
   /**

@@ -129,6 +129,11 @@ export const FORMAT_OF = {
   inputHashes: 6,
   /** In a step, the `constructor` of a date is the global `Date`. */
   dateConstructors: 6,
+  /**
+   * Also in the rules 6: code gets the result of a `shield` before its stop, and a failed task leaves no caller waiting. The
+   * operation `overflow`, and a workflow's reserve above `recordBytesMax`.
+   */
+  endings: 6,
   /** `JournalEntry.unreceived`. */
   unreceivedEvents: 6,
   /** Upgrades of workflows by replay, and at `continueAsNew`: `JournalEntry.upgrade`; `isReplayed` and `reparsed` of the operation. */

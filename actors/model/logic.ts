@@ -4,7 +4,7 @@
  */
 
 import type { SplitBytes, StateBytes } from '../codec/split-bytes.js'
-import type { ErrorValue, PerdureError } from '../errors/errors.js'
+import type { ErrorValue, PerdureError, TracedErrorValue } from '../errors/errors.js'
 import type { Logger } from '../util/logger.js'
 import type { ActorIdentity, Address, InstanceId } from './address.js'
 import type { ActorEvent } from './command.js'
@@ -69,6 +69,8 @@ export interface LogLine {
   readonly message: string
   /** Written only if this process has not written the message for the actor lately. */
   readonly isOnce?: true
+  /** The error of a task that has failed while nothing waited for it. It is reported to `onActorError` too. */
+  readonly taskError?: TracedErrorValue
 }
 
 export interface Step<State> {
@@ -83,6 +85,8 @@ export interface Step<State> {
   readonly logs?: readonly LogLine[]
   /** For a step that ends a workflow: the events that were still in its mailbox. */
   readonly unreceived?: readonly ActorEvent[] | undefined
+  /** Set if the code of a workflow has run. `ending`: it has ended, or is on its way to an end or a restart. */
+  readonly code?: 'running' | 'ending'
   /** For a large state: the bytes of `encode`, in a form that shares the unchanged parts with the state before. */
   readonly encoded?: SplitBytes | undefined
 }
@@ -103,6 +107,8 @@ export interface ActorLogic<State = unknown> {
   step(state: State, stimulus: Stimulus, context: StepContext): Step<State>
   /** Asks the actor to end after any clean-up. Without this method it ends at once. */
   cancel?(state: State, context: StepContext, reason?: string): Step<State>
+  /** Ends an actor whose record is full with that error, after its clean-up. */
+  overflow?(state: State, error: ErrorValue, context: StepContext): Step<State>
   /** Whether `cancel` was applied to that state or an earlier one. */
   isCancelled?(state: State): boolean
   /** Whether it runs the clean-up of a cancellation or of a stopped part, which an upgrade would drop. May run user code. */

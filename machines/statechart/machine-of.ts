@@ -60,6 +60,7 @@ export function wrapLogic(logic: ActorLogic, members: Partial<ActorLogic>): Acto
     reader: logic.reader,
     calls: logic.calls,
     cancel: logic.cancel?.bind(logic),
+    overflow: logic.overflow?.bind(logic),
     isCancelled: logic.isCancelled?.bind(logic),
     refusal: logic.refusal?.bind(logic),
     findCall: logic.findCall?.bind(logic),

@@ -6,6 +6,7 @@
  */
 import { types } from 'node:util'
 import { normalize } from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { Capacity } from '../../actors/model/formats.js'
 import type { Stimulus } from '../../actors/model/logic.js'
@@ -14,7 +15,15 @@ import type { ActorKind } from './branch.js'
 import type { StoredCall } from './calls.js'
 import type { Mailbox } from './mailbox.js'
 import type { RecordedInputs } from './recorded-inputs.js'
-import { BEGINNING, CANCELLED, type Recorded, type Rules } from './recorded-steps.js'
+import {
+  BEGINNING,
+  CANCELLED,
+  FAILED_TASK,
+  type Outcome,
+  OVERFLOW,
+  type Recorded,
+  type Rules,
+} from './recorded-steps.js'
 import { type Adopter, Recorder } from './recorder.js'
 import { Scheduler } from './scheduler.js'
 import { COMPILED_GENERATOR, StepMaker, WorkflowMistake } from './steps.js'
@@ -41,6 +50,7 @@ export interface BodyStart {
 export type BodyInput =
   | Stimulus
   | { readonly type: 'received'; readonly event: ActorEvent; readonly call: StoredCall | undefined }
+  | { readonly type: 'overflow'; readonly error: ErrorValue }
   | { readonly type: 'cancel'; readonly reason: string | undefined }
 
 /** The classes of a body's parts; legacy.ts has others. */
@@ -91,7 +101,10 @@ export class Body {
       waits.takeResult({ id: input.id, error: input.error }, input.isOfCleanUp === true)
     else if (input.type === 'timer') waits.timeOut(input.id)
     else if (input.type === 'received') this.mailbox.add(input.event, input.call)
-    else if (input.type === 'cancel') {
+    else if (input.type === 'overflow') {
+      this.recorder.outcome({ id: OVERFLOW, output: input.error })
+      this.scheduler.overflow(input.error)
+    } else if (input.type === 'cancel') {
       this.recorder.outcome({ id: CANCELLED, output: input.reason })
       this.#cancel(input.reason)
     }
@@ -111,12 +124,24 @@ export class Body {
     return delivered
   }
 
+  /** Called when all branches wait, and no event has a receiver. Returns whether a failed task had left a caller waiting. */
+  settleFailedTask(): boolean {
+    const number = this.scheduler.failedTasks?.next()
+    if (number === undefined) return false
+    this.recorder.outcome({ id: FAILED_TASK, output: number })
+    this.scheduler.settleFailedTask(number)
+    this.scheduler.run()
+    return true
+  }
+
   /** Repeats an entry. Returns the id of the first outcome that no step waits for, if any. */
   replay({ at, rules, capacity, outcomes }: Recorded, inputs: RecordedInputs): string | undefined {
     this.recorder.recordedInputs = inputs
     this.open(at, rules, capacity)
     for (const outcome of outcomes) {
-      if (outcome.id === CANCELLED) this.#cancel((outcome as { output?: string }).output)
+      if (outcome.id === CANCELLED) this.#cancel(outputOf(outcome) as string | undefined)
+      else if (outcome.id === OVERFLOW) this.scheduler.overflow(outputOf(outcome) as ErrorValue)
+      else if (outcome.id === FAILED_TASK) this.scheduler.settleFailedTask(outputOf(outcome) as number)
       else if (outcome.id !== BEGINNING && !this.waits.settle(outcome)) return outcome.id
       this.scheduler.run()
     }
@@ -124,4 +149,8 @@ export class Body {
     this.recorder.recordedInputs = undefined
     return undefined
   }
+}
+
+function outputOf(outcome: Outcome): unknown {
+  return 'output' in outcome ? outcome.output : undefined
 }

@@ -3,24 +3,28 @@
  * `begin`. Below a branch are the branches of the join that it waits for, and the tasks that it has begun.
  */
 import { errorOf } from '../../actors/errors/wire-error.js'
+import type { ActorEvent } from '../../actors/model/command.js'
 import type { Effect } from '../../actors/model/logic.js'
 import { Join } from './join.js'
 import type { Claim } from './mailbox.js'
+import type { PendingStop } from './pending-stop.js'
 import type { QueuedTimer } from './step-queue.js'
 import type { Step } from './types.js'
 import { type Resumption, type Settled, STOPPED, type Unwinding } from './unwinding.js'
 
 /**
  * ```
- * running ──▶ stopping ──▶ unwinding ──▶ ended
- *    └───────────┴────────────┴──▶ abandoned ──▶ ended
+ * running ──▶ stopping ──▶ finishing ──▶ unwinding ──▶ ended
+ *    └───────────┴────────────┴─────────────┴──▶ abandoned ──▶ ended
  * ```
- * A running branch also ends directly, when its code returns or throws.
+ * Most stops skip `finishing`. A running or finishing branch also ends directly, when its code returns or throws.
  */
 export type BranchState =
   | { readonly is: 'running' }
   /** It was stopped, and waits until its pending step has ended. */
   | { readonly is: 'stopping' }
+  /** It was stopped, and its code continues up to the step at which the stop takes effect. */
+  | { readonly is: 'finishing'; readonly stop: PendingStop }
   /** It runs its `finally` blocks, which a further stop does not interrupt. */
   | { readonly is: 'unwinding'; readonly unwinding: Unwinding }
   /** Stopped by `continueAsNew`: like `stopping`, but none of its code runs anymore. */
@@ -51,6 +55,12 @@ export class Branch {
   /** The error of a clean-up that it has waited for, until its code gets that error. */
   cleanUpFailure: Settled | undefined = undefined
   hasHadTurn = false
+  /** The task that it is, or is a part of. */
+  task: BackgroundTask | undefined = undefined
+  /** The event that its code has received last. */
+  lastEvent: ActorEvent | undefined = undefined
+  /** Whether it is the branch of a `shield`. */
+  isShielded = false
 
   /** The branch begins in its turn. */
   constructor(turns: Turns, steps: Step<unknown>, codeBranch: Branch | undefined, ended: Branch['ended']) {
@@ -158,12 +168,25 @@ export class BackgroundTask {
   readonly branch: Branch
   /** The branches that wait for its end, each with whether it wants the result. */
   readonly waiters = new Map<Branch, boolean>()
+  /** The types of the events that it has waited for. */
+  readonly types = new Set<string>()
+  /** The calls that it has received. Some of them may have a reply. */
+  readonly calls: ActorEvent[] = []
+  /** The event that its owner had received last. */
+  readonly begunFor: ActorEvent | undefined
   result: Settled | undefined
 
   constructor(owner: Branch, begin: (task: BackgroundTask) => Branch) {
     this.owner = owner
+    this.begunFor = owner.lastEvent
     this.branch = begin(this)
+    this.branch.task = this
     owner.tasks = (owner.tasks ?? new Set<BackgroundTask>()).add(this)
+  }
+
+  /** For one that has failed: whether no code has seen its error, and its owner has not ended. */
+  get isUnseen(): boolean {
+    return this.owner.tasks?.has(this) === true && this.owner.state.is !== 'ended'
   }
 
   /** Resumes the branch when the task has ended. */

@@ -12,12 +12,14 @@ import { runInThisContext } from 'node:vm'
 import { BoundedMap } from '../../actors/util/bounded-map.js'
 import { here } from '../../actors/util/here.js'
 import { WorkflowMistake } from './steps.js'
-import { generatorAround, type TryStatement, tryStatementsIn } from './try-statements.js'
+import { contains, generatorAround, type TryStatement, tryStatementsIn } from './try-statements.js'
 
 export interface GeneratorSource {
   /** Inner statements come before those around them. */
   readonly statements: readonly TryStatement[]
   offsetOf(site: NodeJS.CallSite): number
+  /** Whether a position is in this function, given one that is. */
+  has(site: NodeJS.CallSite, own: NodeJS.CallSite): boolean
 }
 
 const FUNCTIONS_MAX = 1_000
@@ -29,17 +31,22 @@ const sources = new BoundedMap<string, GeneratorSource>(FUNCTIONS_MAX)
  */
 export function sourceOfGenerator(generator: object, site: NodeJS.CallSite): GeneratorSource | undefined {
   if (!('getScriptHash' in (site as object))) return sourceInFile(site)
-  const key = `${site.getScriptHash()}:${site.getEnclosingLineNumber()}:${site.getEnclosingColumnNumber()}`
+  const key = functionOf(site)
   const known = sources.get(key)
   if (known !== undefined) return known
   const text = functionTextOf(generator)
   return text === undefined ? undefined : sources.keep(key, parsed(text))
 }
 
+function functionOf(site: NodeJS.CallSite): string {
+  return `${site.getScriptHash()}:${site.getEnclosingLineNumber()}:${site.getEnclosingColumnNumber()}`
+}
+
 function parsed(text: string): GeneratorSource {
   const lineStarts = lineStartsIn(text)
   return {
     statements: tryStatementsIn(text),
+    has: (site, own) => functionOf(site) === functionOf(own),
     offsetOf(site) {
       const line = site.getLineNumber()! - site.getEnclosingLineNumber()!
       const firstColumn = line === 0 ? site.getEnclosingColumnNumber()! : 1
@@ -69,6 +76,7 @@ function sourceInFile(site: NodeJS.CallSite & { getScriptId?(): unknown }): Gene
     )
   return sources.keep(key, {
     statements: tryStatementsIn(text.slice(body.start, body.end)),
+    has: at => at.getFileName() === file && contains(body, offsetInFile(at)),
     offsetOf: at => offsetInFile(at) - body.start,
   })
 }

@@ -49,9 +49,9 @@ export class Join<Branch> {
     this.#endIfIdle()
   }
 
-  /** Stops all branches, and ends when they have ended. */
+  /** Stops all branches, and ends when they have ended. A `shield` ends with its result all the same. */
   stop(): void {
-    this.#decide('stop')
+    if (!this.isShield) this.#decide('stop')
   }
 
   #beginNext(): void {
@@ -87,7 +87,7 @@ export class Join<Branch> {
       this.#host.release(this.#claims)
       this.#claims = []
     }
-    if (!this.isShield) for (const branch of this.running) this.#host.stop(branch)
+    for (const branch of this.running) this.#host.stop(branch)
   }
 
   #endIfIdle(): void {

@@ -2,7 +2,8 @@
  * The rules of released formats, as differences from today's. A body is made of these classes only if one of its entries, recorded
  * or present, runs by such rules. They may change from one entry to the next.
  *
- * - Rules 5: inputs have no hashes, and a step that is yielded a second time ends at once with `undefined`.
+ * - Rules 5: inputs have no hashes, and a step that is yielded a second time ends at once with `undefined`. A stop drops the result
+ *   of a `shield`, and the callers of a failed task wait.
  * - Rules 1, besides: the events of stopped branches and the errors of their `finally` blocks are lost, and a stop reaches only
  *   the innermost generator that has a step in such a block.
  */
@@ -15,6 +16,7 @@ import { Body, type BodyDefinition, type BodyStart } from './body.js'
 import { ABANDONED, type Branch, RUNNING, type Turn, type Wait, type WaitTimer } from './branch.js'
 import { inputHash } from './input-hash.js'
 import type { Claim } from './mailbox.js'
+import type { PendingStop } from './pending-stop.js'
 import { RecordedInputs } from './recorded-inputs.js'
 import { type Outcome, type Recorded, RULES, type Rules } from './recorded-steps.js'
 import type { Recorder } from './recorder.js'
@@ -47,6 +49,10 @@ class LegacyBody extends Body {
 
   constructor(definition: BodyDefinition, start: BodyStart) {
     super(definition, start, { Scheduler: LegacyScheduler, StepMaker: LegacyStepMaker, Waits: LegacyWaits })
+  }
+
+  override settleFailedTask(): boolean {
+    return isFromRules6(this.recorder) && super.settleFailedTask()
   }
 
   /** Under the rules 1, a `receive` takes one of the further outcomes when it begins. */
@@ -178,6 +184,10 @@ class LegacyScheduler extends Scheduler {
     failure?: Settled,
   ): void {
     super.endJoin(branch, how, claims, isRules1(this.recorder) ? undefined : failure)
+  }
+
+  protected override pendingStop(branch: Branch): PendingStop | undefined {
+    return isFromRules6(this.recorder) ? super.pendingStop(branch) : undefined
   }
 
   protected override unwinding(steps: Step<unknown>, failure: Settled | undefined): Unwinding {

@@ -16,6 +16,8 @@ export interface Claim {
   readonly event: ActorEvent
   /** The id of the call, if the event is one. */
   readonly call?: string | undefined
+  /** The copy of the event that the code gets. */
+  readonly copy?: ActorEvent
 }
 
 /** The position of an event in the mailbox, and an id that belongs to it. */
@@ -117,6 +119,13 @@ export class Mailbox {
   /** Whether a free event has a receiver. */
   has(receiverOf: (type: string) => string | undefined): boolean {
     return this.#first(receiverOf) !== undefined
+  }
+
+  /** Whether a free event is a call of one of these types. */
+  hasCallOf(types: ReadonlySet<string>): boolean {
+    for (const { event, claimedBy, call } of this.#items?.values() ?? [])
+      if (call !== undefined && claimedBy === undefined && types.has(event.type)) return true
+    return false
   }
 
   /** Claims the oldest free event that has a receiver. @param receiverOf gives the id of the `receive` for a type */

@@ -5,6 +5,7 @@
 import type { FormatGate } from '../../actors/model/formats.js'
 import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { appended } from '../../actors/util/appended.js'
+import type { PendingStop } from './pending-stop.js'
 import { stepId } from './pending-waits.js'
 import { type InputRun, type RecordedInputs, withInput } from './recorded-inputs.js'
 import { type Outcome, RULES, type Rules } from './recorded-steps.js'
@@ -24,6 +25,9 @@ export class Recorder {
   /** The id of the first step that a replay has yielded with another input than was recorded, until that is logged. */
   changedStep: string | undefined
 
+  /** Set while the code of a stopped branch runs up to its next step. */
+  pendingStop: PendingStop | undefined
+
   effects: readonly Effect[] = NONE
   logs: readonly LogLine[] = NONE
   /** Replayed in this order, they lead to the same state. */
@@ -36,6 +40,16 @@ export class Recorder {
 
   get isReplay(): boolean {
     return this.recordedInputs !== undefined
+  }
+
+  /** Whether what the running code sends, emits and replies is dropped. */
+  get isMuted(): boolean {
+    return this.pendingStop?.admitsEffect() === false
+  }
+
+  /** For a message or an event of the workflow's code. */
+  send(effect: Effect): void {
+    if (!this.isReplay && !this.isMuted) this.effect(effect)
   }
 
   effect(effect: Effect): void {

@@ -4,7 +4,9 @@
  * Deterministic: branches take turns in the order in which they became ready, until all of them wait.
  */
 
-import { toErrorValue } from '../../actors/codec/codec.js'
+import { toErrorValue, toTracedError } from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import { errorOf } from '../../actors/errors/wire-error.js'
 import { resumeBody } from '../common/deterministic-window.js'
 import {
   ABANDONED,
@@ -21,9 +23,11 @@ import {
   Turns,
   Wait,
 } from './branch.js'
+import { FailedTasks } from './failed-tasks.js'
 import { Join, type JoinRequest } from './join.js'
 import type { Claim } from './mailbox.js'
 import { watchGenerators } from './own-generators.js'
+import { PendingStop } from './pending-stop.js'
 import type { Recorder } from './recorder.js'
 import { Awaitable, type Request, type StepMaker, WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
@@ -34,6 +38,7 @@ import type { Waits } from './waits.js'
 const TURNS_MAX = 100_000
 const UNAWAITED_FAILURE =
   'a task of begin failed: its error is thrown where the task is awaited, or else when the code that began it ends'
+const REPLACED_ERROR = 'a stop has replaced the error that the code threw after a shield or a finally block'
 
 interface Restart {
   readonly input: unknown
@@ -41,6 +46,8 @@ interface Restart {
 
 export class Scheduler {
   protected readonly recorder: Recorder
+  /** From the first failure of a task. */
+  failedTasks: FailedTasks | undefined
   readonly #maker: StepMaker
   readonly #waits: Waits
   readonly #turns = new Turns()
@@ -48,7 +55,10 @@ export class Scheduler {
   /** Tasks that the code has stopped in its present turn. */
   readonly #tasksToStop: BackgroundTask[] = []
   #turnsTaken = 0
-  #isCancelled = false
+  /** Set once the body was stopped from outside: how it ends, if not by an error of its clean-up. */
+  #stoppedWith: Settled | undefined
+  /** While it is set, a stop lets a `finally` block in progress finish. */
+  #sparesCleanUps = false
   #result: Settled | undefined
   /** Once it is set, no branch has a turn anymore. */
   #next: Restart | undefined
@@ -60,8 +70,9 @@ export class Scheduler {
     this.#maker = maker
     this.#waits = waits
     this.#main = new Branch(this.#turns, steps, undefined, result => {
-      if (!result.ok || this.#deferred === undefined) this.#result = result
-      else if (this.#isCancelled) this.#result = ENDED
+      if (result.ok && this.#stoppedWith?.ok === false) this.#result = this.#stoppedWith
+      else if (!result.ok || this.#deferred === undefined) this.#result = result
+      else if (this.#stoppedWith !== undefined) this.#result = ENDED
       else this.#next = this.#deferred
     })
     // No code has a reference to this generator, so it needs no mark.
@@ -76,6 +87,11 @@ export class Scheduler {
   /** The input of the next run, when the body has called `continueAsNew`. */
   get next(): Restart | undefined {
     return this.#result === undefined ? this.#next : undefined
+  }
+
+  /** False once the body has ended, was stopped, or has called `continueAsNew`. */
+  get isRunning(): boolean {
+    return this.#main.state === RUNNING && this.#next === undefined
   }
 
   get isCleaningUp(): boolean {
@@ -117,9 +133,26 @@ export class Scheduler {
 
   /** A cancelled workflow does not continue as new. */
   cancel(): void {
-    this.#isCancelled = true
+    this.#stoppedWith ??= ENDED
     if (this.#next === undefined) this.stop(this.#main)
-    else this.#result = ENDED
+    else this.#result = this.#stoppedWith
+  }
+
+  /** No code has asked for this stop, so it does not interrupt a `finally` block. */
+  overflow(error: ErrorValue): void {
+    if (!this.isRunning) return
+    this.#stoppedWith = { ok: false, error: errorOf(error) }
+    this.#sparesCleanUps = true
+    this.stop(this.#main)
+    this.#sparesCleanUps = false
+  }
+
+  settleFailedTask(number: number): void {
+    const task = this.failedTasks?.settle(number)
+    if (task === undefined || task.owner.state !== RUNNING || task.owner.isShielded) return
+    if (this.#next !== undefined) return
+    task.owner.cleanUpFailure = task.result
+    this.stop(task.owner)
   }
 
   /** A stop replaces the turn that a running branch had. The caller of `continueAsNew` may be stopped twice, and ends at the first. */
@@ -143,16 +176,38 @@ export class Scheduler {
     const { state, steps, isPlain } = branch
     if (how !== 'stop' && !how.ok) branch.cleanUpFailure = undefined
     const mayRun = state !== ABANDONED
-    if (mayRun && !isPlain) {
-      this.#waits.consume(branch.claims)
-      branch.claims = NO_CLAIMS
-    }
+    if (mayRun && !isPlain) this.#waits.handOver(branch)
+    if (state.is === 'finishing' && how !== 'stop') return this.#finish(branch, state.stop, how)
     if (mayRun && how !== 'stop')
       return state.is === 'unwinding' ? state.unwinding.resume(how) : resume(steps, how)
     const failure = branch.cleanUpFailure
     branch.cleanUpFailure = undefined
-    if (!mayRun || isPlain) return failure ?? ENDED
-    const unwinding = this.unwinding(steps, failure)
+    return !mayRun || isPlain ? (failure ?? ENDED) : this.#unwind(branch, failure)
+  }
+
+  /** Runs the code of a stopped branch up to its next step, and unwinds it there unless that is one of a clean-up. */
+  #finish(branch: Branch, stop: PendingStop, how: Settled): Progress {
+    if (!how.ok && !stop.catchesError) return this.#unwind(branch, how)
+    this.recorder.pendingStop = stop
+    const progress = resume(branch.steps, how)
+    this.recorder.pendingStop = undefined
+    if ('request' in progress) {
+      const kind = (progress.request as Request | undefined)?.kind
+      const isMistake = kind === undefined || kind === 'mistake'
+      return isMistake || stop.admitsStep() ? progress : this.#unwind(branch, stop.failure)
+    }
+    if (progress.ok) return stop.failure ?? ENDED
+    if (!stop.replacesError) return progress
+    this.recorder.log({
+      level: 'warn',
+      fields: { error: toErrorValue(progress.error) },
+      message: REPLACED_ERROR,
+    })
+    return stop.failure ?? ENDED
+  }
+
+  #unwind(branch: Branch, failure: Settled | undefined): Progress {
+    const unwinding = this.unwinding(branch.steps, failure)
     branch.state = { is: 'unwinding', unwinding }
     return unwinding.start()
   }
@@ -192,8 +247,9 @@ export class Scheduler {
   /** Stops what a running branch waits for. Then its `finally` blocks run, and may have steps of their own. */
   protected stop(branch: Branch): void {
     if (branch.state !== RUNNING) return
-    branch.state = STOPPING
-    this.#interrupt(branch)
+    const stop = this.#sparesCleanUps ? PendingStop.afterFinally(branch.steps) : undefined
+    branch.state = stop === undefined ? STOPPING : { is: 'finishing', stop }
+    if (stop === undefined) this.#interrupt(branch)
   }
 
   #interrupt(branch: Branch): void {
@@ -214,14 +270,42 @@ export class Scheduler {
 
   #join(branch: Branch, request: JoinRequest): void {
     const join = new Join<Branch>(request, {
-      begin: (steps, isPlain, ended) =>
-        new Branch(this.#turns, steps, isPlain ? (branch.codeBranch ?? branch) : undefined, ended),
+      begin: (steps, isPlain, ended) => {
+        const part = new Branch(
+          this.#turns,
+          steps,
+          isPlain ? (branch.codeBranch ?? branch) : undefined,
+          ended,
+        )
+        part.task = branch.task
+        part.isShielded = request.kind === 'shield'
+        return part
+      },
       stop: other => this.stop(other),
       release: claims => this.#waits.release(claims),
-      ended: (how, claims, cleanUpFailure) => this.endJoin(branch, how, claims, cleanUpFailure),
+      ended: (how, claims, cleanUpFailure) =>
+        how !== 'stop' && (branch.state === STOPPING || branch.state === ABANDONED)
+          ? this.#endStoppedShield(branch, how, claims)
+          : this.endJoin(branch, how, claims, cleanUpFailure),
     })
     branch.waits = join
     join.start()
+  }
+
+  /** The code gets the result before the stop takes effect. An error is one of the clean-up. */
+  #endStoppedShield(branch: Branch, result: Settled, claims: readonly Claim[]): void {
+    const stop = result.ok && branch.state === STOPPING ? this.pendingStop(branch) : undefined
+    if (stop === undefined) {
+      this.#waits.release(claims)
+      return this.endJoin(branch, 'stop', NO_CLAIMS, result.ok ? undefined : result)
+    }
+    branch.state = { is: 'finishing', stop }
+    branch.cleanUpFailure = undefined
+    this.endJoin(branch, result, claims)
+  }
+
+  protected pendingStop({ steps, cleanUpFailure }: Branch): PendingStop | undefined {
+    return PendingStop.afterShield(steps, cleanUpFailure)
   }
 
   /** The error of a clean-up replaces the result of its join. */
@@ -249,9 +333,13 @@ export class Scheduler {
   }
 
   #endTask(task: BackgroundTask, result: Settled): void {
+    if (!result.ok) {
+      this.failedTasks ??= new FailedTasks(this.#waits)
+      this.failedTasks.add(task, result.error)
+    }
     if (!result.ok && task.waiters.size === 0 && task.owner.state.is !== 'ended') {
-      const fields = { error: toErrorValue(result.error) }
-      this.recorder.log({ level: 'warn', fields, message: UNAWAITED_FAILURE })
+      const taskError = toTracedError(result.error)
+      this.recorder.log({ level: 'warn', fields: {}, message: UNAWAITED_FAILURE, taskError })
     }
     task.end(result)
     passOnResult(task.owner)
@@ -267,7 +355,7 @@ export class Scheduler {
     }
     this.#waits.clear()
     this.#next = { input }
-    if (this.#isCancelled) this.cancel()
+    if (this.#stoppedWith !== undefined) this.cancel()
   }
 
   /** Ends the body without running its code. Like any stop, that waits for shields and awaited attempts, and then stops the tasks. */

@@ -149,7 +149,7 @@ export class StepMaker implements GeneratorWatcher {
     if (made !== undefined || isPlain) return
     if (!types.isGeneratorObject(step)) throw new WorkflowMistake(COMPILED_GENERATOR)
     // The steps that were made here mark themselves.
-    if (Object.getPrototypeOf(step) !== requesting.prototype) this.markOwn(step)
+    if (!isMadeStep(step)) this.markOwn(step)
   }
 
   /** Marks the call of a generator function of the workflow's own as started. */
@@ -270,6 +270,11 @@ function* requesting(request: Request, made: Made, untaken: UntakenSteps): Gener
 }
 
 requesting.prototype[Symbol.iterator] = iteratorOfStep
+
+/** Whether a generator is a single step, without code of the workflow. */
+export function isMadeStep(generator: Step<unknown>): boolean {
+  return Object.getPrototypeOf(generator) === requesting.prototype
+}
 
 /** Called by each `yield*` of a step. */
 function iteratorOfStep(this: Marked): Step<unknown> {

@@ -48,9 +48,9 @@ export function toolsOf(body: Owner, maker: StepMaker, key: string): object {
     context,
     key,
     sendTo: (actor: unknown, event: ActorEvent) =>
-      recorder.effect({ type: 'send', ...recipient(actor), event: storable('an event it sends', event) }),
+      recorder.send({ type: 'send', ...recipient(actor), event: storable('an event it sends', event) }),
     emit: (event: ActorEvent) =>
-      recorder.effect({ type: 'publish', event: storable('an event it emits', event) }),
+      recorder.send({ type: 'publish', event: storable('an event it emits', event) }),
     patched: recorder.patched.bind(recorder),
   })
   // Released workflows may have actors named like the tools that came later, which take precedence.
@@ -93,6 +93,7 @@ function takeCall(tool: string, body: Owner, event: ActorEvent): string | undefi
     throw new WorkflowMistake(
       `${tool}: expected the event object that receive returned, found ${inspect(event, { depth: 0 })}: pass the event itself, not a copy`,
     )
+  if (body.recorder.isMuted) return undefined
   const call = received.get(event)
   received.set(event, undefined)
   return body.recorder.isReplay ? undefined : call

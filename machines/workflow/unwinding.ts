@@ -8,7 +8,7 @@
  */
 
 import { type GeneratorSource, sourceOfGenerator } from './generator-source.js'
-import { COMPILED_GENERATOR, WorkflowMistake } from './steps.js'
+import { COMPILED_GENERATOR, isMadeStep, WorkflowMistake } from './steps.js'
 import { contains, type TryStatement } from './try-statements.js'
 import type { Step, StepRequest } from './types.js'
 
@@ -54,7 +54,7 @@ const ESCAPES_MAX = 100
 
 export class Unwinding {
   /** The generators that have not ended, outermost first, as they were suspended when the stop came. */
-  protected readonly frames: Frame[] = []
+  protected readonly frames: Frame[]
   /** The progress of the innermost generator, which the constructor has stopped. */
   protected readonly first: Progress
   /** Resumed with the result of the pending step. */
@@ -73,13 +73,10 @@ export class Unwinding {
   /** Stops the innermost generator, usually that of a step. @param failure of a clean-up within that step */
   constructor(outermost: Step<unknown>, failure: Settled | undefined) {
     this.#failure = failure
-    this.#running = outermost
-    let found = frameOf(outermost)
-    for (; 'delegate' in found; found = frameOf(found.delegate)) {
-      this.frames.push(found)
-      this.#running = found.delegate
-    }
-    this.first = found
+    const { frames, stopped } = stackOf(outermost)
+    this.frames = frames
+    this.#running = frames.at(-1)?.delegate ?? outermost
+    this.first = stopped ?? resume(this.#running, 'stop')
   }
 
   /** Begins with the `finally` blocks. */
@@ -197,6 +194,41 @@ export class Unwinding {
 
 const PROBE: StepRequest = { kind: 'probe' }
 
+interface Stack {
+  /** Outermost first. */
+  readonly frames: Frame[]
+  /** Set if the last generator waits in an iterator of another kind: looking into it has stopped it. */
+  readonly stopped?: Progress
+}
+
+const stoppedStacks = new WeakMap<object, Stack>()
+
+function stackOf(outermost: Step<unknown>): Stack {
+  const known = stoppedStacks.get(outermost)
+  stoppedStacks.delete(outermost)
+  if (known !== undefined) return known
+  const frames: Frame[] = []
+  for (let generator = outermost; isNative(generator) && !isMadeStep(generator); ) {
+    const found = frameOf(generator)
+    if (!('delegate' in found)) return { frames, stopped: found }
+    frames.push(found)
+    generator = found.delegate
+  }
+  return { frames }
+}
+
+/** The generators that wait for a step, outermost first. If there are none, the code cannot continue, only be unwound. */
+export function framesOf(outermost: Step<unknown>): readonly Frame[] {
+  const stack = stackOf(outermost)
+  if (stack.stopped === undefined) return stack.frames
+  stoppedStacks.set(outermost, stack)
+  return []
+}
+
+function isNative(generator: Step<unknown>): boolean {
+  return generator[Symbol.toStringTag as never] === 'Generator'
+}
+
 export function suspended(generator: Step<unknown>): Frame {
   const found = frameOf(generator)
   if ('delegate' in found) return found
@@ -208,7 +240,7 @@ export function suspended(generator: Step<unknown>): Frame {
  * A generator that is not suspended in a `yield*` of another generator is stopped instead.
  */
 function frameOf(generator: Step<unknown>): Frame | Progress {
-  if (generator[Symbol.toStringTag as never] !== 'Generator') return resume(generator, 'stop')
+  if (!isNative(generator)) return resume(generator, 'stop')
   // Not a constant, because each realm has its own.
   let prototype: Step<unknown> = generator
   while (!Object.hasOwn(prototype, 'return')) prototype = Object.getPrototypeOf(prototype)
@@ -217,7 +249,7 @@ function frameOf(generator: Step<unknown>): Frame | Progress {
   let callers: readonly NodeJS.CallSite[] = []
   // The generator itself gets the original method, and only what it calls gets this one.
   prototype.return = function intercept(this: Step<unknown>) {
-    callers = callersOf(intercept)
+    callers = callSites(intercept, 2)
     frame = { generator, delegate: this, site: callers[0] }
     return { done: false, value: PROBE }
   }
@@ -236,12 +268,13 @@ function isCompiledGenerator([caller, resumer]: readonly NodeJS.CallSite[]): boo
   return /^(step|maybeInvokeDelegate)$/.test(caller?.getFunctionName() ?? '')
 }
 
-function callersOf(callee: (...parameters: never[]) => unknown): readonly NodeJS.CallSite[] {
+/** The calls that have led to `callee`, innermost first. */
+export function callSites(callee: (...parameters: never[]) => unknown, limit: number): NodeJS.CallSite[] {
   const { prepareStackTrace, stackTraceLimit } = Error
   const holder: { stack?: NodeJS.CallSite[] } = {}
   try {
     Error.prepareStackTrace = (_, sites) => sites
-    Error.stackTraceLimit = 2
+    Error.stackTraceLimit = limit
     Error.captureStackTrace(holder, callee)
     return Array.isArray(holder.stack) ? holder.stack : []
   } finally {

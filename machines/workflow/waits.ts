@@ -88,6 +88,7 @@ export class Waits {
   receive(branch: Branch, types: readonly string[], timeoutMs: number | undefined): void {
     const wait = new Wait(stepId('receive', this.#use('receive')), branch)
     wait.types = types
+    if (branch.task !== undefined) for (const type of types) branch.task.types.add(type)
     this.awaitEvent(wait, timeoutMs)
   }
 
@@ -155,7 +156,7 @@ export class Waits {
     if (types !== undefined && value !== undefined) {
       const event = outcome.output as ActorEvent
       this.compareEvent(id, types, event)
-      branch.claims = [{ id, event }]
+      branch.claims = [{ id, event, copy: value as ActorEvent }]
       this.received = (this.received ?? new WeakMap()).set(value as object, outcome.call)
     }
     branch.schedule({ ok: true, value })
@@ -177,6 +178,35 @@ export class Waits {
   clear(): void {
     for (const wait of this.pending.all) this.#leave(wait, 'nothing')
     this.queue.clear()
+  }
+
+  /** For a branch whose code gets the result of its last step. */
+  handOver(branch: Branch): void {
+    const { claims, task } = branch
+    if (claims.length === 0) return
+    this.consume(claims)
+    branch.claims = NONE
+    for (const { copy } of claims) {
+      branch.lastEvent = copy
+      if (task === undefined || !this.isUnanswered(copy)) continue
+      while (task.calls.length > 0 && !this.isUnanswered(task.calls.at(-1))) task.calls.pop()
+      task.calls.push(copy)
+    }
+  }
+
+  /** Whether an event that the code has received is a call without a reply. */
+  isUnanswered(event: ActorEvent | undefined): event is ActorEvent {
+    return event !== undefined && this.received?.get(event) !== undefined
+  }
+
+  reject(event: ActorEvent, error: ErrorValue): void {
+    const call = required(this.received?.get(event), 'a call is rejected while it has no reply')
+    this.received?.set(event, undefined)
+    if (!this.recorder.isReplay) required(this.mailbox.calls, 'a received call is kept').reject(call, error)
+  }
+
+  hasCallOf(types: ReadonlySet<string>): boolean {
+    return types.size > 0 && this.mailbox.hasCallOf(types)
   }
 
   /** Removes events that the code gets from the mailbox. A replay begins with a mailbox that they have left already. */

@@ -6,7 +6,12 @@
 
 import { inspect, types } from 'node:util'
 import * as codec from '../../actors/codec/codec.js'
-import { IdConflictError, NotAcceptedError, type PerdureError } from '../../actors/errors/errors.js'
+import {
+  type ErrorValue,
+  IdConflictError,
+  NotAcceptedError,
+  type PerdureError,
+} from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { type Capacity, FORMAT_OF, type FormatGate, mayUse } from '../../actors/model/formats.js'
 import type {
@@ -162,7 +167,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     if (knownCall(data, stimulus) !== undefined)
       return { state, effects: [], handled: true, isUntouched: true }
     const call = newCall(stimulus)
-    if (event !== undefined && !this.#receives(state, event, context)) return this.#buffer(state, event, call)
+    if (event !== undefined && !this.#receives(state, event, call !== undefined, context))
+      return this.#buffer(state, event, call)
     const input: BodyInput = event === undefined ? stimulus : { type: 'received', event, call }
     return locatingForgotten(() => this.#proceed(state, context, input))
   }
@@ -175,6 +181,10 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   findCall({ data }: WorkflowState, id: string): StoredCall | undefined {
     return callIn(data, id)
+  }
+
+  overflow(state: WorkflowState, error: ErrorValue, context: StepContext): Step<WorkflowState> {
+    return locatingForgotten(() => this.#proceed(state, context, { type: 'overflow', error }))
   }
 
   isCancelled({ recorded }: WorkflowState): boolean {
@@ -230,18 +240,19 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   /**
-   * Whether the body waits for the event. The body is asked, not the stored state: changed code may wait for other types.
+   * Whether the body waits for the event, or it is a call for a task that has failed. The body is asked, not the stored state: changed code may wait for other types.
    * @throws WorkflowMistake when the workflow waited for the event and its code no longer does
    */
-  #receives(state: WorkflowState, { type }: ActorEvent, context: StepContext): boolean {
+  #receives(state: WorkflowState, { type }: ActorEvent, isCall: boolean, context: StepContext): boolean {
     const wasAwaited = state.data.receives.includes(type)
-    if (state.data.receives.length === 0) return false
+    if (state.data.receives.length === 0 && !isCall) return false
     try {
       const body = this.#takeBody(state, context)
       State.keep(state, body)
       const isAwaited = body.waits.pending.receiverOf(type) !== undefined
       if (wasAwaited && !isAwaited) throw changedStep(`receive ${type}`, body)
-      return isAwaited
+      if (isAwaited || !isCall) return isAwaited
+      return body.scheduler.failedTasks?.received(type) === true && mayUse(context, FORMAT_OF.endings)
     } catch (error) {
       // An early event is buffered even while the code is wrong.
       if (wasAwaited) throw error
@@ -367,6 +378,7 @@ function finish(
     effects: progress.effects,
     logs: progress.logs,
     handled: true,
+    code: scheduler.isRunning ? 'running' : 'ending',
     thrown: result?.ok === false ? result.error : undefined,
     unreceived: result === undefined ? undefined : body.mailbox.data.events,
     encoded: splitWorkflowState(recorded, state.data),
@@ -417,8 +429,8 @@ function deliverEvents(body: Body, progress: Progress): boolean {
     const isFull = size >= DELIVERIES_MAX || body.mailbox.calls?.isFull === true
     if (progress.deliveries > 0 && isFull && body.waits.hasBacklog) return false
     const delivered = body.deliver()
-    if (delivered === undefined) return true
-    if (delivered === 'no event') continue
+    if (delivered === undefined && !body.settleFailedTask()) return true
+    if (delivered !== 'event') continue
     progress.deliveries++
     if (progress.rules >= FORMAT_OF.workflowRules) progress.deliveredIn = progress.beginning
   }

@@ -5,6 +5,7 @@ import { Random } from '../simulation/random.js'
 import { isFull, runs } from '../support/effort.js'
 import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.js'
 import { bindingsOf, EngineSystem } from './workflow-model/engine-system.js'
+import { met } from './workflow-model/interpreter.js'
 import { generateProgram } from './workflow-model/programs.js'
 
 const SEEDS = isFull ? 500 : 40
@@ -13,6 +14,7 @@ test('generated workflows agree with the reference interpreter, with a crash and
   const tally = { runs: 0, again: 0, input: 0 }
   for (let seed = 1; seed <= SEEDS; seed++) compareSeed(seed, tally)
   assert.ok(tally.again > 0 && tally.input > 0, `no run has met a mistake: ${JSON.stringify(tally)}`)
+  assert.ok(!Object.values(met).includes(0), `no run has met an ending: ${JSON.stringify(met)}`)
 })
 
 test('a workflow that began by the rules of format 4 continues the same with and without crashes', () => {

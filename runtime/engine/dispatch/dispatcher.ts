@@ -117,6 +117,8 @@ export class Dispatcher {
   }
 
   #log(address: Address, line: LogLine): void {
+    const { taskError: error, message } = line
+    if (error !== undefined) return this.#report({ kind: 'task', address, error, message })
     if (line.isOnce) {
       const key = `${address} ${line.message}`
       if (this.#logged.get(key)) return

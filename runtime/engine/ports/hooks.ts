@@ -19,9 +19,9 @@ export type ActivityInterceptor = (
 export interface ActorErrorReport {
   /**
    * What failed: an `attempt` that will be retried, an `activity` in its last attempt, an `actor` that has ended, a command
-   * that became a `deadLetter`, or a custom `action`.
+   * that became a `deadLetter`, a custom `action`, or a workflow's `task` that nothing waited for.
    */
-  readonly kind: 'attempt' | 'activity' | 'actor' | 'deadLetter' | 'action'
+  readonly kind: 'attempt' | 'activity' | 'actor' | 'deadLetter' | 'action' | 'task'
   readonly actor: ActorIdentity
   /** Has the name, message, stack, `code`, `details` and `cause` of what was thrown, but not its class. */
   readonly error: Error

@@ -35,6 +35,7 @@ import { mayReopen, NotStarted, startSubject } from './create-actor.js'
 import { Draft, seedOf, sendResult } from './draft.js'
 import { digestOf, isSampled } from './entry.js'
 import { failed } from './failed-step.js'
+import { checkRecordSize } from './full-record.js'
 import { hold, isForSuccessor, releaseUndelivered } from './held-commands.js'
 import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withSentHash } from './recent-commands.js'
@@ -81,7 +82,7 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
   // The step. If it throws, the draft is discarded and the entry holds the error.
   try {
     perform(draft, command)
-    complete(before, draft)
+    complete(before, draft, command)
   } catch (error) {
     return failed(actor, sent, deps, toTracedError(error))
   }
@@ -241,12 +242,12 @@ function performTimer(draft: Draft, number: number): void {
 }
 
 /** What follows every step that may have changed the state. @throws what fails the step */
-function complete(before: ActorInstance | undefined, draft: Draft): void {
+function complete(before: ActorInstance | undefined, draft: Draft, command: Command): void {
   if (draft.record.callers !== undefined) settleCallers(draft)
   const { deps, record, sends } = draft
   if (before?.record.undelivered !== undefined) releaseUndelivered(draft, before.record)
   computeAttributes(draft)
-  draft.assertFits()
+  checkRecordSize(draft, command)
   const queue = 'the queue of commands sent by actors'
   if (sends.length > deps.sendsMax)
     throw new OverloadedError(queue, deps.limits.pendingCommandsMax, record.address)
@@ -355,7 +356,7 @@ function applyRevision(
   try {
     const revised = rulesOf(command.order).revise?.({ before, command, deps, perform })
     if (revised === undefined) return { kind: 'existing' }
-    complete(before, revised.draft)
+    complete(before, revised.draft, command)
     return applied(before, revised.draft, revised.recorded, true)
   } catch (cause) {
     if (cause instanceof PerdureError) return { kind: 'refused', error: cause }

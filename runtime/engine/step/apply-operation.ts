@@ -81,6 +81,7 @@ const RULES: { readonly [Type in Operation['type']]: Rules<OperationOf<Type>> } 
 
   spawn: { apply: spawn },
   stop: { inQuarantine: 'applied', affects: isStoppedBy, apply: stop },
+  overflow: { apply: overflow },
   watch: { needsNoLetter: true, isBookkeeping: true, inQuarantine: 'applied', apply: watch },
 
   attempt: { ...OF_ATTEMPT, inQuarantine: 'dropped', affects: attempts.canBegin, apply: attempts.begin },
@@ -161,6 +162,12 @@ export function duringQuarantine(
 function spawn(draft: Draft, { place, input }: OperationOf<'spawn'>): void {
   draft.place = place
   startLogic(draft, input)
+}
+
+/** See full-record.ts. */
+function overflow(draft: Draft, { error }: OperationOf<'overflow'>): void {
+  const { logic } = draft.binding
+  if (logic.overflow !== undefined) applyStep(draft, logic.overflow(draft.state, error, draft.context))
 }
 
 /** An actor watches with one invocation at a time, so its newest token replaces the one before. */

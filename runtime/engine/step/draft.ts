@@ -65,6 +65,7 @@ export class Draft {
   effects: readonly Effect[] = NONE
   handled = true
   thrown: unknown
+  code: Step<unknown>['code']
   unreceived: readonly ActorEvent[] | undefined
 
   // What follows from the step, as in `Applied`. Most steps have few kinds, so each list is allocated when it gets its first item.
@@ -117,11 +118,12 @@ export class Draft {
   }
 
   /** Takes the state that the logic has returned. The caller applies the effects. @throws TooLargeError */
-  take({ state, effects, isUntouched, thrown, logs, unreceived, encoded }: Step<unknown>): void {
+  take({ state, effects, isUntouched, thrown, logs, unreceived, code, encoded }: Step<unknown>): void {
     const { record, before } = this
     const { logic } = this.binding
     if (logs !== undefined) for (const line of logs) log(this, line)
     this.thrown = thrown
+    this.code = code
     this.unreceived = unreceived
     if (state !== this.state) {
       this.state = state
@@ -184,16 +186,32 @@ export class Draft {
     this.#weight += encodedLength(value)
   }
 
-  /** The record is measured only when its estimated size exceeds the limit. @throws TooLargeError */
-  assertFits(): void {
+  /** The record is measured only when its estimated size exceeds the limit. */
+  fits(): boolean {
     const { recordBytesMax } = this.deps.limits
-    if (this.#weight <= recordBytesMax) return
+    if (this.#weight > recordBytesMax) this.#weight = recordBytesOf(this.record)
+    return this.#weight <= recordBytesMax
+  }
+
+  /** @param reserve bytes that are allowed above the limit @throws TooLargeError */
+  assertFits(reserve = 0): void {
+    const bytesMax = this.deps.limits.recordBytesMax + reserve
+    if (!this.fits() && this.#exceeds(this.#weight, bytesMax, FORMAT_OF.errorsBeyondRecordLimit))
+      throw this.tooLarge()
+  }
+
+  /** The error for a record that does not fit. */
+  tooLarge(): ValueTooLargeError {
     const { state, address } = this.record
-    this.#weight = recordBytesOf(this.record)
-    if (!this.#exceeds(this.#weight, recordBytesMax, FORMAT_OF.errorsBeyondRecordLimit)) return
     const isMostlyRecorded = state instanceof SplitBytes && 2 * state.head.length > this.#weight
     const advice = isMostlyRecorded ? 'call continueAsNew to drop the recorded steps' : undefined
-    throw new ValueTooLargeError(address, 'its record', this.#weight, recordBytesMax, advice)
+    return new ValueTooLargeError(
+      address,
+      'its record',
+      this.#weight,
+      this.deps.limits.recordBytesMax,
+      advice,
+    )
   }
 
   /** The fields that every entry has. */

@@ -6,28 +6,30 @@ import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import { Random } from '../../simulation/random.js'
 import { bindingsOf, EngineSystem } from './engine-system.js'
-import { type ActorView, MISTAKES, ReferenceSystem, type System } from './interpreter.js'
+import { type ActorView, MISTAKES, met, ReferenceSystem, type System } from './interpreter.js'
 import { EVENT_TYPES, generateProgram, type Program, sourceOf } from './programs.js'
 
 const INPUTS_MAX = 24
 const INPUTS_AFTER_CANCEL_MAX = 12
 const DEPLOYS = 2
+const FULL_RECORDS = 3
 
 /** The number of runs, and of those that each mistake has ended. */
 export type Tally = Record<'runs' | keyof typeof MISTAKES, number>
 
 /**
  * Runs the program of a seed with the same inputs: without a crash, with a crash before every step, with a
- * cancellation before each input, and with deploys that change the input of an activity.
+ * cancellation before each input, with deploys that change the input of an activity, and with a small `recordBytesMax`.
  */
 export function compareSeed(seed: number, tally: Tally): void {
   const program = generateProgram(new Random(seed))
   const bindings = bindingsOf(program)
-  const run = (crashChance: number, cancelAt?: number, deploy?: Deploy): number => {
+  const run = (crashChance: number, cancelAt?: number, deploy?: Deploy, bytesMax?: number): number => {
     tally.runs++
     const random = new Random(seed + 1)
     const crashes = new Random(seed + (cancelAt ?? 0))
     const product = new EngineSystem(program, bindings, () => crashes.chance(crashChance))
+    if (bytesMax !== undefined) product.recordBytesMax = bytesMax
     const systems = [new ReferenceSystem(program), product] as const
     const inputs: string[] = []
     const inputsMax = cancelAt === undefined ? INPUTS_MAX : cancelAt + INPUTS_AFTER_CANCEL_MAX
@@ -40,11 +42,14 @@ export function compareSeed(seed: number, tally: Tally): void {
       if (expected!.log.at(-1) === MISTAKES.again) tally.again++
       if (expected!.log.at(-1) === MISTAKES.input) tally.input++
       if (expected!.actors.length === 0 || inputs.length === inputsMax) return inputs.length
-      const input = inputs.length === cancelAt ? CANCEL : nextInput(expected!.actors, random, inputs.length)
+      const input =
+        overflowOf(product.full) ??
+        (inputs.length === cancelAt ? CANCEL : nextInput(expected!.actors, random, inputs.length))
       const deployed = inputs.length === deploy?.at ? deploy.changed : undefined
       inputs.push(deployed === undefined ? input.text : `a deploy changes ${deployed}, ${input.text}`)
       if (deployed !== undefined) for (const system of systems) system.deploy(deployed)
-      for (const system of systems) input.give(system)
+      input.give(product)
+      if (!product.hasRefused) input.give(systems[0])
     }
   }
   const points = run(0)
@@ -54,6 +59,9 @@ export function compareSeed(seed: number, tally: Tally): void {
   const deploys = new Random(seed, 'deploys')
   for (let count = 0; count < DEPLOYS && points > 0 && labels.length > 0; count++)
     run(0.25, undefined, { at: deploys.between(0, points - 1), changed: deploys.pick(labels) })
+  const sizes = new Random(seed, 'limits')
+  for (let count = 0; count < FULL_RECORDS && points > 0; count++)
+    run(0.25, count === 0 ? sizes.between(0, points) : undefined, undefined, sizes.between(100, 800))
 }
 
 interface Deploy {
@@ -68,6 +76,10 @@ interface Input {
 }
 
 export const CANCEL: Input = { text: 'cancel', give: system => system.cancel() }
+
+function overflowOf(actor: number): Input | undefined {
+  return actor < 0 ? undefined : { text: `actor ${actor} is full`, give: system => system.overflow(actor) }
+}
 
 /** Events come often, so that many arrive before their `receive`. */
 export function nextInput(actors: readonly ActorView[], random: Random, number: number): Input {
@@ -97,6 +109,6 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   for (let seed = first; seed < first + seeds; seed++) compareSeed(seed, tally)
   const { runs, again, input } = tally
   console.log(
-    `${seeds} programs, ${runs} runs, ${again} repeated steps, ${input} changed inputs: no difference`,
+    `${seeds} programs, ${runs} runs, ${again} repeated steps, ${input} changed inputs, ${JSON.stringify(met)}: no difference`,
   )
 }

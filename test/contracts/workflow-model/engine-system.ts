@@ -58,6 +58,12 @@ export class EngineSystem implements System {
   #position = 0
   #hasFailed = false
   format: number
+  /** From the first step after an actor's start. */
+  #limits = limits
+  /** Whether a full record has refused the last event. */
+  hasRefused = false
+  /** The operations `overflow`, which wait for the test. */
+  readonly #overflows = new Map<string, Command>()
 
   /** @param crashes whether the actor has lost all that is not in its record before the next step */
   constructor(program: Program, bindings: Bindings, crashes: () => boolean, format = CURRENT_FORMAT) {
@@ -67,6 +73,10 @@ export class EngineSystem implements System {
     this.#root = `${program.name}/root`
     this.format = format
     this.#handle({ kind: 'start', target: this.#root, input: 0, link: STARTER })
+  }
+
+  set recordBytesMax(recordBytesMax: number) {
+    this.#limits = { ...limits, recordBytesMax }
   }
 
   actors(): ActorView[] {
@@ -119,6 +129,18 @@ export class EngineSystem implements System {
     this.#handle({ kind: 'operator', target: this.#root, order: { type: 'cancel', token: STARTER } })
   }
 
+  /** An active actor that waits for its operation `overflow`; -1 if there is none. */
+  get full(): number {
+    return [...this.#active].findIndex(address => this.#overflows.has(address))
+  }
+
+  overflow(actor: number): void {
+    const { address } = this.#record(actor)
+    const command = this.#overflows.get(address)!
+    this.#overflows.delete(address)
+    this.#handle(command)
+  }
+
   deploy(changed: string): void {
     this.#bindings = bindingsOf(this.#program, changed)
     for (const [address, { record }] of this.#instances)
@@ -130,6 +152,7 @@ export class EngineSystem implements System {
   }
 
   #handle(command: object): void {
+    this.hasRefused = false
     this.#pending.push({ commandId: `c${this.#position}`, ...command } as Command)
     for (let next = this.#pending.shift(); next !== undefined; next = this.#pending.shift()) this.#apply(next)
   }
@@ -143,7 +166,7 @@ export class EngineSystem implements System {
     const application = applyCommand(before, command, {
       position: ++this.#position,
       now: 0,
-      limits,
+      limits: before?.record.status === 'active' ? this.#limits : limits,
       bindings: this.#bindings,
       format: this.format,
       sendsMax: Number.POSITIVE_INFINITY,
@@ -155,6 +178,10 @@ export class EngineSystem implements System {
     if (application.kind !== 'applied')
       assert.fail(`${target}: ${application.kind} ${JSON.stringify(application)}`)
     const { instance, entry, published, sends, released } = application
+    if (command.kind === 'message' && entry.outcome === 'failed' && entry.error?.code === 'TooLarge') {
+      this.hasRefused = true
+      return
+    }
     if (entry.outcome === 'failed') return this.#fail(entry.error!)
     const { record } = instance
     this.#instances.set(target, instance)
@@ -169,8 +196,11 @@ export class EngineSystem implements System {
       const left = entry.unreceived?.map(({ number }) => number) ?? []
       this.#log.push(`${nameOf(record)} unreceived ${JSON.stringify(left)}`)
       this.#active.delete(target)
+      this.#overflows.delete(target)
     }
-    this.#pending.push(...sends)
+    for (const sent of sends)
+      if (sent.kind === 'operator' && sent.order.type === 'overflow') this.#overflows.set(target, sent)
+      else this.#pending.push(sent)
     for (const held of released) this.#apply(held)
     const resume = record.timers.find(({ id }) => id === 'xstate.resume')
     if (resume !== undefined) this.#apply(timerCommand(record, resume))
@@ -196,5 +226,5 @@ function activitiesOf({ invocations }: ActorRecord) {
 function callsOf({ state }: ActorRecord): string[] {
   return [...callsIn(joined(state)).values()]
     .sort((one, other) => Number(one.id) - Number(other.id))
-    .map(({ id, status, value }) => `${id} ${status}${value === undefined ? '' : ` ${value}`}`)
+    .map(({ id, status, value, error }) => [id, status, value ?? error?.code ?? error?.message ?? []].flat().join(' '))
 }

@@ -2,7 +2,7 @@
  * What workflows must do, by an interpreter with explicit stacks. It shares no code with the product and uses no
  * generators.
  */
-import { type Block, type Operation, type Program, ROUNDS, type Statement } from './programs.js'
+import { type Answer, type Block, type Operation, type Program, ROUNDS, type Statement } from './programs.js'
 
 /** What both the product and this interpreter offer to the test. */
 export interface System {
@@ -15,6 +15,8 @@ export interface System {
   fire(actor: number, timer: number): void
   /** Cancels the first actor. */
   cancel(): void
+  /** Stops an actor whose record is full. */
+  overflow(actor: number): void
   /** From now on the code gives the activity with that label another input. */
   deploy(changed: string): void
 }
@@ -52,13 +54,28 @@ type Completion =
 
 type Frame = { isStopped?: boolean } & (
   | { kind: 'block'; block: Block; next: number }
-  | { kind: 'log'; label: string; replies: boolean }
+  | { kind: 'log'; label: string; answer: Answer }
   | { kind: 'begun'; statement: Extract<Statement, { kind: 'begin' }>; task: Thread }
   | { kind: 'scope'; names: Names }
-  | { kind: 'function' }
-  | { kind: 'try' | 'catch'; statement: Extract<Statement, { kind: 'try' }> }
-  | { kind: 'finally'; after: Completion }
+  | { kind: 'function'; block: Block }
+  | { kind: 'try' | 'catch'; statement: Try }
+  | { kind: 'finally'; statement: Try; after: Completion }
 )
+
+type Try = Extract<Statement, { kind: 'try' }>
+type Call = Extract<Frame, { kind: 'function' }>
+
+/** Of a stopped thread whose code continues up to its next step outside of a clean-up. */
+interface Finishing {
+  /** The `finally` blocks that are no clean-up, since the stop came within them. */
+  interrupted: { call: Call; statement: Try }[]
+  /** The functions that were in progress at the last step. */
+  calls: Call[]
+  replacesError: boolean
+}
+
+/** How often each of the rarer ways to end was met. */
+export const met = { shieldResults: 0, failedTasks: 0, overflows: 0, rejections: 0 }
 
 /** The visible tasks. */
 type Names = Readonly<Record<string, Thread>>
@@ -87,6 +104,16 @@ interface Thread {
   /** For a task: how it has ended, and whether any code has learned that. */
   end?: Completion
   isObserved?: boolean
+  finishing?: Finishing | undefined
+  /** Whether its code has run since it was stopped. */
+  isUnwinding?: boolean
+  /** The task that it is, or belongs to. */
+  task: Thread | undefined
+  lastEvent?: Event
+  /** For a task: the types that it has waited for, the events that it has got, and the last event of its owner before it. */
+  types: Set<string>
+  events: Event[]
+  begunFor?: Event | undefined
 }
 
 interface TaskWait {
@@ -112,8 +139,10 @@ interface Group {
   decision: Completion | undefined
   failure: string | undefined
   events: Event[]
+  isStopped?: boolean
 }
 
+const ANSWERED = { reply: 'replied', reject: 'unanswered' }
 const NORMAL: Completion = { type: 'normal', value: undefined }
 
 export class ReferenceSystem implements System {
@@ -158,6 +187,10 @@ export class ReferenceSystem implements System {
     this.#handle(() => this.#root.cancel())
   }
 
+  overflow(actor: number): void {
+    this.#handle(() => this.active[actor]!.overflow())
+  }
+
   deploy(changed: string): void {
     this.changed = changed
   }
@@ -194,6 +227,10 @@ class Actor {
   /** Whether the next round begins when the main thread has ended. */
   #isRestarting = false
   #isCancelled = false
+  #isFull = false
+  #sparesCleanUps = false
+  /** Those that may yet leave a caller waiting. */
+  #failedTasks: Thread[] = []
   #ready: Thread[] = []
   #waits: Wait[] = []
   #taskWaits: TaskWait[] = []
@@ -248,7 +285,7 @@ class Actor {
     if (isCall(event)) this.#calls.set(event, 'pending')
     this.#unreceived.add(event)
     this.#free.push(event)
-    this.#run()
+    if (!this.#inputs.has(this.#system.changed)) this.#run()
   }
 
   complete(wait: Wait, completion: Completion, isOfCleanUp = false): void {
@@ -272,11 +309,21 @@ class Actor {
     this.#run()
   }
 
+  overflow(): void {
+    if (this.#main.isStopped || this.#main.completion !== undefined) return
+    met.overflows++
+    this.#isFull = this.#sparesCleanUps = true
+    this.#stop(this.#main)
+    this.#sparesCleanUps = false
+    this.#run()
+  }
+
   #assertSameInputs(): void {
     if (this.#inputs.has(this.#system.changed)) throw new Mistake(MISTAKES.input)
   }
 
   #beginRound(round: number): void {
+    this.#forgetFailedTasks()
     this.#inputs = new Set()
     this.#round = round
     this.#isRestarting = false
@@ -296,6 +343,9 @@ class Actor {
       ...unset,
       stack: [],
       tasks: [],
+      task: parent?.thread.task,
+      types: new Set(),
+      events: [],
       names,
       first,
       parent,
@@ -311,7 +361,7 @@ class Actor {
     while (this.#status === 'active') {
       const thread = this.#ready.shift()
       if (thread !== undefined) this.#turn(thread)
-      else if (!this.#deliver()) return
+      else if (!this.#deliver() && !this.#settleFailedTask()) return
       if (this.#status === 'active')
         for (const task of this.#toStop.splice(0)) if (!task.end) this.#stop(task)
     }
@@ -333,6 +383,48 @@ class Actor {
     return poll !== undefined
   }
 
+  /** Returns whether one has left a caller waiting. */
+  #settleFailedTask(): boolean {
+    for (const task of this.#failedTasks) {
+      const { owner, begunFor } = task as Thread & { owner: Thread }
+      const isUnseen = !task.isObserved && owner.completion === undefined
+      const hasMovedOn = this.#waits.some(
+        ({ operation: one }) => one.kind === 'receive' && one.types.includes(begunFor?.type ?? ''),
+      )
+      const rejectsOwners = isUnseen && hasMovedOn && this.#rejectFor(task, [begunFor!])
+      const isCalled = isUnseen && this.#free.some(event => isCall(event) && task.types.has(event.type))
+      if (this.#rejectFor(task, task.events) || isCalled) {
+        met.failedTasks++
+        this.#failedTasks = this.#failedTasks.filter(other => other !== task)
+        if (!isUnseen || owner.isStopped || owner.parent?.operation.kind === 'shield') return true
+        owner.failure = errorIn(task)
+        this.#stop(owner)
+        return true
+      }
+      if (rejectsOwners) return true
+    }
+    return false
+  }
+
+  /** Returns whether one of the events was a call without a reply. */
+  #rejectFor(task: Thread, events: Event[]): boolean {
+    const pending = events.filter(event => this.#calls.get(event) === 'pending')
+    for (const event of pending) this.#calls.set(event, `unanswered ${errorIn(task)}`)
+    return pending.length > 0
+  }
+
+  #forgetFailedTasks(): void {
+    for (const task of this.#failedTasks.splice(0)) this.#rejectFor(task, task.events)
+  }
+
+  #handOver(thread: Thread, events: Event[] = []): void {
+    for (const event of events) {
+      this.#unreceived.delete(event)
+      thread.lastEvent = event
+      thread.task?.events.push(event)
+    }
+  }
+
   #resume(wait: Wait, completion: Completion): void {
     this.#waits = this.#waits.filter(other => other !== wait)
     this.#schedule(wait.thread, completion)
@@ -350,6 +442,11 @@ class Actor {
     thread.first = thread.resumed = undefined
     thread.isFailureDue = false
     let completion = resumed ?? this.#perform(thread, first!)
+    if (resumed?.type === 'stop') thread.isUnwinding = true
+    if (thread.finishing && resumed?.type === 'throw' && !isCaughtInCleanUp(thread)) {
+      thread.failure = resumed.error
+      completion = stopHere(thread)
+    }
     while (completion !== undefined) {
       const frame = thread.stack.pop()
       if (frame === undefined) return this.#codeEnded(thread, completion)
@@ -371,9 +468,12 @@ class Actor {
         return this.#execute(thread, frame.block[frame.next]!)
       case 'log':
         if (completion.type !== 'normal') return completion
-        for (const event of completion.events ?? []) this.#unreceived.delete(event)
-        if (frame.replies && this.#calls.has(completion.value as Event))
-          this.#calls.set(completion.value as Event, `replied ${frame.label}`)
+        this.#handOver(thread, completion.events)
+        if (isMuted(thread)) return NORMAL
+        if (frame.answer && this.#calls.get(completion.value as Event) === 'pending') {
+          if (frame.answer === 'reject') met.rejections++
+          this.#calls.set(completion.value as Event, `${ANSWERED[frame.answer]} ${frame.label}`)
+        }
         this.#log(frame.label, completion.value)
         return NORMAL
       case 'begun': {
@@ -393,11 +493,11 @@ class Actor {
       default: {
         const { statement } = frame
         if (frame.kind === 'try' && completion.type === 'throw' && statement.catch !== undefined) {
-          this.#log(statement.label, completion.error)
+          if (!isMuted(thread)) this.#log(statement.label, completion.error)
           return enter(thread, { kind: 'catch', statement }, statement.catch)
         }
         return statement.finally
-          ? enter(thread, { kind: 'finally', after: completion }, statement.finally)
+          ? enter(thread, { kind: 'finally', statement, after: completion }, statement.finally)
           : completion
       }
     }
@@ -406,11 +506,12 @@ class Actor {
   #execute(thread: Thread, statement: Statement): Completion | undefined {
     switch (statement.kind) {
       case 'await':
-        thread.stack.push({ kind: 'log', label: statement.label, replies: statement.replies })
+        thread.stack.push({ kind: 'log', label: statement.label, answer: statement.answer })
         return this.#perform(thread, statement.operation)
       case 'begin': {
+        if (stopsAtStep(thread)) return stopHere(thread)
         const task = this.#thread(statement.operation, undefined, namesIn(thread))
-        task.owner = thread
+        Object.assign(task, { owner: thread, task, begunFor: thread.lastEvent })
         thread.tasks.push(task)
         thread.stack.push({ kind: 'begun', statement, task })
         this.#schedule(thread, NORMAL)
@@ -422,7 +523,8 @@ class Actor {
       case 'stop': {
         const task = namesIn(thread)[statement.name]!
         this.#toStop.push(task)
-        return statement.isAwaited ? this.#awaitTask({ thread, task, wantsResult: false }) : NORMAL
+        if (!statement.isAwaited) return NORMAL
+        return stopsAtStep(thread) ? stopHere(thread) : this.#awaitTask({ thread, task, wantsResult: false })
       }
       case 'throw':
         return { type: 'throw', error: statement.label }
@@ -435,11 +537,12 @@ class Actor {
         return NORMAL
       case 'continueAsNew': {
         if (this.#round >= ROUNDS) return NORMAL
+        if (stopsAtStep(thread)) return stopHere(thread)
         const [task] = unobservedFailures(this.#main)
         if (task !== undefined) return this.#awaitTask({ thread, task, wantsResult: true })
         if (this.#isRestarting || isProtected(this.#main)) return this.#restartLater(thread)
         for (const wait of this.#waits.splice(0)) this.#cancelChild(wait)
-        if (this.#main.isStopped) this.#end({ type: 'stop' })
+        if (this.#isCancelled || this.#isFull) this.#end({ type: 'stop' })
         else this.#beginRound(this.#round + 1)
         return undefined
       }
@@ -453,8 +556,9 @@ class Actor {
     const threads = [...dropped(this.#main, path)]
     for (const one of threads) {
       one.stack = []
+      one.finishing = undefined
       const isDue = one.resumed?.type === 'stop'
-      if (one.isStopped && !isDue && !(one.wait && 'isCancelled' in one.wait)) one.failure = undefined
+      if (one.isUnwinding && !isDue && !(one.wait && 'isCancelled' in one.wait)) one.failure = undefined
     }
     for (const one of threads) {
       if (!one.isStopped) this.#stop(one)
@@ -479,7 +583,8 @@ class Actor {
 
   #perform(thread: Thread, operation: Operation): Completion | undefined {
     if (operation.kind === 'again') throw new Mistake(MISTAKES.again)
-    if (operation.kind === 'call') return enter(thread, { kind: 'function' }, operation.block)
+    if (operation.kind === 'call') return enter(thread, { kind: 'function', block: operation.block }, operation.block)
+    if (stopsAtStep(thread)) return stopHere(thread)
     if (operation.kind === 'task')
       return this.#awaitTask({ thread, task: namesIn(thread)[operation.name]!, wantsResult: true })
     if ('of' in operation) {
@@ -497,6 +602,7 @@ class Actor {
       wait.input = operation.label === this.#system.changed ? `${operation.label} changed` : operation.label
       this.#inputs.add(wait.input)
     }
+    if (operation.kind === 'receive') for (const type of operation.types) thread.task?.types.add(type)
     if ('program' in operation) this.#startChild(wait, operation)
     return undefined
   }
@@ -533,13 +639,17 @@ class Actor {
     if (thread.isStopped) return
     thread.isStopped = true
     if (thread.completion !== undefined) return
+    if (this.#sparesCleanUps && thread.stack.some(({ kind }) => kind === 'finally')) return finish(thread, [])
     for (const frame of thread.stack) frame.isStopped = true
     this.#interrupt(thread)
   }
 
   #interrupt(thread: Thread): void {
     const { wait, resumed } = thread
-    if (wait !== undefined && 'members' in wait) return this.#decide(wait, { type: 'stop' })
+    if (wait !== undefined && 'members' in wait) {
+      wait.isStopped = true
+      return wait.operation.kind === 'shield' ? undefined : this.#decide(wait, { type: 'stop' })
+    }
     if (resumed?.type === 'normal') this.#free.push(...(resumed.events ?? []))
     if (resumed?.type === 'throw' && thread.isFailureDue) thread.failure = resumed.error
     this.#taskWaits = this.#taskWaits.filter(other => other !== wait)
@@ -557,14 +667,15 @@ class Actor {
   #decide(group: Group, decision: Completion): void {
     group.decision = decision
     if (decision.type !== 'normal') this.#free.push(...group.events.splice(0))
-    if (group.operation.kind === 'shield') return
     for (const member of group.members) if (!group.ended.has(member)) this.#stop(member)
   }
 
   #codeEnded(thread: Thread, given: Completion): void {
-    if (thread.owner !== undefined && given.type === 'normal')
-      for (const event of given.events ?? []) this.#unreceived.delete(event)
-    thread.completion = thread.failure === undefined ? given : { type: 'throw', error: thread.failure }
+    if (thread.owner !== undefined && given.type === 'normal') this.#handOver(thread, given.events)
+    const { finishing } = thread
+    if (finishing && given.type === 'throw' && !finishing.replacesError) thread.failure = given.error
+    const own: Completion = finishing ? { type: 'stop' } : given
+    thread.completion = thread.failure === undefined ? own : { type: 'throw', error: thread.failure }
     for (const task of thread.tasks) if (task.end === undefined) this.#stop(task)
     this.#endAfterTasks(thread)
   }
@@ -579,6 +690,10 @@ class Actor {
   #ended(thread: Thread, completion: Completion): void {
     if (thread.owner !== undefined) {
       thread.end = completion
+      if (completion.type === 'throw') {
+        this.#failedTasks.push(thread)
+        for (const type of thread.types) thread.owner.task?.types.add(type)
+      }
       const waits = this.#taskWaits.filter(({ task }) => task === thread)
       this.#taskWaits = this.#taskWaits.filter(({ task }) => task !== thread)
       for (const wait of waits) this.#awaitTask(wait)
@@ -587,7 +702,7 @@ class Actor {
     const group = thread.parent
     if (group === undefined) {
       if (!this.#isRestarting || completion.type === 'throw') return this.#end(completion)
-      return this.#isCancelled ? this.#end({ type: 'stop' }) : this.#beginRound(this.#round + 1)
+      return this.#isCancelled || this.#isFull ? this.#end({ type: 'stop' }) : this.#beginRound(this.#round + 1)
     }
     const { kind, of } = group.operation
     group.ended.set(thread, completion)
@@ -607,10 +722,24 @@ class Actor {
     if (group.ended.size === group.members.length) this.#endGroup(group)
   }
 
-  #endGroup({ thread, operation, members, ended, decision, failure, events }: Group): void {
+  /** The code, if there is any, gets the result. An error is one of the clean-up. */
+  #endStoppedShield({ thread, decision, events }: Group): void {
+    if (decision?.type === 'normal' && thread.stack.length > 0) {
+      met.shieldResults++
+      finish(thread, finallyBlocksOf(thread.stack))
+      return this.#schedule(thread, { ...decision, events })
+    }
+    this.#free.push(...events)
+    if (decision?.type === 'throw') thread.failure = decision.error
+    this.#schedule(thread, { type: 'stop' })
+  }
+
+  #endGroup(group: Group): void {
+    const { thread, operation, members, ended, decision, failure, events } = group
+    if (group.isStopped && operation.kind === 'shield') return this.#endStoppedShield(group)
     if (failure !== undefined) this.#free.push(...events)
     if (decision?.type === 'stop') {
-      thread.failure = failure
+      thread.failure = failure ?? thread.failure
       return this.#schedule(thread, decision)
     }
     thread.isFailureDue = failure !== undefined
@@ -621,7 +750,10 @@ class Actor {
     this.#schedule(thread, { type: 'normal', value: decision ? valueIn(decision) : results, events })
   }
 
-  #end(completion: Completion): void {
+  #end(given: Completion): void {
+    const completion: Completion =
+      this.#isFull && given.type !== 'throw' ? { type: 'throw', error: 'TooLarge' } : given
+    this.#forgetFailedTasks()
     this.#status = 'ended'
     const system = this.#system
     system.active.splice(system.active.indexOf(this), 1)
@@ -644,6 +776,64 @@ class Actor {
 function enter(thread: Thread, frame: Frame, block: Block): Completion {
   thread.stack.push(frame, { kind: 'block', block, next: 0 })
   return NORMAL
+}
+
+function finish(thread: Thread, interrupted: Finishing['interrupted']): void {
+  const { stack } = thread
+  for (const frame of stack) frame.isStopped = false
+  const replacesError = stack.some(({ kind }) => kind === 'catch' || kind === 'finally')
+  thread.finishing = { interrupted, calls: callsIn(stack), replacesError }
+  thread.isUnwinding = true
+}
+
+function stopHere(thread: Thread): Completion {
+  thread.finishing = undefined
+  for (const frame of thread.stack) frame.isStopped = true
+  return { type: 'stop' }
+}
+
+function callsIn(stack: Frame[]): Call[] {
+  return stack.filter(frame => frame.kind === 'function')
+}
+
+/** Outermost first, each with its function and its index in the stack. */
+function finallyBlocksOf(stack: Frame[]) {
+  return stack.flatMap((frame, index) =>
+    frame.kind === 'finally' ? { call: callsIn(stack.slice(0, index)).at(-1)!, statement: frame.statement, index } : [],
+  )
+}
+
+function isCleanUp({ interrupted }: Finishing, call: Call, statement: Try): boolean {
+  return !interrupted.some(one => one.call === call && one.statement === statement)
+}
+
+function firstCleanUp({ stack, finishing }: Thread) {
+  return finallyBlocksOf(stack).find(({ call, statement }) => isCleanUp(finishing!, call, statement))
+}
+
+function stopsAtStep(thread: Thread): boolean {
+  if (thread.finishing === undefined) return false
+  thread.finishing.calls = callsIn(thread.stack)
+  return firstCleanUp(thread) === undefined
+}
+
+function isCaughtInCleanUp(thread: Thread): boolean {
+  const within = thread.stack.slice(firstCleanUp(thread)!.index)
+  return within.some(frame => frame.kind === 'try' && frame.statement.catch !== undefined)
+}
+
+/** Only the clean-up of a function that was in progress at the last step may log and reply. */
+function isMuted({ stack, finishing }: Thread): boolean {
+  if (finishing === undefined) return false
+  const calls = callsIn(stack)
+  return !finallyBlocksOf(stack).some(({ call, statement }) => {
+    const known = finishing.calls[calls.indexOf(call)]
+    return known?.block === call.block && isCleanUp(finishing, known, statement)
+  })
+}
+
+function errorIn({ end }: Thread): string {
+  return end?.type === 'throw' ? end.error : ''
 }
 
 function namesIn({ stack, names }: Thread): Names {

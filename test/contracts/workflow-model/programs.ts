@@ -3,6 +3,7 @@ import type { Random } from '../../simulation/random.js'
 
 export type Block = readonly Statement[]
 export type Cancel = 'wait' | 'request' | 'abandon'
+export type Answer = 'reply' | 'reject' | undefined
 
 export type Operation =
   /** `isAwaited`: with `onStop: 'wait'`. */
@@ -19,8 +20,8 @@ export type Operation =
   | { kind: 'all' | 'allSettled' | 'race' | 'shield'; of: Operation[]; concurrency: number }
 
 export type Statement =
-  /** Logs its label with the result of the operation. With `replies` that is a `receive`, and the label is the reply. */
-  | { kind: 'await'; label: string; operation: Operation; replies: boolean }
+  /** Logs its label with the result of the operation. With `answer` that is a `receive`, and the label is the reply or error. */
+  | { kind: 'await'; label: string; operation: Operation; answer: Answer }
   /** Begins a task, whose name is visible in the block. */
   | { kind: 'begin'; name: string; operation: Operation; block: Block }
   /** Awaits a step that it keeps under a name, which is visible in the block. */
@@ -65,6 +66,7 @@ export function generateProgram(random: Random): Program {
   const label = (kind: string) => `${kind}${++labels}`
   const hasReturns = random.chance(0.2)
   const hasTasks = random.chance(0.5)
+  const hasManyShields = random.chance(0.3)
   const hasRepeats = random.chance(0.2)
 
   function program(depth: number): Program {
@@ -86,7 +88,7 @@ export function generateProgram(random: Random): Program {
       return { kind: 'stop', name: random.pick(scope.tasks), isAwaited: random.chance(0.5) }
     if (scope.depth > 0 && hasTasks && random.chance(0.25)) {
       const name = label('t')
-      const begun = operation(branchOf(scope))
+      const begun = random.chance(0.3) ? handler(branchOf(scope)) : operation(branchOf(scope))
       return {
         kind: 'begin',
         name,
@@ -107,6 +109,13 @@ export function generateProgram(random: Random): Program {
       : thrown
   }
 
+  /** Receives events and works on them, which may fail. */
+  function handler(scope: Scope): Operation {
+    const received = awaiting({ kind: 'receive', types: [random.pick(EVENT_TYPES)], timeoutMs: undefined })
+    const work = awaiting({ kind: 'activity', label: label('a'), isAwaited: false })
+    return { kind: 'call', block: [{ kind: 'twice', block: [received, work, ...block(scope, 1)] }] }
+  }
+
   /** A task may be yielded again, and that a generator function's call is cannot always be detected. */
   function keepStatement(scope: Scope): Statement {
     const first = awaiting(operation(scope))
@@ -120,7 +129,7 @@ export function generateProgram(random: Random): Program {
       kind: 'await',
       label: label(operation.kind),
       operation,
-      replies: operation.kind === 'receive' && random.chance(0.7),
+      answer: operation.kind === 'receive' ? random.pick<Answer>(['reply', 'reply', 'reject', undefined]) : undefined,
     }
   }
 
@@ -141,6 +150,8 @@ export function generateProgram(random: Random): Program {
   }
 
   function operation(scope: Scope): Operation {
+    if (hasManyShields && random.chance(0.3))
+      return { kind: 'shield', of: [operation(branchOf(scope))], concurrency: 1 }
     if (scope.depth > 0 && random.chance(0.6)) return nested(scope)
     if (scope.tasks.length > 0 && random.chance(0.25)) return { kind: 'task', name: random.pick(scope.tasks) }
     if (scope.kept.length > 0 && random.chance(0.3)) return { kind: 'again', name: random.pick(scope.kept) }
@@ -183,11 +194,12 @@ export function generateProgram(random: Random): Program {
  */
 export function sourceOf({ block }: Program, changed?: string): string {
   return `function* (steps, round) {
-const { work, awaitedWork, begin, shield, reply, sleep, receive, all, allSettled, race, continueAsNew, emit } = steps
+const { work, awaitedWork, begin, shield, reply, reject, sleep, receive, all, allSettled, race, continueAsNew, emit } = steps
 let last
 const inputOf = label => ({ label: label === '${changed}' ? label + ' changed' : label, last })
 const log = (label, value) => emit({ type: 'LOG', label, value: JSON.stringify(last = value, (_, one) => (one instanceof Error ? (one.code ?? one.message) : one)) })
-const replying = (label, event) => (event && reply(event, label), event)
+const answers = { reply, reject: (event, label) => reject(event, new Error(label)) }
+const answering = (how, label, event) => (event && answers[how](event, label), event)
 const newKey = () => crypto.randomUUID()
 ${printBlock(block)}
 }`
@@ -200,9 +212,9 @@ function printBlock(block: Block): string {
 function printStatement(statement: Statement): string {
   switch (statement.kind) {
     case 'await': {
-      const { label, operation, replies } = statement
+      const { label, operation, answer } = statement
       const result = `yield* ${printOperation(operation)}`
-      return `log('${label}', ${replies ? `replying('${label}', ${result})` : result})`
+      return `log('${label}', ${answer ? `answering('${answer}', '${label}', ${result})` : result})`
     }
     case 'begin':
       return `{\nconst ${statement.name} = yield* begin(${printOperation(statement.operation)})\n${printBlock(statement.block)}\n}`

@@ -1,0 +1,39 @@
+/**
+ * A workflow whose record outgrows `recordBytesMax`. The step that does so is kept, since its result may be needed to undo it, and
+ * the operation `overflow` then stops the workflow as a cancellation does. Its clean-up may use a reserve above the limit.
+ *
+ * A replay has no limits. It needs no decision of the step, since the operation has an entry of its own.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { lengthMaxOf } from '../../../actors/codec/split-bytes.js'
+import type { Command } from '../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
+import { type Draft, log, sendOperation } from './draft.js'
+
+const RESERVE_SHARE = 0.25
+const RESERVE_BYTES_MIN = 16 * 1024
+const HALF_FULL =
+  'a workflow has filled half of its record, and will fail when it is full: call continueAsNew to drop the recorded steps'
+
+/** Ends a step. @throws TooLargeError */
+export function checkRecordSize(draft: Draft, command: Command): void {
+  const { binding, before, record, deps } = draft
+  if (binding.logic.overflow === undefined || before.isNew) return draft.assertFits()
+  const bytesMax = deps.limits.recordBytesMax
+  const bytes = lengthMaxOf(record.state)
+  if (record.status === 'active' && 2 * bytes > bytesMax && 2 * lengthMaxOf(before.record.state) <= bytesMax)
+    log(draft, { level: 'warn', fields: { bytes, bytesMax }, message: HALF_FULL, isOnce: true })
+  if (draft.fits()) return
+  if (!mayUseReserve(draft, command) || !draft.mayUse(FORMAT_OF.endings)) return draft.assertFits()
+  draft.assertFits(Math.max(RESERVE_BYTES_MIN, bytesMax * RESERVE_SHARE))
+  if (draft.code === 'running')
+    sendOperation(draft, record.address, { type: 'overflow', error: toErrorValue(draft.tooLarge()) })
+}
+
+/** An event for the mailbox is refused instead, and the code gets an error for results of an `each` that do not fit. */
+function mayUseReserve({ code, before, record, deps }: Draft, { kind }: Command): boolean {
+  if (code !== undefined) return true
+  if (kind === 'message') return record.status !== 'active'
+  return kind !== 'result' || before.weight > deps.limits.recordBytesMax
+}
