@@ -88,9 +88,9 @@ export class PendingStop {
   /** The outermost `finally` block around a position that the stop does not interrupt. */
   #cleanUpAt({ generator, source, offset }: Position): Block | undefined {
     const stoppedAt = this.#interrupted.find(one => one.generator === generator)?.offset ?? -1
-    return source.statements.findLast(
-      one => contains(one.finally, offset) && !contains(one.finally, stoppedAt),
-    )?.finally
+    const blocks = source.statements.flatMap(one => one.finally ?? [])
+    const around = blocks.filter(block => contains(block, offset) && !contains(block, stoppedAt))
+    return around.sort((one, other) => one.start - other.start)[0]
   }
 }
 

@@ -178,7 +178,7 @@ export class EngineSystem implements System {
     if (application.kind !== 'applied')
       assert.fail(`${target}: ${application.kind} ${JSON.stringify(application)}`)
     const { instance, entry, published, sends, released } = application
-    if (command.kind === 'message' && entry.outcome === 'failed' && entry.error?.code === 'TooLarge') {
+    if (command.kind === 'message' && entry.outcome === 'failed' && entry.error?.name === 'TooLargeError') {
       this.hasRefused = true
       return
     }

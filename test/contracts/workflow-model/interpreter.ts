@@ -752,7 +752,7 @@ class Actor {
 
   #end(given: Completion): void {
     const completion: Completion =
-      this.#isFull && given.type !== 'throw' ? { type: 'throw', error: 'TooLarge' } : given
+      this.#isFull && given.type !== 'throw' ? { type: 'throw', error: 'InvalidEvent' } : given
     this.#forgetFailedTasks()
     this.#status = 'ended'
     const system = this.#system
