@@ -147,7 +147,7 @@ interface ShadowableTools<Event extends EventObject, Replies> {
    * began it, ends. An error that no `yield* task` has thrown by then fails that branch.
    */
   begin<Result>(work: Awaitable<Result> | (() => Step<Result>)): Step<BackgroundTask<Result>>
-  /** Runs work that is never stopped: a cancellation, or the end of a `race`, waits until it has ended. */
+  /** Runs work that is never stopped: a cancellation, or the end of a `race`, waits until it has ended and the code has its result. */
   shield<Result>(work: Awaitable<Result> | (() => Step<Result>)): Step<Result>
   /** Gives `handle.call` its result. Only the first reply counts; for an event that was sent otherwise it does nothing. */
   reply<One extends Event>(event: One, ...value: ReplyArgument<Replies, One['type']>): void

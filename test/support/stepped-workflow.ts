@@ -46,6 +46,10 @@ export class SteppedWorkflow {
     return this.step({ type: 'done', id, output })
   }
 
+  cancel(): Step<unknown> {
+    return this.#take(this.#logic.cancel!(this.#logic.decode(this.state), this.#context))
+  }
+
   send(type: string): Step<unknown> {
     return this.step({ type: 'event', event: { type } })
   }

@@ -1,0 +1,227 @@
+/**
+ * The table of endings: for each way in which a run, a branch, a task or an attempt ends, what becomes of everything that depends on
+ * it. No clock gets near a caller's timeout, so a caller that is forgotten fails its row. docs/reference/endings.md shows the table.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { type Client, createRuntime, type PerdureError } from '../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
+import { assertRefolds, historyOf } from '../support/engine-fixture.js'
+import { temporaryDirectory } from '../support/journal-files.js'
+import { NEVER_MS, testLimits } from '../support/timeouts.js'
+import { ended, until } from '../support/until.js'
+import { type Shape, Subject } from './endings/subject.js'
+
+type Handle = ReturnType<typeof handleOf>
+
+/** What a row can do. */
+interface Scene {
+  readonly handle: Handle
+  readonly client: Client
+  /** Resolves when both callers have their answers. */
+  readonly answers: Promise<unknown>
+  /** Ends the running attempt, or the next one. Resolves with its token. */
+  attempt(how: Parameters<NonNullable<Subject['running']>['end']>[0]): Promise<string>
+  /** Waits until that many attempts have ended. */
+  attemptsEnded(count: number): Promise<unknown>
+  go(): Promise<unknown>
+  advance(ms: number): Promise<unknown>
+  /** Stops the runtime that owns the directory, or lets another one take it. */
+  stop(graceMs: number): Promise<unknown>
+  takeOver(): Promise<unknown>
+}
+
+interface Ending {
+  readonly shape: Shape
+  /** What the newest version of the definition has. */
+  readonly upgrade?: object
+  readonly isOnDirectory?: true
+  end(scene: Scene): Promise<unknown>
+}
+
+const by = (shape: Shape, end: Ending['end'], more: Partial<Ending> = {}): Ending => ({ shape, end, ...more })
+const inTurn =
+  (...steps: Ending['end'][]): Ending['end'] =>
+  async scene => {
+    for (const step of steps) await step(scene)
+  }
+const returns: Ending['end'] = scene => scene.attempt('returns')
+const throws: Ending['end'] = scene => scene.attempt('throws')
+const go: Ending['end'] = scene => scene.go()
+const cancel: Ending['end'] = ({ handle }) => handle.cancel('a test')
+const aborted: Ending['end'] = scene => scene.attemptsEnded(1)
+
+const ENDINGS = {
+  'run: result': by('run that returns', returns),
+  'run: error': by('run', throws),
+  'run: cancel': by('run', cancel),
+  'run: cancel in a shield': by('shield', inTurn(cancel, returns)),
+  'run: terminate': by('run', ({ handle }) => handle.terminate('a test')),
+  'run: continueAsNew': by('run that restarts', go),
+  'run: upgrade by replay': by('run', inTurn(({ handle }) => handle.upgrade(), returns), { upgrade: {} }),
+  'run: upgrade by migrate': by('run that waits', inTurn(returns, ({ handle }) => handle.upgrade()), {
+    upgrade: { migrate: () => 'next run' },
+  }),
+  'run: reset': by(
+    'run',
+    inTurn(({ handle }) => handle.reset({ toSeq: 1, reason: 'a test' }), ({ answers }) => ended(answers), ({ handle }) => handle.terminate('it waits for a new call')),
+  ),
+  'run: full record': by('loop', go),
+  'branch: result': by('branch', returns),
+  'branch: error': by('branch', throws),
+  'branch: lost race': by('race', go),
+  'branch: failed all': by('all', go),
+  'task: result': by('awaited task', returns),
+  'task: error': by('task', throws),
+  'task: awaited error': by('awaited task', throws),
+  'task: stop': by('stopped task', go),
+  'task: end of its run': by('task of a run that returns', go),
+  'task: cancel': by('task', cancel),
+  'task: continueAsNew': by('task of a run that restarts', go),
+  'attempt: result': by('run', returns),
+  'attempt: error': by('run', inTurn(scene => scene.attempt('throws and is retried'), scene => scene.advance(1), returns)),
+  'attempt: time limit': by('run', inTurn(scene => scene.advance(3_600_001), returns)),
+  'attempt: hand-off': by('run', async ({ attempt, client }) => client.attempt(await attempt('hands off')).complete(undefined)),
+  'attempt: stop of the runtime': by('run', inTurn(scene => scene.stop(0), aborted, returns), { isOnDirectory: true }),
+  'attempt: stop with grace': by('run', scene => Promise.all([scene.stop(NEVER_MS), returns(scene)]), { isOnDirectory: true }),
+} satisfies Record<string, Ending>
+
+const TABLE = `
+  run: result                  | done    | runs    | NotHandled           | NotHandled | unreceived | returns                        | ended | free | none
+  run: error                   | error   | runs    | NotHandled           | NotHandled | unreceived | throws                         | ended | free | activity, actor
+  run: cancel                  | stopped | runs    | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | none
+  run: cancel in a shield      | stopped | runs    | NotHandled           | NotHandled | unreceived | returns                        | ended | free | none
+  run: terminate               | stopped | skipped | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | none
+  run: continueAsNew           | done    | skipped | NotHandled           | reply      | received   | is aborted                     | ended | free | none
+  run: upgrade by replay       | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
+  run: upgrade by migrate      | done    | skipped | NotHandled           | reply      | received   | returns                        | ended | free | none
+  run: reset                   | stopped | skipped | NotHandled           | NotHandled | undone     | is aborted                     | ended | free | none
+  run: full record             | error   | runs    | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | actor
+  branch: result               | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
+  branch: error                | done    | runs    | reply                | reply      | received   | throws                         | ended | free | activity
+  branch: lost race            | done    | runs    | reply                | reply      | received   | is aborted                     | ended | free | none
+  branch: failed all           | done    | runs    | reply                | reply      | received   | is aborted                     | ended | free | none
+  task: result                 | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
+  task: error                  | error   | runs    | NotHandled: it broke | NotHandled | unreceived | throws                         | ended | free | activity, actor, task
+  task: awaited error          | done    | runs    | NotHandled: it broke | reply      | received   | throws                         | ended | free | activity
+  task: stop                   | done    | runs    | reply                | reply      | received   | is aborted                     | ended | free | none
+  task: end of its run         | done    | runs    | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | none
+  task: cancel                 | stopped | runs    | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | none
+  task: continueAsNew          | done    | runs    | NotHandled           | reply      | received   | is aborted                     | ended | free | none
+  attempt: result              | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
+  attempt: error               | done    | runs    | reply                | reply      | received   | throws and is retried, returns | ended | free | attempt
+  attempt: time limit          | done    | runs    | reply                | reply      | received   | is aborted, returns            | ended | free | attempt
+  attempt: hand-off            | done    | runs    | reply                | reply      | received   | hands off                      | ended | free | none
+  attempt: stop of the runtime | done    | runs    | reply                | reply      | received   | is aborted, returns            | ended | free | none
+  attempt: stop with grace     | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
+`
+
+const COLUMNS = ['status', 'finally', 'received call', 'call in the mailbox', 'event in the mailbox', 'attempts', 'interceptors', 'slot', 'reports']
+const rows = new Map(
+  TABLE.trim().split('\n').map(line => line.split('|').map(cell => cell.trim())).map(([name, ...cells]) => [name, cells]),
+)
+
+for (const [name, ending] of Object.entries<Ending>(ENDINGS))
+  test(name, async t => {
+    const named = (cells: readonly string[] = []) => Object.fromEntries(COLUMNS.map((column, index) => [column, cells[index]]))
+    const found = await cellsOf(t, ending)
+    assert.deepEqual(named(found), named(rows.get(name)))
+  })
+
+function handleOf(client: Client, definition: ReturnType<Subject['definition']>) {
+  return client.actor(definition, 's')
+}
+
+async function cellsOf(t: TestContext, ending: Ending): Promise<string[]> {
+  const subject = new Subject()
+  const { client, handle, check, ...host } = await (ending.isOnDirectory ? onDirectory : inVirtualTime)(t, subject, ending)
+  const call = (type: 'ASK' | 'LATER') => handle.call({ type }, { timeoutMs: '30d' }).then(() => 'reply', errorCell)
+  const answers = Promise.all([call('ASK'), call('LATER')])
+  await handle.send({ type: 'NOTE' })
+  await until(() => subject.running)
+
+  await ending.end({
+    ...host,
+    client,
+    handle,
+    answers,
+    go: () => handle.send({ type: 'GO' }),
+    attemptsEnded: count => until(() => subject.attempts.length >= count || undefined),
+    async attempt(how) {
+      const { token, end } = await until(() => subject.running)
+      end(how)
+      return token
+    },
+  })
+
+  const callers = await ended(answers)
+  await ended(handle.output().catch(() => {}))
+  const probe = client.actor(subject.probe, 'p')
+  await probe.start()
+  const slot = await ended(probe.output().then(() => 'free'))
+  const interceptors = await until(() => (subject.interceptors === 0 ? 'ended' : undefined))
+  const isUnreceived = (await historyOf(handle)).some(({ unreceived }) => unreceived?.some(({ type }) => type === 'NOTE'))
+  const { status } = (await handle.getSnapshot())!
+  check()
+  return [
+    status,
+    ['skipped', 'runs'][subject.cleanUps] ?? `runs ${subject.cleanUps} times`,
+    ...callers,
+    isUnreceived ? 'unreceived' : status === 'done' ? 'received' : 'undone',
+    subject.attempts.join(', '),
+    interceptors,
+    slot,
+    subject.reports.toSorted().join(', ') || 'none',
+  ]
+}
+
+function errorCell({ code, details, cause }: PerdureError): string {
+  return details?.rejected === true ? `${code}: ${(cause as Error).message}` : code
+}
+
+const unsupported = () => Promise.reject(new Error('this row needs the other kind of runtime'))
+const limits = { ...testLimits, activitiesRunningMax: 1, recordBytesMax: 32_768 }
+
+async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade }: Ending) {
+  const first = subject.definition()
+  const definition = upgrade ? subject.definition({ ...upgrade, version: '2', previous: [first] }) : first
+  const client = new VirtualTimeRuntime({ ...subject.hooks, actors: [definition, subject.probe], limits: shape === 'loop' ? { ...limits, activitiesRunningMax: 2 } : limits, patienceMs: 20 })
+  t.after(() => client.stop())
+  await client.engine.service.submit({ kind: 'start', commandId: 's', target: 'subject/s', input: shape, version: '1' })
+  return {
+    client,
+    handle: handleOf(client, definition),
+    advance: (ms: number) => client.advance(ms),
+    stop: unsupported,
+    takeOver: unsupported,
+    check: () => void assertRefolds(client),
+  }
+}
+
+/** The callers use a second runtime, which becomes the owner when the first one stops. */
+async function onDirectory(t: TestContext, subject: Subject, { shape }: Ending) {
+  const { path, remove } = temporaryDirectory()
+  const definition = subject.definition()
+  const runtimes: { stop(): Promise<unknown> }[] = []
+  const open = async (ifHeld: 'share' | 'take') => {
+    const runtime = await createRuntime({ ...subject.hooks, actors: [definition, subject.probe], limits, path, ifHeld })
+    runtimes.push(runtime)
+    return runtime
+  }
+  t.after(async () => {
+    await Promise.all(runtimes.map(runtime => runtime.stop()))
+    remove()
+  })
+  const owner = await open('share')
+  const client = await open('share')
+  const handle = handleOf(client, definition)
+  await handle.start(shape)
+  return {
+    client,
+    handle,
+    advance: unsupported,
+    stop: (graceMs: number) => owner.stop({ graceMs }),
+    takeOver: () => open('take'),
+    check() {},
+  }
+}

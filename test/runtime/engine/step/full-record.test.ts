@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { activity, workflow } from '../../../../runtime/index.js'
+import { assertRefolds, deadLetters, engineFixture, listeningLogger } from '../../../support/engine-fixture.js'
+
+const LIMIT = 20_000
+const PAGE = 'x'.repeat(3_000)
+
+/** Fills its record by results, timers or events, in a `try` block or in the `finally` block. */
+async function filled(t: TestContext, how: 'results' | 'timers' | 'events' | 'clean-up' | 'endless clean-up') {
+  const unlocked: number[] = []
+  const exporter = workflow({
+    type: 'export',
+    types: { events: {} as { type: 'PAGE' | 'OTHER'; page: string } },
+    actors: {
+      load: activity(async () => PAGE),
+      unlock: activity(async ({ input }: { input: number }) => void unlocked.push(input)),
+    },
+    *run({ load, unlock, shield, sleep, receive }) {
+      let pages = 0
+      try {
+        for (; pages < 6; pages++) yield* load()
+        for (; how === 'results'; pages++) yield* shield(load())
+        while (how === 'timers') yield* sleep(1)
+        for (; how === 'events'; pages++) yield* receive('PAGE')
+      } finally {
+        if (how === 'clean-up') yield* load()
+        while (how === 'endless clean-up') yield* load()
+        yield* unlock(pages)
+      }
+    },
+  })
+  const logger = listeningLogger()
+  const rt = await engineFixture([exporter], { recordBytesMax: LIMIT }, logger)
+  t.after(() => rt.stop())
+  const handle = rt.actor(exporter, 'e')
+  await handle.start()
+  await rt.advance(1_000)
+  const failure = () => assert.rejects(handle.output(), /its record has \d+ bytes, at most 20000 .*continueAsNew/)
+  return { rt, handle, unlocked, logged: logger.logged, failure }
+}
+
+for (const [how, pages] of [['results', 7], ['timers', 6], ['clean-up', 6]] as const)
+  test(`a workflow that fills its record by ${how} is warned, keeps its last result, cleans up and fails`, async t => {
+    const { rt, unlocked, logged, failure } = await filled(t, how)
+    await failure()
+    assert.deepEqual(unlocked, [pages])
+    assert.match(logged.join('\n'), /^a workflow has filled half of its record.*\nan actor ended with an error$/)
+    assert.deepEqual(deadLetters(rt), [])
+    assertRefolds(rt)
+  })
+
+test('an event that would only wait in a full record is refused, and one that is received stops the workflow', async t => {
+  const { rt, handle, unlocked, failure } = await filled(t, 'events')
+  await assert.rejects(handle.send({ type: 'OTHER', page: PAGE }), /its record has/)
+  await rt.crash()
+  await handle.send({ type: 'PAGE', page: PAGE })
+  await failure()
+  assert.deepEqual(unlocked, [7])
+  await handle.send({ type: 'PAGE', page: PAGE })
+  assertRefolds(rt)
+})
+
+test('a workflow whose mailbox has filled its record to the last byte can be canceled', async t => {
+  const { rt, handle, unlocked } = await filled(t, 'events')
+  for (let length = 2_048; length >= 1; length /= 2)
+    await handle.send({ type: 'OTHER', page: 'x'.repeat(length) }).catch(() => {})
+  await handle.cancel('a test')
+  assert.equal((await handle.waitFor('done')).status, 'stopped')
+  assert.deepEqual(unlocked, [6])
+  assertRefolds(rt)
+})
+
+test('a clean-up that uses up the reserve ends in the same error', async t => {
+  const { rt, failure } = await filled(t, 'endless clean-up')
+  await failure()
+  assertRefolds(rt)
+})
