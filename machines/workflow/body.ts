@@ -127,7 +127,7 @@ export class Body {
   /** Called when all branches wait, and no event has a receiver. Returns whether a failed task had left a caller waiting. */
   settleFailedTask(): boolean {
     const number = this.scheduler.failedTasks?.next()
-    if (number === undefined) return false
+    if (number === undefined || !this.scheduler.isRunning) return false
     this.recorder.outcome({ id: FAILED_TASK, output: number })
     this.scheduler.settleFailedTask(number)
     this.scheduler.run()

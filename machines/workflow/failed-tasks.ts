@@ -1,13 +1,13 @@
 /**
- * Keeps callers from waiting for a task of `begin` that has failed. Its calls without a reply are rejected with its error. While no
- * code has seen that error, nothing has taken over from the task: so a caller also makes the code that began it fail now.
+ * Keeps callers from waiting for a task of `begin` that has failed. While no code has seen its error, nothing has taken over from
+ * it, so a caller makes the code that began it fail now. If the run goes on, the task's calls without a reply are rejected. If the run
+ * ends, they fail with it, and a retry can resume them.
  *
  * Deterministic: that is decided when all branches wait, and recorded as an outcome, since a replay does not know the mailbox.
  */
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { required } from '../../actors/util/invariant.js'
-import type { BackgroundTask } from './branch.js'
+import { type BackgroundTask, RUNNING } from './branch.js'
 import type { Waits } from './waits.js'
 
 interface FailedTask {
@@ -32,30 +32,31 @@ export class FailedTasks {
 
   /** Whether a call of that type is one for a failed task. */
   received(type: string): boolean {
-    return [...this.#open.values()].some(({ task }) => task.isUnseen && task.types.has(type))
+    return [...this.#open.values()].some(({ task }) => mayFailOwner(task) && task.types.has(type))
   }
 
   /** The number of the first task that leaves a caller waiting. */
   next(): number | undefined {
     for (const [number, { task }] of this.#open) {
-      const isCalled = task.isUnseen && this.#waits.hasCallOf(task.types)
+      const isCalled = mayFailOwner(task) && this.#waits.hasCallOf(task.types)
       if (isCalled || this.#callsOf(task).length > 0) return number
       if (!task.isUnseen) this.#open.delete(number)
     }
     return undefined
   }
 
-  /** Rejects the calls of a task. Returns the task if the code that began it has to fail. */
+  /** Returns the task if the code that began it has to fail. Otherwise rejects its calls. */
   settle(number: number): BackgroundTask | undefined {
+    const failed = this.#open.get(number)
     // Changed code may replay without that failure.
-    if (!this.#open.has(number)) return undefined
-    const { task, error } = required(this.#open.get(number), 'a task is settled while it is open')
+    if (failed === undefined) return undefined
+    const { task, error } = failed
     const calls = this.#callsOf(task)
+    // Code that has passed its own call to the task goes on serving others.
+    const isOwnersCall = calls.length === 1 && calls[0] === task.begunFor
+    if (mayFailOwner(task) && !isOwnersCall) return task
     for (const event of calls) this.#waits.reject(event, toErrorValue(error))
-    // The code that passed its own call to the task goes on serving others.
-    if (calls.length === 1 && calls[0] === task.begunFor) return undefined
-    this.#open.delete(number)
-    return task.isUnseen ? task : undefined
+    return undefined
   }
 
   /** Those that it has received, and the one that it was begun for if the code has moved on to the next of its kind. */
@@ -63,4 +64,8 @@ export class FailedTasks {
     const hasMovedOn = begunFor && isUnseen && this.#waits.pending.receiverOf(begunFor.type) !== undefined
     return (hasMovedOn ? [...calls, begunFor] : calls).filter(event => this.#waits.isUnanswered(event))
   }
+}
+
+function mayFailOwner({ isUnseen, owner }: BackgroundTask): boolean {
+  return isUnseen && owner.state === RUNNING && !owner.isShielded
 }

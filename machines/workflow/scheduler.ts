@@ -149,8 +149,7 @@ export class Scheduler {
 
   settleFailedTask(number: number): void {
     const task = this.failedTasks?.settle(number)
-    if (task === undefined || task.owner.state !== RUNNING || task.owner.isShielded) return
-    if (this.#next !== undefined) return
+    if (task === undefined) return
     task.owner.cleanUpFailure = task.result
     this.stop(task.owner)
   }

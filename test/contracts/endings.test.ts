@@ -84,48 +84,49 @@ const ENDINGS = {
   'attempt: hand-off': by('run', async ({ attempt, client }) => client.attempt(await attempt('hands off')).complete(undefined)),
   'attempt: stop of the runtime': by('run', inTurn(scene => scene.stop(0), aborted, returns), { isOnDirectory: true }),
   'attempt: stop with grace': by('run', scene => Promise.all([scene.stop(NEVER_MS), returns(scene)]), { isOnDirectory: true }),
+  'attempt: takeover': by('run', inTurn(scene => scene.takeOver(), returns), { isOnDirectory: true }),
+  'attempt: takeover and stop': by('run', inTurn(scene => scene.takeOver(), scene => scene.stop(0), aborted, returns), { isOnDirectory: true }),
 } satisfies Record<string, Ending>
 
 const TABLE = `
-  run: result                  | done    | runs    | NotHandled           | NotHandled | unreceived | returns                        | ended | free | none
-  run: error                   | error   | runs    | NotHandled           | NotHandled | unreceived | throws                         | ended | free | activity, actor
-  run: cancel                  | stopped | runs    | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | none
-  run: cancel in a shield      | stopped | runs    | NotHandled           | NotHandled | unreceived | returns                        | ended | free | none
-  run: terminate               | stopped | skipped | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | none
-  run: continueAsNew           | done    | skipped | NotHandled           | reply      | received   | is aborted                     | ended | free | none
-  run: upgrade by replay       | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
-  run: upgrade by migrate      | done    | skipped | NotHandled           | reply      | received   | returns                        | ended | free | none
-  run: reset                   | stopped | skipped | NotHandled           | NotHandled | undone     | is aborted                     | ended | free | none
-  run: full record             | error   | runs    | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | actor
-  branch: result               | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
-  branch: error                | done    | runs    | reply                | reply      | received   | throws                         | ended | free | activity
-  branch: lost race            | done    | runs    | reply                | reply      | received   | is aborted                     | ended | free | none
-  branch: failed all           | done    | runs    | reply                | reply      | received   | is aborted                     | ended | free | none
-  task: result                 | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
-  task: error                  | error   | runs    | NotHandled: it broke | NotHandled | unreceived | throws                         | ended | free | activity, actor, task
-  task: awaited error          | done    | runs    | NotHandled: it broke | reply      | received   | throws                         | ended | free | activity
-  task: stop                   | done    | runs    | reply                | reply      | received   | is aborted                     | ended | free | none
-  task: end of its run         | done    | runs    | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | none
-  task: cancel                 | stopped | runs    | NotHandled           | NotHandled | unreceived | is aborted                     | ended | free | none
-  task: continueAsNew          | done    | runs    | NotHandled           | reply      | received   | is aborted                     | ended | free | none
-  attempt: result              | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
-  attempt: error               | done    | runs    | reply                | reply      | received   | throws and is retried, returns | ended | free | attempt
-  attempt: time limit          | done    | runs    | reply                | reply      | received   | is aborted, returns            | ended | free | attempt
-  attempt: hand-off            | done    | runs    | reply                | reply      | received   | hands off                      | ended | free | none
-  attempt: stop of the runtime | done    | runs    | reply                | reply      | received   | is aborted, returns            | ended | free | none
-  attempt: stop with grace     | done    | runs    | reply                | reply      | received   | returns                        | ended | free | none
+  ending                       | status  | finally | received call | call in mailbox | event in mailbox | attempts                       | interceptors | slot | reports
+  run: result                  | done    | runs    | NotHandled    | NotHandled      | unreceived       | returns                        | ended        | free | none
+  run: error                   | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | activity, actor
+  run: cancel                  | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | none
+  run: cancel in a shield      | stopped | runs    | canceled      | canceled        | unreceived       | returns                        | ended        | free | none
+  run: terminate               | stopped | skipped | terminated    | terminated      | unreceived       | is aborted                     | ended        | free | none
+  run: continueAsNew           | done    | skipped | NotHandled    | reply           | received         | is aborted                     | ended        | free | none
+  run: upgrade by replay       | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
+  run: upgrade by migrate      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none
+  run: reset                   | stopped | skipped | NotHandled    | NotHandled      | undone           | is aborted                     | ended        | free | none
+  run: full record             | error   | runs    | failed        | failed          | unreceived       | is aborted                     | ended        | free | actor
+  branch: result               | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
+  branch: error                | done    | runs    | reply         | reply           | received         | throws                         | ended        | free | activity
+  branch: lost race            | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none
+  branch: failed all           | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none
+  task: result                 | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
+  task: error                  | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | activity, actor, task
+  task: awaited error          | done    | runs    | rejected      | reply           | received         | throws                         | ended        | free | activity
+  task: stop                   | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none
+  task: end of its run         | done    | runs    | NotHandled    | NotHandled      | unreceived       | is aborted                     | ended        | free | none
+  task: cancel                 | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | none
+  task: continueAsNew          | done    | runs    | NotHandled    | reply           | received         | is aborted                     | ended        | free | none
+  attempt: result              | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
+  attempt: error               | done    | runs    | reply         | reply           | received         | throws and is retried, returns | ended        | free | attempt
+  attempt: time limit          | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | attempt
+  attempt: hand-off            | done    | runs    | reply         | reply           | received         | hands off                      | ended        | free | none
+  attempt: stop of the runtime | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | none
+  attempt: stop with grace     | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
+  attempt: takeover            | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
+  attempt: takeover and stop   | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | none
 `
 
-const COLUMNS = ['status', 'finally', 'received call', 'call in the mailbox', 'event in the mailbox', 'attempts', 'interceptors', 'slot', 'reports']
-const rows = new Map(
-  TABLE.trim().split('\n').map(line => line.split('|').map(cell => cell.trim())).map(([name, ...cells]) => [name, cells]),
-)
+const [columns = [], ...rows] = TABLE.trim().split('\n').map(line => line.split('|').map(cell => cell.trim()))
+const named = (cells: readonly string[] = []) => Object.fromEntries(columns.map((column, index) => [column, cells[index]]))
 
 for (const [name, ending] of Object.entries<Ending>(ENDINGS))
   test(name, async t => {
-    const named = (cells: readonly string[] = []) => Object.fromEntries(COLUMNS.map((column, index) => [column, cells[index]]))
-    const found = await cellsOf(t, ending)
-    assert.deepEqual(named(found), named(rows.get(name)))
+    assert.deepEqual(named([name, ...(await cellsOf(t, ending))]), named(rows.find(([first]) => first === name)))
   })
 
 function handleOf(client: Client, definition: ReturnType<Subject['definition']>) {
@@ -175,8 +176,11 @@ async function cellsOf(t: TestContext, ending: Ending): Promise<string[]> {
   ]
 }
 
-function errorCell({ code, details, cause }: PerdureError): string {
-  return details?.rejected === true ? `${code}: ${(cause as Error).message}` : code
+/** With the error or reason that the caller learns. */
+function errorCell({ code, details = {}, cause }: PerdureError): string {
+  const { rejected, cancelled, terminated } = details
+  const why = cause === undefined ? (cancelled ? 'canceled' : terminated && 'terminated') : rejected ? 'rejected' : 'failed'
+  return why ? `${why}` : code
 }
 
 const unsupported = () => Promise.reject(new Error('this row needs the other kind of runtime'))

@@ -11,7 +11,7 @@ import { createTestRuntime, type NatsServer, startNatsServer, type TestRuntime }
 import { between, type Link } from '../support/faults/link.js'
 import { stopwatch, TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { type Definitions, definitions } from './actors/definitions.js'
-import type { Code, Settings } from './actors/parts.js'
+import { type Code, type Settings, RECORD_BYTES_MAX as recordBytesMax } from './actors/parts.js'
 import type { Outside } from './outside.js'
 
 export type HostKind = 'virtual' | 'directory' | 'cluster'
@@ -107,7 +107,7 @@ export abstract class Host {
 
   protected optionsFor(code: Code) {
     const defined = definitions(this.outside, code, { ...this.setup, ...REAL_TIMES })
-    const limits = { ...testLimits, onceGraceMs: 1, ...this.setup.limits }
+    const limits = { ...testLimits, onceGraceMs: 1, recordBytesMax, ...this.setup.limits }
     return {
       defined,
       options: {
@@ -129,7 +129,7 @@ export class VirtualHost extends Host {
       sleepMs: 60_000,
       attemptMs: '1d',
     })
-    const limits = { retentionSweepMs: '12h', askTimeoutMs: '1d', ...this.setup.limits } as const
+    const limits = { retentionSweepMs: '12h', askTimeoutMs: '1d', recordBytesMax, ...this.setup.limits } as const
     this.client = await createTestRuntime({
       actors: Object.values(this.definitions),
       logger,

@@ -2,9 +2,6 @@
  * Everything that can happen to the actors, one row each. A new feature is a new row.
  *
  * Left out, because Perdure does not keep its promises there yet:
- * - code that uses the result of a `shield` after a cancellation;
- * - a task that handles calls and fails;
- * - a workflow whose record reaches `recordBytesMax`;
  * - a member that is paused and wakes after it has lost its shards;
  * - consumer groups of a cluster whose event stream expires or is lost, and blobs in published events;
  * - a blob that is stored again while it is deleted;
@@ -115,6 +112,10 @@ const restores: Row['run'] = async scene =>
     : undefined
 
 const erases = operation(0, 'erases', operator.erase).run
+
+const cancels = operation(0, 'cancels', (scene, actor) =>
+  operator.outcomeOf(scene, scene.handle(actor).cancel('by the plan')),
+).run
 
 const mailIsDown: Row['run'] = async ({ outside, groups }) => {
   outside.isMailDown = true
@@ -274,9 +275,8 @@ const operators = {
       return `an operator resets ${idOf(actor)} to entry ${toSeq}: ${await operator.reset(scene, actor, toSeq)}`
     },
   },
-  cancel: operation(2, 'cancels', (scene, actor) =>
-    operator.outcomeOf(scene, scene.handle(actor).cancel('by the plan')),
-  ),
+  cancel: { weight: 2, run: cancels },
+  cancelDuringStep: { weight: 1.5, run: inTurn(gateway(0, 'late', 'responds late').run, sends, cancels) },
   terminate: operation(0.7, 'terminates', operator.terminate),
   erase: { weight: 0.3, run: erases },
   eraseAndBackUp: { weight: 0.1, run: inTurn(erases, backsUp) },

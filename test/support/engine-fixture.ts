@@ -76,6 +76,15 @@ export async function crashFor(rt: VirtualTimeRuntime, downMs: number): Promise<
   await rt.crash()
 }
 
+/** Retries the failed actors of a type, as an operator does. Resolves with the counts of the batch. */
+export async function retryFailed(rt: VirtualTimeRuntime, type: string): Promise<{ applied: number; failed: number }> {
+  const body = JSON.stringify({ input: { query: { type, status: 'error' }, order: { retry: true } } })
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
+  const response = await rt.fetch(new Request('http://localhost/actors/perdure:batch/retry/start?until=done', init))
+  const { applied, failed } = ((await response.json()) as { snapshot: { context: Record<string, number> } }).snapshot.context
+  return { applied: applied!, failed: failed! }
+}
+
 /** All of an actor's history. */
 export async function historyOf(handle: { history(): AsyncIterable<HistoryEntry> }): Promise<HistoryEntry[]> {
   const entries: HistoryEntry[] = []

@@ -229,7 +229,6 @@ class Actor {
   #isCancelled = false
   #isFull = false
   #sparesCleanUps = false
-  /** Those that may yet leave a caller waiting. */
   #failedTasks: Thread[] = []
   #ready: Thread[] = []
   #waits: Wait[] = []
@@ -323,7 +322,7 @@ class Actor {
   }
 
   #beginRound(round: number): void {
-    this.#forgetFailedTasks()
+    this.#failedTasks = []
     this.#inputs = new Set()
     this.#round = round
     this.#isRestarting = false
@@ -385,36 +384,26 @@ class Actor {
 
   /** Returns whether one has left a caller waiting. */
   #settleFailedTask(): boolean {
+    if (this.#main.isStopped || this.#main.completion !== undefined) return false
     for (const task of this.#failedTasks) {
       const { owner, begunFor } = task as Thread & { owner: Thread }
       const isUnseen = !task.isObserved && owner.completion === undefined
       const hasMovedOn = this.#waits.some(
         ({ operation: one }) => one.kind === 'receive' && one.types.includes(begunFor?.type ?? ''),
       )
-      const rejectsOwners = isUnseen && hasMovedOn && this.#rejectFor(task, [begunFor!])
-      const isCalled = isUnseen && this.#free.some(event => isCall(event) && task.types.has(event.type))
-      if (this.#rejectFor(task, task.events) || isCalled) {
-        met.failedTasks++
-        this.#failedTasks = this.#failedTasks.filter(other => other !== task)
-        if (!isUnseen || owner.isStopped || owner.parent?.operation.kind === 'shield') return true
+      const own = task.events.filter(event => this.#calls.get(event) === 'pending')
+      const passed = isUnseen && hasMovedOn && this.#calls.get(begunFor!) === 'pending' ? [begunFor!] : []
+      const isCalled = passed.length === 0 && this.#free.some(event => isCall(event) && task.types.has(event.type))
+      const mayFail = isUnseen && !owner.isStopped && owner.parent?.operation.kind !== 'shield'
+      if (mayFail && (own.length > 0 || isCalled)) {
         owner.failure = errorIn(task)
         this.#stop(owner)
-        return true
-      }
-      if (rejectsOwners) return true
+      } else if (own.length + passed.length === 0) continue
+      else for (const event of [...own, ...passed]) this.#calls.set(event, `unanswered ${errorIn(task)}`)
+      met.failedTasks++
+      return true
     }
     return false
-  }
-
-  /** Returns whether one of the events was a call without a reply. */
-  #rejectFor(task: Thread, events: Event[]): boolean {
-    const pending = events.filter(event => this.#calls.get(event) === 'pending')
-    for (const event of pending) this.#calls.set(event, `unanswered ${errorIn(task)}`)
-    return pending.length > 0
-  }
-
-  #forgetFailedTasks(): void {
-    for (const task of this.#failedTasks.splice(0)) this.#rejectFor(task, task.events)
   }
 
   #handOver(thread: Thread, events: Event[] = []): void {
@@ -753,7 +742,6 @@ class Actor {
   #end(given: Completion): void {
     const completion: Completion =
       this.#isFull && given.type !== 'throw' ? { type: 'throw', error: 'InvalidEvent' } : given
-    this.#forgetFailedTasks()
     this.#status = 'ended'
     const system = this.#system
     system.active.splice(system.active.indexOf(this), 1)

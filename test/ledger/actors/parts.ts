@@ -6,6 +6,8 @@ import type { Outside } from '../outside.js'
 import { ITEMS, type Node } from './programs.js'
 
 export const ACCOUNT = 'acct'
+/** Only a `fill` reaches it. */
+export const RECORD_BYTES_MAX = 64 * 1024
 
 /** What a deploy can change. */
 export interface Code {
@@ -85,6 +87,7 @@ export function activities(outside: Outside, { hasOneSlot, isSlotShared, attempt
       },
       { ...options, ...shared },
     ),
+    load: activity(async () => 'x'.repeat(RECORD_BYTES_MAX / 8), options),
     ask: asks<Incoming, number>('account', 'count', { timeoutMs: '30d' }),
     callTeller: calls<Incoming, string>('teller'),
   }

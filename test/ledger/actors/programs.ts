@@ -54,6 +54,12 @@ const KINDS = {
   wait: { weight: 6, by: ANY },
   /** Takes an item from the stock, and gives it back in a `finally` block. */
   hold: { weight: 3, by: WORKFLOWS, encloses: 'same' },
+  /** The same, but it takes the item in a `shield`, and enters the `try` block with the result. */
+  rent: { weight: 3, by: WORKFLOWS, encloses: 'same' },
+  /** A task pays for each event of a client and replies, while nothing waits for that task. */
+  handler: { weight: 3, by: ['order'] },
+  /** Fills the workflow's record. */
+  fill: { weight: 1, by: WORKFLOWS },
   all: { weight: 3, by: WORKFLOWS, encloses: 'same' },
   /** Runs its first node as a task, beside the others. */
   task: { weight: 1.5, by: WORKFLOWS, encloses: 'same' },
@@ -98,8 +104,8 @@ export function stepsOf(program: readonly Node[]): string[] {
   return nodesOf(program).flatMap(({ kind, name }) => {
     if (kind === 'each') return ITEMS.map(item => `${name}.${item}`)
     if (kind === 'payout') return PARTNERS.map(partner => `${name}.${partner}`)
-    if (kind === 'hold') return [`${name}.take`, `${name}.giveBack`]
-    return ['pay', 'payOnce', 'file', 'call'].includes(kind) ? [name] : []
+    if (kind === 'hold' || kind === 'rent') return [`${name}.take`, `${name}.giveBack`]
+    return ['pay', 'payOnce', 'file', 'call', 'handler'].includes(kind) ? [name] : []
   })
 }
 

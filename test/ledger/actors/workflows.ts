@@ -52,10 +52,39 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
     const event = yield* steps.receive(['NOTE', 'CLOSE'])
     isClosed = event.type === 'CLOSE'
     if (event.type === 'CLOSE') return
+    yield* book(event)
+  }
+
+  /** @param step of a payment before the reply */
+  function* book(event: Extract<Incoming, { type: 'NOTE' }>, step?: string): Step<void> {
     booked.push(event.name)
     steps.emit({ type: 'booked', name: event.name, secret })
+    if (step !== undefined) yield* pay(step)
     if (isToReject(event.name)) steps.reject(event, new Error(`no to ${event.name}`))
     steps.reply(event, `booked ${event.name}`)
+  }
+
+  function* handle(name: string): Step<void> {
+    const task = yield* steps.begin(function* () {
+      for (;;) {
+        const event = yield* steps.receive('NOTE')
+        yield* book(event, `${name}.${event.name}`)
+      }
+    })
+    yield* steps.receive('CLOSE')
+    isClosed = true
+    yield* task.stop()
+  }
+
+  /** A call that has failed may have taken the item too. */
+  function* rent({ name, body }: Node, mayReceive: boolean): Step<void> {
+    const [taken] = yield* steps.shield(steps.allSettled([steps.stock(`${name}.take`)]))
+    try {
+      receipts[`${name}.take`] = fulfilled(taken)
+      yield* inTurn(body, mayReceive)
+    } finally {
+      yield* steps.shield(pay(`${name}.giveBack`, steps.stock))
+    }
   }
 
   function* payout(name: string, mayReceive: boolean): Step<void> {
@@ -105,6 +134,13 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
         } finally {
           yield* steps.shield(pay(`${name}.giveBack`, steps.stock))
         }
+      case 'rent':
+        return yield* rent(node, mayReceive)
+      case 'handler':
+        return yield* mayReceive && !isClosed ? handle(name) : wait(false)
+      case 'fill':
+        for (let page = 0; page < 8; page++) yield* steps.load(undefined)
+        return undefined
       case 'all':
         return void (yield* steps.all(
           body.map((branch, index) => inTurn([branch], mayReceive && index === 0)),

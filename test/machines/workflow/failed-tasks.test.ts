@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyDefinition, activity, workflow } from '../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
-import { assertRefolds } from '../../support/engine-fixture.js'
+import { assertRefolds, retryFailed } from '../../support/engine-fixture.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 type Add = { type: 'ADD'; sku: string }
@@ -53,7 +53,7 @@ test('a handler that fails is a problem at once, and serves its caller after a r
   assert.deepEqual(problems.map(({ kind, message }) => [kind, message]), [['failed', 'sold out']])
 
   soldOut.clear()
-  await handle.retry()
+  assert.equal((await retryFailed(rt, 'cart')).applied, 1)
   assert.deepEqual([await add('gone'), await add('tea')], ['added', 'added'])
   assertRefolds(rt)
 })

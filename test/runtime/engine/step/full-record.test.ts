@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { activity, workflow } from '../../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, listeningLogger } from '../../../support/engine-fixture.js'
+import { assertRefolds, deadLetters, engineFixture, listeningLogger, retryFailed } from '../../../support/engine-fixture.js'
 
 const LIMIT = 20_000
 const PAGE = 'x'.repeat(3_000)
@@ -40,13 +40,14 @@ async function filled(t: TestContext, how: 'results' | 'timers' | 'events' | 'cl
   return { rt, handle, unlocked, logged: logger.logged, failure }
 }
 
-for (const [how, pages] of [['results', 7], ['timers', 6], ['clean-up', 6]] as const)
+for (const [how, pages] of [['results', 8], ['timers', 6], ['clean-up', 6]] as const)
   test(`a workflow that fills its record by ${how} is warned, keeps its last result, cleans up and fails`, async t => {
     const { rt, unlocked, logged, failure } = await filled(t, how)
     await failure()
     assert.deepEqual(unlocked, [pages])
     assert.match(logged.join('\n'), /^a workflow has filled half of its record.*\nan actor ended with an error$/)
     assert.deepEqual(deadLetters(rt), [])
+    assert.deepEqual(await retryFailed(rt, 'export'), { applied: 0, failed: 1 })
     assertRefolds(rt)
   })
 
