@@ -58,13 +58,25 @@ const ENDINGS = {
   'run: cancel in a shield': by('shield', inTurn(cancel, returns)),
   'run: terminate': by('run', ({ handle }) => handle.terminate('a test')),
   'run: continueAsNew': by('run that restarts', go),
-  'run: upgrade by replay': by('run', inTurn(({ handle }) => handle.upgrade(), returns), { upgrade: {} }),
-  'run: upgrade by migrate': by('run that waits', inTurn(returns, ({ handle }) => handle.upgrade()), {
-    upgrade: { migrate: () => 'next run' },
-  }),
+  'run: upgrade by replay': by(
+    'run',
+    inTurn(({ handle }) => handle.upgrade(), returns),
+    { upgrade: {} },
+  ),
+  'run: upgrade by migrate': by(
+    'run that waits',
+    inTurn(returns, ({ handle }) => handle.upgrade()),
+    {
+      upgrade: { migrate: () => 'next run' },
+    },
+  ),
   'run: reset': by(
     'run',
-    inTurn(({ handle }) => handle.reset({ toSeq: 1, reason: 'a test' }), ({ answers }) => ended(answers), ({ handle }) => handle.terminate('it waits for a new call')),
+    inTurn(
+      ({ handle }) => handle.reset({ toSeq: 1, reason: 'a test' }),
+      ({ answers }) => ended(answers),
+      ({ handle }) => handle.terminate('it waits for a new call'),
+    ),
   ),
   'run: full record': by('loop', go),
   'branch: result': by('branch', returns),
@@ -79,13 +91,44 @@ const ENDINGS = {
   'task: cancel': by('task', cancel),
   'task: continueAsNew': by('task of a run that restarts', go),
   'attempt: result': by('run', returns),
-  'attempt: error': by('run', inTurn(scene => scene.attempt('throws and is retried'), scene => scene.advance(1), returns)),
-  'attempt: time limit': by('run', inTurn(scene => scene.advance(3_600_001), returns)),
-  'attempt: hand-off': by('run', async ({ attempt, client }) => client.attempt(await attempt('hands off')).complete(undefined)),
-  'attempt: stop of the runtime': by('run', inTurn(scene => scene.stop(0), aborted, returns), { isOnDirectory: true }),
-  'attempt: stop with grace': by('run', scene => Promise.all([scene.stop(NEVER_MS), returns(scene)]), { isOnDirectory: true }),
-  'attempt: takeover': by('run', inTurn(scene => scene.takeOver(), returns), { isOnDirectory: true }),
-  'attempt: takeover and stop': by('run', inTurn(scene => scene.takeOver(), scene => scene.stop(0), aborted, returns), { isOnDirectory: true }),
+  'attempt: error': by(
+    'run',
+    inTurn(
+      scene => scene.attempt('throws and is retried'),
+      scene => scene.advance(1),
+      returns,
+    ),
+  ),
+  'attempt: time limit': by(
+    'run',
+    inTurn(scene => scene.advance(3_600_001), returns),
+  ),
+  'attempt: hand-off': by('run', async ({ attempt, client }) =>
+    client.attempt(await attempt('hands off')).complete(undefined),
+  ),
+  'attempt: stop of the runtime': by(
+    'run',
+    inTurn(scene => scene.stop(0), aborted, returns),
+    { isOnDirectory: true },
+  ),
+  'attempt: stop with grace': by('run', scene => Promise.all([scene.stop(NEVER_MS), returns(scene)]), {
+    isOnDirectory: true,
+  }),
+  'attempt: takeover': by(
+    'run',
+    inTurn(scene => scene.takeOver(), returns),
+    { isOnDirectory: true },
+  ),
+  'attempt: takeover and stop': by(
+    'run',
+    inTurn(
+      scene => scene.takeOver(),
+      scene => scene.stop(0),
+      aborted,
+      returns,
+    ),
+    { isOnDirectory: true },
+  ),
 } satisfies Record<string, Ending>
 
 const TABLE = `
@@ -121,12 +164,18 @@ const TABLE = `
   attempt: takeover and stop   | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | none
 `
 
-const [columns = [], ...rows] = TABLE.trim().split('\n').map(line => line.split('|').map(cell => cell.trim()))
-const named = (cells: readonly string[] = []) => Object.fromEntries(columns.map((column, index) => [column, cells[index]]))
+const [columns = [], ...rows] = TABLE.trim()
+  .split('\n')
+  .map(line => line.split('|').map(cell => cell.trim()))
+const named = (cells: readonly string[] = []) =>
+  Object.fromEntries(columns.map((column, index) => [column, cells[index]]))
 
 for (const [name, ending] of Object.entries<Ending>(ENDINGS))
   test(name, async t => {
-    assert.deepEqual(named([name, ...(await cellsOf(t, ending))]), named(rows.find(([first]) => first === name)))
+    assert.deepEqual(
+      named([name, ...(await cellsOf(t, ending))]),
+      named(rows.find(([first]) => first === name)),
+    )
   })
 
 function handleOf(client: Client, definition: ReturnType<Subject['definition']>) {
@@ -135,8 +184,13 @@ function handleOf(client: Client, definition: ReturnType<Subject['definition']>)
 
 async function cellsOf(t: TestContext, ending: Ending): Promise<string[]> {
   const subject = new Subject()
-  const { client, handle, check, ...host } = await (ending.isOnDirectory ? onDirectory : inVirtualTime)(t, subject, ending)
-  const call = (type: 'ASK' | 'LATER') => handle.call({ type }, { timeoutMs: '30d' }).then(() => 'reply', errorCell)
+  const { client, handle, check, ...host } = await (ending.isOnDirectory ? onDirectory : inVirtualTime)(
+    t,
+    subject,
+    ending,
+  )
+  const call = (type: 'ASK' | 'LATER') =>
+    handle.call({ type }, { timeoutMs: '30d' }).then(() => 'reply', errorCell)
   const answers = Promise.all([call('ASK'), call('LATER')])
   await handle.send({ type: 'NOTE' })
   await until(() => subject.running)
@@ -161,7 +215,9 @@ async function cellsOf(t: TestContext, ending: Ending): Promise<string[]> {
   await probe.start()
   const slot = await ended(probe.output().then(() => 'free'))
   const interceptors = await until(() => (subject.interceptors === 0 ? 'ended' : undefined))
-  const isUnreceived = (await historyOf(handle)).some(({ unreceived }) => unreceived?.some(({ type }) => type === 'NOTE'))
+  const isUnreceived = (await historyOf(handle)).some(({ unreceived }) =>
+    unreceived?.some(({ type }) => type === 'NOTE'),
+  )
   const { status } = (await handle.getSnapshot())!
   check()
   return [
@@ -179,7 +235,14 @@ async function cellsOf(t: TestContext, ending: Ending): Promise<string[]> {
 /** With the error or reason that the caller learns. */
 function errorCell({ code, details = {}, cause }: PerdureError): string {
   const { rejected, cancelled, terminated } = details
-  const why = cause === undefined ? (cancelled ? 'canceled' : terminated && 'terminated') : rejected ? 'rejected' : 'failed'
+  const why =
+    cause === undefined
+      ? cancelled
+        ? 'canceled'
+        : terminated && 'terminated'
+      : rejected
+        ? 'rejected'
+        : 'failed'
   return why ? `${why}` : code
 }
 
@@ -189,9 +252,20 @@ const limits = { ...testLimits, activitiesRunningMax: 1, recordBytesMax: 32_768 
 async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade }: Ending) {
   const first = subject.definition()
   const definition = upgrade ? subject.definition({ ...upgrade, version: '2', previous: [first] }) : first
-  const client = new VirtualTimeRuntime({ ...subject.hooks, actors: [definition, subject.probe], limits: shape === 'loop' ? { ...limits, activitiesRunningMax: 2 } : limits, patienceMs: 20 })
+  const client = new VirtualTimeRuntime({
+    ...subject.hooks,
+    actors: [definition, subject.probe],
+    limits: shape === 'loop' ? { ...limits, activitiesRunningMax: 2 } : limits,
+    patienceMs: 20,
+  })
   t.after(() => client.stop())
-  await client.engine.service.submit({ kind: 'start', commandId: 's', target: 'subject/s', input: shape, version: '1' })
+  await client.engine.service.submit({
+    kind: 'start',
+    commandId: 's',
+    target: 'subject/s',
+    input: shape,
+    version: '1',
+  })
   return {
     client,
     handle: handleOf(client, definition),
@@ -208,7 +282,13 @@ async function onDirectory(t: TestContext, subject: Subject, { shape }: Ending) 
   const definition = subject.definition()
   const runtimes: { stop(): Promise<unknown> }[] = []
   const open = async (ifHeld: 'share' | 'take') => {
-    const runtime = await createRuntime({ ...subject.hooks, actors: [definition, subject.probe], limits, path, ifHeld })
+    const runtime = await createRuntime({
+      ...subject.hooks,
+      actors: [definition, subject.probe],
+      limits,
+      path,
+      ifHeld,
+    })
     runtimes.push(runtime)
     return runtime
   }

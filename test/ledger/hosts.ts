@@ -11,7 +11,7 @@ import { createTestRuntime, type NatsServer, startNatsServer, type TestRuntime }
 import { between, type Link } from '../support/faults/link.js'
 import { stopwatch, TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { type Definitions, definitions } from './actors/definitions.js'
-import { type Code, type Settings, RECORD_BYTES_MAX as recordBytesMax } from './actors/parts.js'
+import { type Code, RECORD_BYTES_MAX as recordBytesMax, type Settings } from './actors/parts.js'
 import type { Outside } from './outside.js'
 
 export type HostKind = 'virtual' | 'directory' | 'cluster'
@@ -129,7 +129,12 @@ export class VirtualHost extends Host {
       sleepMs: 60_000,
       attemptMs: '1d',
     })
-    const limits = { retentionSweepMs: '12h', askTimeoutMs: '1d', recordBytesMax, ...this.setup.limits } as const
+    const limits = {
+      retentionSweepMs: '12h',
+      askTimeoutMs: '1d',
+      recordBytesMax,
+      ...this.setup.limits,
+    } as const
     this.client = await createTestRuntime({
       actors: Object.values(this.definitions),
       logger,

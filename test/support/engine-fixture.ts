@@ -77,11 +77,19 @@ export async function crashFor(rt: VirtualTimeRuntime, downMs: number): Promise<
 }
 
 /** Retries the failed actors of a type, as an operator does. Resolves with the counts of the batch. */
-export async function retryFailed(rt: VirtualTimeRuntime, type: string): Promise<{ applied: number; failed: number }> {
-  const body = JSON.stringify({ input: { query: { type, status: 'error' }, order: { retry: true } } })
+export async function retryFailed(
+  rt: VirtualTimeRuntime,
+  type: string,
+): Promise<{ applied: number; failed: number }> {
+  const { problems } = await rt.engine.service.api.problems({})
+  const problem = problems.find(one => one.kind === 'failed' && one.type === type)?.id
+  const body = JSON.stringify({ input: { query: { type, problem }, order: { retry: true } } })
   const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
-  const response = await rt.fetch(new Request('http://localhost/actors/perdure:batch/retry/start?until=done', init))
-  const { applied, failed } = ((await response.json()) as { snapshot: { context: Record<string, number> } }).snapshot.context
+  const response = await rt.fetch(
+    new Request('http://localhost/actors/perdure:batch/retry/start?until=done', init),
+  )
+  const { applied, failed } = ((await response.json()) as { snapshot: { context: Record<string, number> } })
+    .snapshot.context
   return { applied: applied!, failed: failed! }
 }
 

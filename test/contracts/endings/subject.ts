@@ -2,7 +2,13 @@
  * The workflow that the table of endings ends in every way. When its ending comes, it has received one call and not replied, another
  * call and an event are in its mailbox, and an attempt runs within a `try` block, in the only slot there is.
  */
-import { type ActivityArguments, activity, type RuntimeOptions, type Step, workflow } from '../../../runtime/index.js'
+import {
+  type ActivityArguments,
+  activity,
+  type RuntimeOptions,
+  type Step,
+  workflow,
+} from '../../../runtime/index.js'
 
 /** Where the attempt runs, and what the code does when it gets `GO`. */
 export type Shape =

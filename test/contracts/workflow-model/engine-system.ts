@@ -226,5 +226,7 @@ function activitiesOf({ invocations }: ActorRecord) {
 function callsOf({ state }: ActorRecord): string[] {
   return [...callsIn(joined(state)).values()]
     .sort((one, other) => Number(one.id) - Number(other.id))
-    .map(({ id, status, value, error }) => [id, status, value ?? error?.code ?? error?.message ?? []].flat().join(' '))
+    .map(({ id, status, value, error }) =>
+      [id, status, value ?? error?.code ?? error?.message ?? []].flat().join(' '),
+    )
 }

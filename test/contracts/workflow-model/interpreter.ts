@@ -393,7 +393,8 @@ class Actor {
       )
       const own = task.events.filter(event => this.#calls.get(event) === 'pending')
       const passed = isUnseen && hasMovedOn && this.#calls.get(begunFor!) === 'pending' ? [begunFor!] : []
-      const isCalled = passed.length === 0 && this.#free.some(event => isCall(event) && task.types.has(event.type))
+      const isCalled =
+        passed.length === 0 && this.#free.some(event => isCall(event) && task.types.has(event.type))
       const mayFail = isUnseen && !owner.isStopped && owner.parent?.operation.kind !== 'shield'
       if (mayFail && (own.length > 0 || isCalled)) {
         owner.failure = errorIn(task)
@@ -572,7 +573,8 @@ class Actor {
 
   #perform(thread: Thread, operation: Operation): Completion | undefined {
     if (operation.kind === 'again') throw new Mistake(MISTAKES.again)
-    if (operation.kind === 'call') return enter(thread, { kind: 'function', block: operation.block }, operation.block)
+    if (operation.kind === 'call')
+      return enter(thread, { kind: 'function', block: operation.block }, operation.block)
     if (stopsAtStep(thread)) return stopHere(thread)
     if (operation.kind === 'task')
       return this.#awaitTask({ thread, task: namesIn(thread)[operation.name]!, wantsResult: true })
@@ -691,7 +693,9 @@ class Actor {
     const group = thread.parent
     if (group === undefined) {
       if (!this.#isRestarting || completion.type === 'throw') return this.#end(completion)
-      return this.#isCancelled || this.#isFull ? this.#end({ type: 'stop' }) : this.#beginRound(this.#round + 1)
+      return this.#isCancelled || this.#isFull
+        ? this.#end({ type: 'stop' })
+        : this.#beginRound(this.#round + 1)
     }
     const { kind, of } = group.operation
     group.ended.set(thread, completion)
@@ -787,7 +791,9 @@ function callsIn(stack: Frame[]): Call[] {
 /** Outermost first, each with its function and its index in the stack. */
 function finallyBlocksOf(stack: Frame[]) {
   return stack.flatMap((frame, index) =>
-    frame.kind === 'finally' ? { call: callsIn(stack.slice(0, index)).at(-1)!, statement: frame.statement, index } : [],
+    frame.kind === 'finally'
+      ? { call: callsIn(stack.slice(0, index)).at(-1)!, statement: frame.statement, index }
+      : [],
   )
 }
 

@@ -129,7 +129,10 @@ export function generateProgram(random: Random): Program {
       kind: 'await',
       label: label(operation.kind),
       operation,
-      answer: operation.kind === 'receive' ? random.pick<Answer>(['reply', 'reply', 'reject', undefined]) : undefined,
+      answer:
+        operation.kind === 'receive'
+          ? random.pick<Answer>(['reply', 'reply', 'reject', undefined])
+          : undefined,
     }
   }
 

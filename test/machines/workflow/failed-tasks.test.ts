@@ -50,7 +50,10 @@ test('a handler that fails is a problem at once, and serves its caller after a r
   await assert.rejects(add('gone'), { code: 'NotHandled', message: /sold out/ })
   await assert.rejects(add('tea'), { code: 'NotHandled' })
   const { problems } = await rt.engine.service.api.problems({})
-  assert.deepEqual(problems.map(({ kind, message }) => [kind, message]), [['failed', 'sold out']])
+  assert.deepEqual(
+    problems.map(({ kind, message }) => [kind, message]),
+    [['failed', 'sold out']],
+  )
 
   soldOut.clear()
   assert.equal((await retryFailed(rt, 'cart')).applied, 1)
@@ -81,7 +84,8 @@ test('with a task for each call, only the call of the failed one is rejected', a
 
 test('a caller that a task has left waiting in format 5 gets its error at the next step in format 6', t => {
   const run = new SteppedWorkflow(shop(t).cart as AnyDefinition, 5)
-  const call = (id: string) => run.step({ type: 'event', event: { type: 'ADD', sku: id }, call: { id, hash: id } })
+  const call = (id: string) =>
+    run.step({ type: 'event', event: { type: 'ADD', sku: id }, call: { id, hash: id } })
   call('gone')
   run.step({ type: 'error', id: 'reserve', error: { name: 'Error', message: 'sold out' } })
   call('tea')

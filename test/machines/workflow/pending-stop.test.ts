@@ -52,13 +52,18 @@ test('a shield that ended in format 5 replays without its result, and one that e
       }
     },
   })
-  for (const [endsIn, input] of [[5, 'none'], [6, 'vm-7']] as const) {
+  for (const [endsIn, input] of [
+    [5, 'none'],
+    [6, 'vm-7'],
+  ] as const) {
     const run = new SteppedWorkflow(flow, 5)
     run.cancel()
     run.format = endsIn
     run.finish('rent', 'vm-7')
     run.format = 6
-    assert.deepEqual(run.finish('release').effects, [{ type: 'invoke', id: 'release.2', src: 'release', input }])
+    assert.deepEqual(run.finish('release').effects, [
+      { type: 'invoke', id: 'release.2', src: 'release', input },
+    ])
   }
 })
 
@@ -80,7 +85,9 @@ test('a compensation that passes its error on is still stopped, and the finally 
   })
   const run = new SteppedWorkflow(flow)
   run.cancel()
-  assert.deepEqual(run.finish('release').effects, [{ type: 'invoke', id: 'release.2', src: 'release', input: '1' }])
+  assert.deepEqual(run.finish('release').effects, [
+    { type: 'invoke', id: 'release.2', src: 'release', input: '1' },
+  ])
   assert.match(JSON.stringify(run.finish('release.2').logs), /a stop has replaced the error/)
   assert.equal(run.snapshot.status, 'stopped')
 })

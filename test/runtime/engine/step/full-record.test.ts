@@ -1,13 +1,22 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { activity, workflow } from '../../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, listeningLogger, retryFailed } from '../../../support/engine-fixture.js'
+import {
+  assertRefolds,
+  deadLetters,
+  engineFixture,
+  listeningLogger,
+  retryFailed,
+} from '../../../support/engine-fixture.js'
 
 const LIMIT = 20_000
 const PAGE = 'x'.repeat(3_000)
 
 /** Fills its record by results, timers or events, in a `try` block or in the `finally` block. */
-async function filled(t: TestContext, how: 'results' | 'timers' | 'events' | 'clean-up' | 'endless clean-up') {
+async function filled(
+  t: TestContext,
+  how: 'results' | 'timers' | 'events' | 'clean-up' | 'endless clean-up',
+) {
   const unlocked: number[] = []
   const exporter = workflow({
     type: 'export',
@@ -36,16 +45,24 @@ async function filled(t: TestContext, how: 'results' | 'timers' | 'events' | 'cl
   const handle = rt.actor(exporter, 'e')
   await handle.start()
   await rt.advance(1_000)
-  const failure = () => assert.rejects(handle.output(), /its record has \d+ bytes, at most 20000 .*continueAsNew/)
+  const failure = () =>
+    assert.rejects(handle.output(), /its record has \d+ bytes, at most 20000 .*continueAsNew/)
   return { rt, handle, unlocked, logged: logger.logged, failure }
 }
 
-for (const [how, pages] of [['results', 8], ['timers', 6], ['clean-up', 6]] as const)
+for (const [how, pages] of [
+  ['results', 8],
+  ['timers', 6],
+  ['clean-up', 6],
+] as const)
   test(`a workflow that fills its record by ${how} is warned, keeps its last result, cleans up and fails`, async t => {
     const { rt, unlocked, logged, failure } = await filled(t, how)
     await failure()
     assert.deepEqual(unlocked, [pages])
-    assert.match(logged.join('\n'), /^a workflow has filled half of its record.*\nan actor ended with an error$/)
+    assert.match(
+      logged.join('\n'),
+      /^a workflow has filled half of its record.*\nan actor ended with an error$/,
+    )
     assert.deepEqual(deadLetters(rt), [])
     assert.deepEqual(await retryFailed(rt, 'export'), { applied: 0, failed: 1 })
     assertRefolds(rt)
