@@ -19,7 +19,7 @@ test('generated workflows agree with the reference interpreter, with a crash and
 
 test('a workflow that began by the rules of format 4 continues the same with and without crashes', () => {
   for (let seed = 1; seed <= runs(450); seed++) {
-    const program = generateProgram(new Random(seed))
+    const program = generateProgram(new Random(seed), false)
     const bindings = bindingsOf(program)
     const random = new Random(seed, 'inputs')
     const systems = [false, true].map(crashes => new EngineSystem(program, bindings, () => crashes, 4))

@@ -14,7 +14,7 @@ import { type ActorInstance, revive } from '../../../runtime/engine/step/actor-i
 import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { timerCommand } from '../../../runtime/engine/step/timer-command.js'
-import { type AnyDefinition, activity, starts, workflow } from '../../../runtime/index.js'
+import { type AnyDefinition, activity, calls, starts, workflow } from '../../../runtime/index.js'
 import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.js'
 import { type Program, sourceOf } from './programs.js'
 
@@ -32,7 +32,7 @@ const STARTER: InvocationToken = {
 export function bindingsOf(root: Program, changed?: string): Bindings {
   const all: AnyDefinition[] = []
   const define = (program: Program): AnyDefinition => {
-    const actors: Record<string, unknown> = { work, awaitedWork }
+    const actors: Record<string, unknown> = { work, awaitedWork, callRoot: calls(root.name) }
     for (const child of program.children) {
       const definition = define(child)
       Object.assign(actors, { [child.name]: definition, [`start_${child.name}`]: starts(definition) })
@@ -55,10 +55,12 @@ export class EngineSystem implements System {
   readonly #active = new Set<string>()
   readonly #pending: Command[] = []
   readonly #log: string[] = []
+  /** The numbers of calls by their ids, in the order in which they came. */
+  readonly #calls = new Map<string, number>()
   #position = 0
   #hasFailed = false
   format: number
-  /** From the first step after an actor's start. */
+  /** For all steps but starts and the calls of other actors. */
   #limits = limits
   /** Whether a full record has refused the last event. */
   hasRefused = false
@@ -87,7 +89,7 @@ export class EngineSystem implements System {
         activities: activitiesOf(record).map(one => Object(taskAt(one, 0)!.input).label),
         timers: record.timers.length,
         events: readWorkflowState(joined(record.state)).data.events.map(({ number }) => number as number),
-        calls: callsOf(record),
+        calls: callsOf(record, this.#calls),
       }
     })
   }
@@ -163,10 +165,13 @@ export class EngineSystem implements System {
     let before = this.#instances.get(target)
     if (before !== undefined && this.#crashes())
       before = revive(decode(encode(before.record)) as ActorRecord, before.binding)
+    if (command.kind === 'message' && command.isCall)
+      this.#calls.set(command.commandId, command.event.number as number)
+    const isLimited = before?.record.status === 'active' && !(command.kind === 'message' && command.ask)
     const application = applyCommand(before, command, {
       position: ++this.#position,
       now: 0,
-      limits: before?.record.status === 'active' ? this.#limits : limits,
+      limits: isLimited ? this.#limits : limits,
       bindings: this.#bindings,
       format: this.format,
       sendsMax: Number.POSITIVE_INFINITY,
@@ -192,7 +197,7 @@ export class EngineSystem implements System {
       this.#log.push(
         `${nameOf(record)} ${record.status} ${JSON.stringify(error?.code ?? error?.message ?? output)}`,
       )
-      this.#log.push(`${nameOf(record)} calls ${JSON.stringify(callsOf(record))}`)
+      this.#log.push(`${nameOf(record)} calls ${JSON.stringify(callsOf(record, this.#calls))}`)
       const left = entry.unreceived?.map(({ number }) => number) ?? []
       this.#log.push(`${nameOf(record)} unreceived ${JSON.stringify(left)}`)
       this.#active.delete(target)
@@ -223,10 +228,11 @@ function activitiesOf({ invocations }: ActorRecord) {
   return itemsOf(invocations).filter(({ src }) => src === 'work' || src === 'awaitedWork')
 }
 
-function callsOf({ state }: ActorRecord): string[] {
-  return [...callsIn(joined(state)).values()]
-    .sort((one, other) => Number(one.id) - Number(other.id))
-    .map(({ id, status, value, error }) =>
-      [id, status, value ?? error?.code ?? error?.message ?? []].flat().join(' '),
-    )
+function callsOf({ state }: ActorRecord, numbers: ReadonlyMap<string, number>): string[] {
+  const kept = callsIn(joined(state))
+  return [...numbers].flatMap(([id, number]) => {
+    const call = kept.get(id)
+    const answer = call?.value ?? call?.error?.code ?? call?.error?.message ?? []
+    return call === undefined ? [] : [number, call.status, answer].flat().join(' ')
+  })
 }

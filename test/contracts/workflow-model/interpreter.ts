@@ -33,7 +33,7 @@ export interface ActorView {
   timers: number
   /** The numbers of the events that no code has received. */
   events: number[]
-  /** `number status reply` of each call, by number. */
+  /** `number status reply` of each call, in the order in which they came. */
   calls: string[]
 }
 
@@ -75,7 +75,7 @@ interface Finishing {
 }
 
 /** How often each of the rarer ways to end was met. */
-export const met = { shieldResults: 0, failedTasks: 0, overflows: 0, rejections: 0 }
+export const met = { shieldResults: 0, failedTasks: 0, overflows: 0, rejections: 0, repliesToActors: 0 }
 
 /** The visible tasks. */
 type Names = Readonly<Record<string, Thread>>
@@ -152,11 +152,11 @@ export class ReferenceSystem implements System {
   /** The length of the log when the present step began. */
   committed = 0
   changed: string | undefined
-  readonly #root: Actor
+  readonly root: Actor
 
   constructor(program: Program) {
-    this.#root = new Actor(this, program, () => {})
-    this.#handle(() => this.#root.start(0))
+    this.root = new Actor(this, program, () => {})
+    this.#handle(() => this.root.start(0))
   }
 
   actors(): ActorView[] {
@@ -184,7 +184,7 @@ export class ReferenceSystem implements System {
   }
 
   cancel(): void {
-    this.#handle(() => this.#root.cancel())
+    this.#handle(() => this.root.cancel())
   }
 
   overflow(actor: number): void {
@@ -236,6 +236,8 @@ class Actor {
   /** Tasks that are stopped at the end of the present turn. */
   #toStop: Thread[] = []
   readonly #calls = new Map<Event, string>()
+  /** The other actors that wait for a reply. */
+  readonly #callers = new Map<Event, (end: Completion) => void>()
   /** Events that no code has received; `#free` are those that no result holds. */
   readonly #unreceived = new Set<Event>()
   #free: Event[] = []
@@ -285,6 +287,24 @@ class Actor {
     this.#unreceived.add(event)
     this.#free.push(event)
     if (!this.#inputs.has(this.#system.changed)) this.#run()
+  }
+
+  takeCall(event: Event, answer: (end: Completion) => void): void {
+    this.#callers.set(event, answer)
+    if (this.#status === 'active') this.take(event)
+    else this.#answerCallers()
+  }
+
+  #answerCallers(): void {
+    for (const [event, answer] of this.#callers) {
+      const [status, reply] = this.#calls.get(event)?.split(' ') ?? []
+      if (status === 'pending' && this.#status === 'active') continue
+      this.#callers.delete(event)
+      if (status === 'replied') met.repliesToActors++
+      const end: Completion =
+        status === 'replied' ? { type: 'normal', value: reply } : { type: 'throw', error: 'NotHandled' }
+      this.#system.messages.push(() => answer(end))
+    }
   }
 
   complete(wait: Wait, completion: Completion, isOfCleanUp = false): void {
@@ -360,17 +380,18 @@ class Actor {
     while (this.#status === 'active') {
       const thread = this.#ready.shift()
       if (thread !== undefined) this.#turn(thread)
-      else if (!this.#deliver() && !this.#settleFailedTask()) return
+      else if (!this.#deliver() && !this.#settleFailedTask()) break
       if (this.#status === 'active')
         for (const task of this.#toStop.splice(0)) if (!task.end) this.#stop(task)
     }
+    this.#answerCallers()
   }
 
   #deliver(): boolean {
     const receives = this.#waits.flatMap(wait =>
       wait.operation.kind === 'receive' ? { wait, ...wait.operation } : [],
     )
-    for (const event of this.#free.toSorted((one, other) => one.number - other.number)) {
+    for (const event of [...this.#unreceived].filter(one => this.#free.includes(one))) {
       const receiver = receives.find(({ types }) => types.includes(event.type))
       if (receiver === undefined) continue
       this.#free = this.#free.filter(other => other !== event)
@@ -594,6 +615,11 @@ class Actor {
       this.#inputs.add(wait.input)
     }
     if (operation.kind === 'receive') for (const type of operation.types) thread.task?.types.add(type)
+    if (operation.kind === 'callRoot') {
+      const { root, messages } = this.#system
+      const event = { type: operation.type, number: operation.number }
+      messages.push(() => root.takeCall(event, end => this.complete(wait, end)))
+    }
     if ('program' in operation) this.#startChild(wait, operation)
     return undefined
   }

@@ -9,6 +9,8 @@ export type Operation =
   /** `isAwaited`: with `onStop: 'wait'`. */
   | { kind: 'activity'; label: string; isAwaited: boolean }
   | { kind: 'sleep' }
+  /** A call to the first actor, by `calls`. */
+  | { kind: 'callRoot'; type: string; number: number }
   | { kind: 'receive'; types: string[]; timeoutMs: number | undefined }
   | { kind: 'task'; name: string }
   /** A step that a `keep` has yielded before. */
@@ -61,12 +63,14 @@ interface Scope {
   throwsLate: boolean
 }
 
-export function generateProgram(random: Random): Program {
+/** @param mayCall whether it may use `calls`, which earlier formats lack */
+export function generateProgram(random: Random, mayCall = true): Program {
   let labels = 0
   const label = (kind: string) => `${kind}${++labels}`
   const hasReturns = random.chance(0.2)
   const hasTasks = random.chance(0.5)
   const hasManyShields = random.chance(0.3)
+  const hasCalls = random.chance(0.3) && mayCall
   const hasRepeats = random.chance(0.2)
 
   function program(depth: number): Program {
@@ -75,6 +79,17 @@ export function generateProgram(random: Random): Program {
       { program: made, depth, tasks: [], kept: [], finallyDepth: 0, isCaught: hasReturns, throwsLate: false },
       3,
     )
+    if (random.chance(0.75)) return made
+    const scope = {
+      program: made,
+      depth: 1,
+      tasks: [],
+      kept: [],
+      finallyDepth: 0,
+      isCaught: true,
+      throwsLate: false,
+    }
+    made.block = [{ kind: 'begin', name: label('t'), operation: handler(scope), block: made.block }]
     return made
   }
 
@@ -111,7 +126,8 @@ export function generateProgram(random: Random): Program {
 
   /** Receives events and works on them, which may fail. */
   function handler(scope: Scope): Operation {
-    const received = awaiting({ kind: 'receive', types: [random.pick(EVENT_TYPES)], timeoutMs: undefined })
+    const types = [...new Set([random.pick(EVENT_TYPES), random.pick(EVENT_TYPES)])]
+    const received = awaiting({ kind: 'receive', types, timeoutMs: undefined })
     const work = awaiting({ kind: 'activity', label: label('a'), isAwaited: false })
     return { kind: 'call', block: [{ kind: 'twice', block: [received, work, ...block(scope, 1)] }] }
   }
@@ -158,6 +174,8 @@ export function generateProgram(random: Random): Program {
     if (scope.depth > 0 && random.chance(0.6)) return nested(scope)
     if (scope.tasks.length > 0 && random.chance(0.25)) return { kind: 'task', name: random.pick(scope.tasks) }
     if (scope.kept.length > 0 && random.chance(0.3)) return { kind: 'again', name: random.pick(scope.kept) }
+    if (hasCalls && random.chance(0.3))
+      return { kind: 'callRoot', type: random.pick(EVENT_TYPES), number: 1_001 + 2 * labels++ }
     if (random.chance(0.4)) return { kind: 'activity', label: label('a'), isAwaited: random.chance(0.3) }
     if (random.chance(0.25)) return { kind: 'sleep' }
     const types = [...new Set([random.pick(EVENT_TYPES), random.pick(EVENT_TYPES)])]
@@ -253,6 +271,8 @@ function printOperation(operation: Operation): string {
       return operation.name
     case 'shield':
       return `shield(${printOperation(operation.of[0]!)})`
+    case 'callRoot':
+      return `steps.callRoot({ key: 'root', event: { type: '${operation.type}', number: ${operation.number} } })`
     case 'sleep':
       return 'sleep(100)'
     case 'receive':
