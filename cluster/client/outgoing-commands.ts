@@ -181,6 +181,8 @@ export class OutgoingCommands {
    * that a map discards would keep later ones, and the promises in them, alive until the next full collection.
    */
   readonly #unstored = new Map<string, (OutgoingBatch[] | undefined)[]>()
+  /** Each further message would cost a command that follows another a round trip, so its message may be as large as one command. */
+  readonly #followingBytesMax: number
   #batches = 0
   #turnEnd: Promise<void> | undefined
   /** When the oldest message was sent that no server has stored yet. */
@@ -188,6 +190,8 @@ export class OutgoingCommands {
 
   constructor(deps: OutgoingCommandsDeps) {
     this.#deps = deps
+    const largest = Math.min(deps.limits.payloadBytesMax, deps.layout.maxPayload / 2)
+    this.#followingBytesMax = Math.max(COMMAND_BATCH_BYTES_MAX, largest)
   }
 
   /** Since when no server has stored anything, by the monotonic clock. */
@@ -198,6 +202,7 @@ export class OutgoingCommands {
   /** The command is sent at the end of this turn. @param follows whether an earlier command to its actor may not be stored yet */
   add(shard: number, encoded: EncodedCommand, listener: StoreListener, follows = false): Outgoing {
     const { clusterParcelCommandsMax } = this.#deps.limits
+    const bytesMax = follows ? this.#followingBytesMax : COMMAND_BATCH_BYTES_MAX
     const { target } = encoded.command
     const type = target.slice(0, target.indexOf('/'))
     const item = groupedCommand(rootOf(target), encoded)
@@ -207,7 +212,7 @@ export class OutgoingCommands {
     if (
       batch?.isOpen !== true ||
       batch.items.length >= clusterParcelCommandsMax ||
-      batch.bytes + bytes > COMMAND_BATCH_BYTES_MAX
+      batch.bytes + bytes > bytesMax
     )
       batch = this.#openBatch(type, shard, encoded, unstored)
     if (follows && unstored.length > 1) batch.earlier ??= unstored.slice(0, -1)

@@ -86,6 +86,21 @@ test('commands beyond the limit of a message are split into several, and all are
   assert.deepEqual(read.ids, numbers(95))
 })
 
+test('large commands that follow each other share messages, since each message waits for the one before', async t => {
+  const fixture = await inboxFixture(t)
+  const { commands } = outgoing(t, fixture)
+  const event = { type: 'NOTE', text: 'x'.repeat(40_000) }
+  const sent = eventsFor(0, 32).map((one, index) =>
+    commands.add(0, encodeCommand({ ...one, event } as typeof one), { stored() {}, failed() {} }, index > 0),
+  )
+  await Promise.all(sent.map(one => one.stored()))
+  assert.equal(await storedIn(fixture), 3)
+  const read = fixture.read()
+  await read.start()
+  await read.until(32)
+  assert.deepEqual(read.ids, numbers(32))
+})
+
 test('an unacknowledged batch is resent unchanged, and stored once', async t => {
   const fixture = await inboxFixture(t)
   const { add } = outgoing(t, fixture, { clusterAckMs: 300 })
