@@ -17,7 +17,6 @@ import type { ActorEvent } from '../../actors/model/command.js'
 import type { Behavior } from '../../actors/model/definition.js'
 import type { Parsed, Parser } from '../../actors/model/logic.js'
 import { suggestion, type WarningLogger } from '../../actors/options/option-names.js'
-import { BoundedMap } from '../../actors/util/bounded-map.js'
 import { prototypeHere } from '../../actors/util/objects.js'
 
 type MaybePromise<Value> = Value | Promise<Value>
@@ -66,7 +65,8 @@ export function parserOf(schemas: Schemas, otherTypes?: readonly string[]): Pars
 class AwaitedResults<Value> {
   readonly #run: (value: Value) => MaybePromise<Parsed>
   readonly #byObject = new WeakMap<object, Parsed>()
-  readonly #byDigest = new BoundedMap<string, Parsed | undefined>(limits.inboxCommandsMax)
+  /** One result for each check, since an actor may hold equal events. The oldest come first. */
+  readonly #byDigest = new Map<string, Parsed[]>()
 
   constructor(run: (value: Value) => MaybePromise<Parsed>) {
     this.#run = run
@@ -77,7 +77,7 @@ class AwaitedResults<Value> {
     if (!(result instanceof Promise)) return result.problem
     return result.then(parsed => {
       if (isObject(value) && !isCopy) this.#byObject.set(value, parsed)
-      else this.#byDigest.keep(digest(value), parsed)
+      else this.#keep(digest(value), parsed)
       return parsed.problem
     })
   }
@@ -86,10 +86,21 @@ class AwaitedResults<Value> {
     const result = (isObject(value) && this.#byObject.get(value)) || this.#run(value)
     if (!(result instanceof Promise)) return result
     const key = digest(value)
-    const awaited = this.#byDigest.get(key)
+    const kept = this.#byDigest.get(key) ?? []
     // An equal object in a later command must not get the same generated ids.
-    if (isObject(value)) this.#byDigest.keep(key, undefined)
+    const awaited = isObject(value) ? kept.pop() : kept.at(-1)
+    if (kept.length === 0) this.#byDigest.delete(key)
     return awaited ?? ASYNCHRONOUS
+  }
+
+  /** Results that no step has taken give way to new ones. */
+  #keep(key: string, parsed: Parsed): void {
+    const kept = this.#byDigest.get(key) ?? []
+    if (kept.push(parsed) > limits.inboxCommandsMax) kept.shift()
+    this.#byDigest.delete(key)
+    this.#byDigest.set(key, kept)
+    if (this.#byDigest.size > limits.inboxCommandsMax)
+      this.#byDigest.delete(this.#byDigest.keys().next().value!)
   }
 }
 

@@ -43,6 +43,7 @@ import type { About } from '../api/live-api.js'
 import type { Hooks } from '../engine/ports/hooks.js'
 import type { Deploy, VerifyOptions } from '../engine/ports/shard-options.js'
 import { Bindings } from '../engine/step/bindings.js'
+import { awaitHeldSchemas, type Records } from '../engine/step/parse-command.js'
 import { assertRunsReplay } from '../engine/verify/code-trial.js'
 import { assertVersioned } from '../engine/verify/versions.js'
 import type { OwnClient } from '../features/batches/client.js'
@@ -346,7 +347,7 @@ function validate(
 function streamsOf(shard: number, parts: StreamParts): ShardStreams {
   const { cluster, connection, layout, clock, limits, log, client } = parts
   const deps = { connection, layout, clock, limits, form: commitForm }
-  const inbox = (kind: 'commands' | 'sends', failed: (error: unknown) => void) =>
+  const inbox = (kind: 'commands' | 'sends', failed: (error: unknown) => void, records: Records) =>
     new StreamInbox({
       kind,
       shard,
@@ -354,7 +355,12 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
       layout,
       clock,
       limits,
-      admit: (command, until) => validate(command, until, parts),
+      admit: (command, until) => {
+        const held = awaitHeldSchemas(command, parts.bindings, records)
+        return held === undefined
+          ? validate(command, until, parts)
+          : held.then(() => validate(command, until, parts))
+      },
       reply: (subject, bytes) => client.requests.sendReply(subject, bytes),
       failed,
     })
@@ -368,9 +374,9 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
     send: command => sendThroughLog(deps, shard, command),
     emit: (address, event) => client.liveEvents.publish(address, event),
     claim: (epoch, after, known) => log.claim(shard, epoch, after, known),
-    inboxes: failed => {
-      const sends = inbox('sends', failed)
-      const commands = inbox('commands', failed)
+    inboxes: (failed, records) => {
+      const sends = inbox('sends', failed, records)
+      const commands = inbox('commands', failed, records)
       return {
         streams: [sends, commands],
         start: async taken => {

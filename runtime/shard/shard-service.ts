@@ -22,7 +22,7 @@ import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from '../
 import { isHeartbeat } from '../engine/step/attempt-operations.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { foldTowards, instanceAfter, instanceAt } from '../engine/step/history.js'
-import { awaitSchemas } from '../engine/step/parse-command.js'
+import { awaitHeldSchemas, awaitSchemas, heldForSchemas, type Records } from '../engine/step/parse-command.js'
 import { rememberedCommand } from '../engine/step/recent-commands.js'
 import { BlobGate, SendOrder, STORED, type SubmitUntil } from '../handle/send-order.js'
 import type { ActorService, CommittedState, StateListener, Watch } from '../handle/service.js'
@@ -42,8 +42,6 @@ import { OwnerRevisions } from './revisions.js'
 
 /** Rounds of the event loop between two time slices of a scan while there are commands to step. */
 const TURNS_BETWEEN_SLICES = 4
-
-const NONE: readonly Command[] = []
 
 /** An inbox that accepts commands from this process. */
 export interface OpenInbox {
@@ -91,6 +89,12 @@ export class ShardService implements ActorService {
   readonly sharesLimits = true
   readonly #deps: ShardServiceDeps
   readonly #blobGate: BlobGate
+  readonly #records: Records = {
+    read: address => {
+      const { host } = this.#deps.shard()
+      return host.isOver ? undefined : host.read(address)
+    },
+  }
   /** Resolves when all readers that wait for a turn have had it. */
   #turns = Promise.resolve()
   /** The newest command in the inbox and its reply, until that has come. Commands are committed in the order of the inbox. */
@@ -127,19 +131,10 @@ export class ShardService implements ActorService {
   }
 
   #submit(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
-    return this.#blobGate.delays(command) || this.#releasedBy(command).length > 0
+    return this.#blobGate.delays(command) ||
+      heldForSchemas(command, this.bindings, this.#records) !== undefined
       ? this.#submitAfterBlobs(command, holdIfFailed)
       : this.#offer(command, 'applied', holdIfFailed)
-  }
-
-  /** The commands that an actor with schemas holds, if this one releases them. Their step cannot wait for a schema. */
-  #releasedBy(command: Command): readonly Command[] {
-    if (command.kind !== 'operator' || (command.order.type !== 'reset' && command.order.type !== 'release'))
-      return NONE
-    const { host } = this.#deps.shard()
-    const actor = host.isOver ? undefined : host.read(command.target)
-    if (actor?.binding.parser === undefined) return NONE
-    return [...(actor.record.undelivered ?? []), ...(actor.record.quarantine?.held ?? [])]
   }
 
   async #submitAfterBlobs(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
@@ -150,7 +145,7 @@ export class ShardService implements ActorService {
     try {
       return await this.#blobGate.send(command, this.blobs, submit, async stored => {
         await awaitSchemas(stored, this.bindings, false)
-        await Promise.all(this.#releasedBy(stored).map(held => awaitSchemas(held, this.bindings, true)))
+        await awaitHeldSchemas(stored, this.bindings, this.#records)
       })
     } catch (error) {
       throw host.isOver && !(error instanceof PerdureError) ? host.refusal : error

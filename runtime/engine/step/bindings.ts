@@ -43,6 +43,8 @@ export class Bindings {
   readonly types: readonly string[]
   /** For a client that may be older than its runtime: whether it reads active actors of other versions without their code. */
   readonly readsAnyVersion: boolean
+  /** Whether a definition has the option `reopen`. */
+  readonly reopensAny: boolean
 
   /**
    * @param isFrozen whether a step fails when it changes its arguments in place.
@@ -88,6 +90,7 @@ export class Bindings {
       for (const one of [given, ...given.previous]) this.#addVersion(given.type, one)
     }
     this.types = definitions.map(({ type }) => type)
+    this.reopensAny = definitions.some(one => one[behavior].reopen !== undefined)
   }
 
   #addVersion(type: string, one: Behavior): void {

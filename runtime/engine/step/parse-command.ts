@@ -8,9 +8,10 @@
 import { takePayload } from '../../../actors/codec/codec.js'
 import { InvalidEventError, TooLargeError, UnserialisableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import { parentOf, typeOf } from '../../../actors/model/address.js'
+import { type Address, parentOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { Parsed } from '../../../actors/model/logic.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
@@ -62,6 +63,42 @@ export async function awaitSchemas(command: Command, bindings: Bindings, isCopy:
   if (command.kind !== 'message') return
   for (const one of [parser, ...previous.map(older => older.parser)])
     await one?.checkEvent(command.event, isCopy)
+}
+
+/** Where the record of an actor is looked up. */
+export interface Records {
+  read(address: Address): { readonly record: ActorRecord } | undefined
+}
+
+/** Awaits the schemas of the events that the actor holds and this command may release. Undefined if there are none. */
+export function awaitHeldSchemas(
+  command: Command,
+  bindings: Bindings,
+  records: Records,
+): Promise<unknown> | undefined {
+  const held = heldForSchemas(command, bindings, records)
+  return held && Promise.all(held.map(one => awaitSchemas(one, bindings, true)))
+}
+
+/** The commands that an actor with schemas holds, if this one may release them. */
+export function heldForSchemas(
+  command: Command,
+  bindings: Bindings,
+  records: Records,
+): readonly Command[] | undefined {
+  if (!mayRelease(command, bindings)) return undefined
+  const { parser, previous } = bindings.current(typeOf(command.target))
+  if (parser === undefined && previous.every(older => older.parser === undefined)) return undefined
+  const { undelivered, quarantine } = records.read(command.target)?.record ?? {}
+  return quarantine?.held.length ? [...(undelivered ?? []), ...quarantine.held] : undelivered
+}
+
+function mayRelease(command: Command, bindings: Bindings): boolean {
+  const mayBeStart = bindings.reopensAny && (command.kind === 'start' || command.kind === 'message')
+  if (!(mayBeStart || command.kind === 'operator') || !bindings.has(typeOf(command.target))) return false
+  if (command.kind === 'operator') return command.order.type === 'reset' || command.order.type === 'release'
+  const { reopen, create } = bindings.current(typeOf(command.target))
+  return reopen !== undefined && (command.kind !== 'message' || (command.start ?? create) !== undefined)
 }
 
 export function storable(target: string, what: string, value: unknown, { payloadBytesMax }: Limits): unknown {

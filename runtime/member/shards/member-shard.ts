@@ -20,6 +20,7 @@ import type { Grace } from '../../engine/dispatch/grace.js'
 import { MemoryInbox } from '../../engine/inbox/command-sources.js'
 import { ShardHost, type ShardHostOptions } from '../../engine/shard-host.js'
 import type { Bindings } from '../../engine/step/bindings.js'
+import type { Records } from '../../engine/step/parse-command.js'
 import { admitDefinitions, copyHistories, type SharedHistories } from '../../engine/verify/versions.js'
 import { shardFeatures } from '../../features/built-in.js'
 import { type Shard, ShardService } from '../../shard/shard-service.js'
@@ -96,7 +97,7 @@ export interface ShardStreams {
   /** Other positions for streams that were lost, if an operator has accepted the loss; else nothing. */
   positionsAfterLoss(taken: readonly InboxPosition[]): Promise<readonly InboxPosition[]>
   /** @param failed called once when reading cannot continue. */
-  inboxes(failed: (error: unknown) => void): ShardInboxes
+  inboxes(failed: (error: unknown) => void, records: Records): ShardInboxes
 }
 
 type HostParts = Pick<
@@ -317,7 +318,9 @@ export class MemberShard {
     const { streams, logger, histories } = this.#deps
     const bindings = this.#deps.bindings.copy()
     const journal = required(this.#journal, 'a shard that is claimed has an open journal')
-    const inboxes = streams.inboxes(error => this.#lose(error))
+    const inboxes = streams.inboxes(error => this.#lose(error), {
+      read: address => (this.#owned?.shard.host ?? this.#journal)?.read(address),
+    })
     const taken = journal.taken()
     const recreated = await (this.isOfEarlierLog
       ? streams.positionsAfterNewLog(taken)

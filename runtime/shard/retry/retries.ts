@@ -14,6 +14,7 @@ import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { type ActorRecord, endOf } from '../../../actors/model/record.js'
 import type { ResumePoint, Waiter } from '../../../actors/model/revision.js'
 import { defined } from '../../../actors/util/defined.js'
+import { awaitSchemas } from '../../engine/step/parse-command.js'
 import type { ActorService } from '../../handle/service.js'
 import { type History, NotResumable } from '../replayed-steps.js'
 import { planOf } from './plan.js'
@@ -78,6 +79,10 @@ export class Retries {
       if (isPreview === true) return this.#checked(address, waiter)
       const tree = await this.#planned(address, waiter)
       await this.#prepare(tree)
+      // The message of its starter resumes it, and cannot wait for a schema.
+      const { bindings } = this.#deps.history()
+      const held = tree.actors.flatMap(({ record }) => record.undelivered ?? [])
+      await Promise.all(held.map(one => awaitSchemas(one, bindings, true)))
       return tree
     })
   }

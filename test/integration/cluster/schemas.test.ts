@@ -49,8 +49,20 @@ const bill = workflow({
   },
 })
 
+const notes = workflow({
+  type: 'notes',
+  version: '1',
+  reopen: 'failed',
+  events: { NOTE: z.object({ text: z.string().refine(async () => true) }), FAIL: z.object({}) },
+  *run({ receive }) {
+    const event = yield* receive(['NOTE', 'FAIL'])
+    if (event.type === 'FAIL') throw new Error('broken')
+    return event.text
+  },
+})
+
 const common = { limits: { ...testLimits, queueRefreshMs: 100 }, logger: listeningLogger() }
-const setup = { ...common, actors: [bill, basket] }
+const setup = { ...common, actors: [bill, basket, notes] }
 
 /** Adds 1.11 to a new bill, in parts that arrive in different ways. */
 async function addByClientAndHttp(runtime: Runtime, client: Client): Promise<void> {
@@ -114,4 +126,17 @@ test('in a cluster', async () => {
   assert.equal(await close(client), '22.222')
   await assertSendOrder(member, 'member')
   await assertSendOrder(client, 'client')
+})
+
+test('a start that reopens an actor on a new member awaits the schemas of its held events', async () => {
+  const cluster = { servers: server.url, name: 'reopening', shards: 1 }
+  const options = { ...setup, path: join(root, 'reopening'), cluster }
+  {
+    await using member = await createRuntime(options)
+    await member.actor(notes, 'a').send({ type: 'FAIL' }, { start: undefined })
+    await member.actor(notes, 'a').send({ type: 'NOTE', text: 'held' })
+  }
+  await using member = await createRuntime(options)
+  await member.actor(notes, 'a').start()
+  assert.equal((await member.actor(notes, 'a').getSnapshot())?.output, 'held')
 })
