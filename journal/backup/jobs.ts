@@ -6,16 +6,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import {
-  closeSync,
-  copyFileSync,
-  existsSync,
-  fsyncSync,
-  openSync,
-  readFileSync,
-  readSync,
-  writeFileSync,
-} from 'node:fs'
+import { closeSync, copyFileSync, existsSync, openSync, readFileSync, readSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { BackedUp } from '../../actors/ports/journal.js'
@@ -119,6 +110,7 @@ function copyCommands(from: JournalFiles, to: JournalFiles): string | undefined 
     if (existsSync(from.commands)) throw error
     return undefined
   }
+  syncFile(to.commands)
   return digestOf(to.commands).sha256
 }
 
@@ -156,7 +148,6 @@ function digestOf(file: string): { sha256: string; bytes: number } {
       hash.update(chunk.subarray(0, read))
       bytes += read
     }
-    fsyncSync(fd)
   } finally {
     closeSync(fd)
   }

@@ -8,7 +8,7 @@
 import { chmodSync, closeSync, existsSync, fsyncSync, openSync, renameSync, statSync } from 'node:fs'
 import { SetupError } from '../../actors/errors/errors.js'
 import { type Connection, checkpointWal, connect, openDatabase } from '../files/database.js'
-import { journalFiles, syncDirectory, syncFile } from '../files/directory.js'
+import { IS_WINDOWS, journalFiles, syncDirectory, syncFile } from '../files/directory.js'
 import type { Segment } from '../segment/segment.js'
 import { endOf, segmentsWithRecords } from '../sqlite/memtable/load.js'
 import { clearErasureMark, readMetadata, writeMetadata } from '../sqlite/tables/facts.js'
@@ -120,7 +120,7 @@ export function replaceByCopy(source: Connection, directory: string, replaced: n
   const { journal: copy } = journalFiles(directory)
   completeCopy(source, copy)
   chmodSync(copy, statSync(source.name).mode)
-  replaced.push(openSync(`${source.name}-wal`, 'r+'))
+  if (!IS_WINDOWS) replaced.push(openSync(`${source.name}-wal`, 'r+'))
   try {
     source.exec('PRAGMA query_only = OFF; PRAGMA busy_timeout = 0; PRAGMA locking_mode = EXCLUSIVE')
     // Removes the write-ahead log, which must not be applied to the new file.
@@ -130,6 +130,7 @@ export function replaceByCopy(source: Connection, directory: string, replaced: n
       ? inUse(source.name)
       : error
   }
+  if (IS_WINDOWS) return replaceClosed(source, copy)
   const old = openSync(source.name, 'r+')
   try {
     renameSync(copy, source.name)
@@ -142,6 +143,16 @@ export function replaceByCopy(source: Connection, directory: string, replaced: n
     source.close()
   }
   replaced.push(old)
+}
+
+/** Windows replaces no file that is open, so it also refuses if a reader has come since. */
+function replaceClosed(source: Connection, copy: string): void {
+  source.close()
+  try {
+    renameSync(copy, source.name)
+  } catch (error) {
+    throw /^E(PERM|ACCES|BUSY)$/.test(String((error as { code?: unknown }).code)) ? inUse(source.name) : error
+  }
 }
 
 export function inUse(file: string): SetupError {

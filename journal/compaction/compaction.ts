@@ -13,7 +13,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isJournalFull, SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import type { AttributeIndexPage, Compacted } from '../../actors/ports/journal.js'
-import { type JournalFiles, journalFiles } from '../files/directory.js'
+import { IS_WINDOWS, type JournalFiles, journalFiles } from '../files/directory.js'
 import { compactionBytes, type FileSpace, megabytes } from '../files/file-space.js'
 import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { readingThreads } from '../threads/reading-threads.js'
@@ -60,7 +60,12 @@ export class Compaction {
 
   constructor(deps: CompactionDeps) {
     this.#deps = deps
-    this.#removeCopies()
+    try {
+      this.#removeCopies()
+    } catch (error) {
+      // The previous owner of the directory may still be copying.
+      if (!IS_WINDOWS) throw error
+    }
   }
 
   /** Resolves after a compaction that includes all commits so far. Concurrent calls share one. */
@@ -69,6 +74,10 @@ export class Compaction {
     while (this.#running !== undefined && this.materializesUpTo < end) await this.#running.catch(() => {})
     this.#running ??= this.#start()
     return await this.#running
+  }
+
+  get isRunning(): boolean {
+    return this.#running !== undefined
   }
 
   /** Starts one after an erasure, or when at least half of a large file is free. */
@@ -97,7 +106,8 @@ export class Compaction {
     this.#isStopped = true
     clearTimeout(this.#retry)
     this.#onCleaned?.()
-    if (this.#running !== undefined) this.#removeCopies()
+    // Windows removes no directory with open files. There the copy runs to its end, and is removed then.
+    if (this.#running !== undefined && !IS_WINDOWS) this.#removeCopies()
   }
 
   /** Call once SQLite has closed the journal's file. */
@@ -213,6 +223,8 @@ export class Compaction {
         await copyInThread(task)
         this.#assertRunning()
       } while (readingThreads(files.directory).length > 0)
+      // Windows replaces no file that is open, and closing one drops no locks there.
+      if (IS_WINDOWS) this.fileClosed()
       this.#deps.replace(to, replaced)
       this.fileClosed()
       for (const page of attributes) writing.runLater({ kind: 'attributes', page })

@@ -27,6 +27,11 @@ export function journalFiles(directory: string): JournalFiles {
   }
 }
 
+/** The names of the links in log-links.ts begin with it. */
+export const LINK_PREFIX = 'link-'
+
+export const IS_WINDOWS = process.platform === 'win32'
+
 /** Mode of a new directory: other users must not read the journal. */
 export const OWNER_ONLY = 0o700
 
@@ -42,15 +47,16 @@ export function makeDirectory(directory: string): void {
   }
 }
 
-/** Syncs the parent directory, so that a new directory entry survives a power failure. */
+/** Syncs the parent directory, so that a new directory entry survives a power failure. Windows cannot, and NTFS logs them itself. */
 export function syncDirectory(file: string): void {
-  syncFile(dirname(file))
+  if (!IS_WINDOWS) syncFile(dirname(file))
 }
 
 /** Syncs a file, including writes of other processes. Ignores a missing file. */
 export function syncFile(file: string): void {
   if (!existsSync(file)) return
-  const fd = openSync(file, 'r')
+  // Windows syncs only what is open for writing.
+  const fd = openSync(file, IS_WINDOWS ? 'r+' : 'r')
   try {
     fsyncSync(fd)
   } finally {
@@ -59,5 +65,7 @@ export function syncFile(file: string): void {
 }
 
 export function directoryBytes(directory: string): number {
-  return readdirSync(directory).reduce((sum, name) => sum + fileBytes(join(directory, name)), 0)
+  return readdirSync(directory)
+    .filter(name => !name.startsWith(LINK_PREFIX))
+    .reduce((sum, name) => sum + fileBytes(join(directory, name)), 0)
 }

@@ -17,6 +17,7 @@ import { each, port } from '../input/arguments.js'
 import { formatServers } from '../input/cluster-flags.js'
 import { type AccessFlags, listeningOf, withAccessOptions } from '../input/tokens.js'
 import { withHelp } from '../input/with-help.js'
+import { STOP_SIGNALS } from '../output/interruption.js'
 import { CONSOLE_PORT, type Listening, serveConsole } from '../output/local-server.js'
 import { printError, printLine } from '../output/output.js'
 import { actorsOption, dataDirectory, type SourceFlags, withCluster, withSource } from '../sources/source.js'
@@ -56,7 +57,7 @@ export function consoleCommand(): Command {
 async function run(flags: Flags): Promise<void> {
   const listening = listeningOf(flags)
   const stopped = new Promise(resolve => {
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, resolve)
+    for (const signal of STOP_SIGNALS) process.on(signal, resolve)
   })
   const servers = formatServers(flags)
   if (servers !== undefined)

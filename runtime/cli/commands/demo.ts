@@ -12,7 +12,7 @@ import { demoProgram } from '../../util/demo-program.js'
 import { parseInteger, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
-import { InterruptedError } from '../output/interruption.js'
+import { InterruptedError, STOP_SIGNALS } from '../output/interruption.js'
 
 /** Takes about half a minute on two cores, with twenty kills. */
 const defaultOrders = 3_000
@@ -87,12 +87,11 @@ async function demo({ kill, orders, ...flags }: Flags): Promise<void> {
   program.on('message', wireError => {
     failure = fromWireError(wireError) ?? Object.assign(new Error(), wireError)
   })
-  const interrupt = () => program.kill('SIGINT')
-  process.on('SIGINT', interrupt)
-  process.on('SIGTERM', interrupt)
+  // On Windows `kill` ends a process at once, and the console sends its signals to both.
+  const interrupt = () => process.platform === 'win32' || program.kill('SIGINT')
+  for (const name of STOP_SIGNALS) process.on(name, interrupt)
   const [[code, signal]] = await Promise.all([once(program, 'exit'), once(program, 'disconnect')])
-  process.off('SIGINT', interrupt)
-  process.off('SIGTERM', interrupt)
+  for (const name of STOP_SIGNALS) process.off(name, interrupt)
   if (failure !== undefined) throw failure
   if (code === exitCodes.interrupted) throw new InterruptedError()
   if (signal !== null) throw new UnavailableError(`the demo's process was killed by ${signal}`)

@@ -1,4 +1,5 @@
 /** `perdure dev`: as `run`, with a restart after each change of the module or its imports, and after a crash. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { type FSWatcher, watch } from 'node:fs'
@@ -8,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
+import { STOP_SIGNALS } from '../output/interruption.js'
 import { printError } from '../output/output.js'
 import { withRuntimeOptions } from './run.js'
 
@@ -38,7 +40,7 @@ async function dev(module: string, _flags: object, command: Command): Promise<vo
   files.add(resolve(module))
   const stop = new AbortController()
   // A terminal sends the signal to both processes, a script only to this one.
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort())
+  for (const signal of STOP_SIGNALS) process.on(signal, () => stop.abort())
   while (!stop.signal.aborted) await runOnce(args, files, stop.signal)
   files.close()
   process.exitCode = exitCodes.done

@@ -21,6 +21,7 @@ import { definitionsOf, exportedHooks } from '../input/definitions.js'
 import { type AccessFlags, listeningOf, withAccessOptions } from '../input/tokens.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
+import { STOP_SIGNALS } from '../output/interruption.js'
 import {
   CONSOLE_PORT,
   type HttpServer,
@@ -258,7 +259,7 @@ function banner(
  */
 function untilStopped({ dev }: Flags): Promise<undefined> {
   return new Promise(resolve => {
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => resolve(undefined))
+    for (const signal of STOP_SIGNALS) process.on(signal, () => resolve(undefined))
     if (!dev || process.send === undefined) return
     if (!process.connected) resolve(undefined)
     process.on('disconnect', () => resolve(undefined))

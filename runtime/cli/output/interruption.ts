@@ -2,6 +2,10 @@
  * Converts the signals that interrupt a command to one AbortSignal.
  */
 
+/** Windows sends no SIGTERM. There Ctrl+Break gives SIGBREAK, and closing the console SIGHUP. */
+export const STOP_SIGNALS: readonly NodeJS.Signals[] =
+  process.platform === 'win32' ? ['SIGINT', 'SIGBREAK', 'SIGHUP'] : ['SIGINT', 'SIGTERM']
+
 /** Milliseconds that interrupted work has for its clean-up. */
 const graceMs = 2_000
 
@@ -13,8 +17,7 @@ export async function interruptible<Result>(work: (signal: AbortSignal) => Promi
   const interruption = new AbortController()
   const { signal } = interruption
   const interrupt = () => interruption.abort(new InterruptedError())
-  process.once('SIGINT', interrupt)
-  process.once('SIGTERM', interrupt)
+  for (const name of STOP_SIGNALS) process.once(name, interrupt)
   try {
     const result = await Promise.race([work(signal), afterGrace(signal)])
     signal.throwIfAborted()
@@ -23,8 +26,7 @@ export async function interruptible<Result>(work: (signal: AbortSignal) => Promi
     signal.throwIfAborted()
     throw error
   } finally {
-    process.off('SIGINT', interrupt)
-    process.off('SIGTERM', interrupt)
+    for (const name of STOP_SIGNALS) process.off(name, interrupt)
   }
 }
 

@@ -6,7 +6,7 @@
  * Invariant: a runtime that has started leaves only one of `control.sock` and `control`, so readers need not choose.
  */
 import { createHash } from 'node:crypto'
-import { existsSync, lstatSync, mkdirSync, readFileSync } from 'node:fs'
+import { existsSync, lstatSync, mkdirSync, readFileSync, realpathSync } from 'node:fs'
 import { hostname, platform, tmpdir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Holder } from '../../../journal/index.js'
@@ -39,7 +39,10 @@ export function fitsSocket(path: string): boolean {
 
 /** The named pipe of a directory on Windows; undefined on other systems. */
 export function pipeOf(directory: string): string | undefined {
-  return platform() === 'win32' ? `\\\\.\\pipe\\perdure-${nameOf(directory)}` : undefined
+  if (platform() !== 'win32') return undefined
+  // One directory has many paths there: in any case, with short names, through junctions.
+  const path = existsSync(directory) ? realpathSync.native(directory) : resolve(directory)
+  return `\\\\.\\pipe\\perdure-${nameOf(path.toLowerCase())}`
 }
 
 /**
