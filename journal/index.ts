@@ -21,6 +21,7 @@ export { JournalSource, type JournalTotals, type SourceEntry } from './rebuild/j
 export { commitForm } from './segment/commit-bytes.js'
 export { entryHead } from './segment/heads.js'
 export { openJournal, type ReaderOptions, type WriterOptions } from './sqlite/open.js'
+export { queryJournal } from './sqlite/query/query-journal.js'
 export type { SqliteJournal } from './sqlite/sqlite-journal.js'
 export type { Damage } from './sqlite/tables/actor-table.js'
 export { SCHEMA_WITHOUT_IDS } from './sqlite/tables/legacy-schemas.js'

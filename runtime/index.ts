@@ -12,6 +12,7 @@ export {
 export type { Services } from '../actors/model/logic.js'
 export type { Duration } from '../actors/options/duration.js'
 export type { Logger } from '../actors/util/logger.js'
+export { queryJournal } from '../journal/index.js'
 export type {
   ActivityArguments,
   ActivityOptions,

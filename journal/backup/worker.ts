@@ -1,8 +1,9 @@
-/** Worker thread for a backup, a restore or a compaction's copy: runs one task, posts the result and exits. */
+/** Worker thread for a backup, a restore, a compaction's copy or a user's query: runs one task, posts the result and exits. */
 
 import { getPriority, platform, setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
 import { type CompactTask, makeCopy } from '../compaction/compact-copy.js'
+import { runSql, type SqlTask } from '../sqlite/query/sql-task.js'
 import { taskResultOf } from '../threads/result.js'
 import type { ThreadData } from '../threads/start-thread.js'
 import { type BackupJob, runBackupJob } from './jobs.js'
@@ -18,8 +19,12 @@ try {
   // A sandbox may forbid it.
 }
 
-const task = (workerData as ThreadData).task as BackupJob | CompactTask
-// Disk errors are attributed to the target, since only that can run out of space.
-void taskResultOf(task.to, async () => (task.kind === 'compact' ? makeCopy(task) : runBackupJob(task))).then(
-  result => parentPort?.postMessage(result),
+function run(task: BackupJob | CompactTask | SqlTask): Promise<unknown> {
+  if (task.kind === 'sql') return taskResultOf(task.directory, async () => runSql(task))
+  // Disk errors are attributed to the target, since only that can run out of space.
+  return taskResultOf(task.to, async () => (task.kind === 'compact' ? makeCopy(task) : runBackupJob(task)))
+}
+
+void run((workerData as ThreadData).task as Parameters<typeof run>[0]).then(result =>
+  parentPort?.postMessage(result),
 )

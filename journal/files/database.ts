@@ -111,7 +111,7 @@ export function connect(file: string, options: ConnectionOptions): Connection {
   })
 }
 
-function inodeOf(file: string): number | undefined {
+export function inodeOf(file: string): number | undefined {
   return statSync(file, { throwIfNoEntry: false })?.ino
 }
 

@@ -1,11 +1,11 @@
 /**
  * The exclusive lock on a data directory, which keeps out a second writer. It is an operating system lock on `hold.db`,
- * taken through SQLite, so a killed process releases it immediately and leaves no stale lock. `holder.json` only
- * identifies the holder. A lock of the same kind on `election.db` orders the runtimes that compete for the directory,
+ * taken through SQLite, so a killed process releases it immediately and leaves no stale lock. `holder.json` names
+ * the holder, which stops writing once another one is named there (file-guard.ts). A lock of the same kind on `election.db` orders the runtimes that compete for the directory,
  * and one on `detached-<session>.db` shows that a former owner still runs activities.
  */
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import type Database from 'better-sqlite3'
 import { SetupError } from '../../actors/errors/errors.js'
 import { openDatabase, translated } from './database.js'
@@ -27,6 +27,8 @@ export interface Holder {
 export interface DirectoryLock {
   /** Whether the previous holder exited without releasing the lock. */
   readonly wasKilled: boolean
+  /** What this holder has written to `holder.json`. */
+  readonly holderText: string
   /** Releases the lock. Unless `isClean`, the next holder sees the same `wasKilled` as this one. */
   release(isClean: boolean): void
 }
@@ -42,19 +44,21 @@ export function lockJournals(directory: string, holder: Holder): DirectoryLock {
 /** @throws SetupError `DirectoryHeld` naming the holder. */
 export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLock {
   makeDirectory(files.directory)
-  const lock = tryLock(files.lock)
+  const lock = tryHold(files)
   if (lock === undefined) throw holderError(files, STOP_IT)
   const wasKilled = existsSync(files.holder)
+  const text = `${JSON.stringify(holder)}\n`
   try {
-    writeFileSync(files.holder, `${JSON.stringify(holder)}\n`)
+    writeFileSync(files.holder, text)
   } catch (error) {
     lock.close()
     throw translated(error, files.holder)
   }
   return {
     wasKilled,
+    holderText: text,
     release(isClean) {
-      if (isClean || !wasKilled) rmSync(files.holder, { force: true })
+      if ((isClean || !wasKilled) && holderText(files) === text) rmSync(files.holder, { force: true })
       lock.close()
     },
   }
@@ -70,7 +74,7 @@ export function assertNotLocked(directory: string): void {
 export function lockedError(directory: string, advice = STOP_IT): SetupError | undefined {
   const files = journalFiles(directory)
   if (!existsSync(files.lock)) return undefined
-  const lock = tryLock(files.lock)
+  const lock = tryHold(files)
   lock?.close()
   return lock === undefined ? holderError(files, advice) : undefined
 }
@@ -116,6 +120,27 @@ function removeLockFile(file: string): void {
   }
 }
 
+/** A process that reads the lock's file loses the lock. It still has the file open, which Linux shows. */
+function tryHold(files: JournalFiles): Database.Database | undefined {
+  const lock = tryLock(files.lock)
+  const pid = lock && readHolder(files.holder)?.pid
+  if (pid === undefined || pid === process.pid || !hasOpen(pid, files.lock)) return lock
+  lock?.close()
+  return undefined
+}
+
+/** False also if that cannot be seen. */
+function hasOpen(pid: number, file: string): boolean {
+  const descriptors = `/proc/${pid}/fd`
+  const isFile = (descriptor: string) => {
+    if (basename(readlinkSync(descriptor)) !== basename(file)) return false
+    const [open, named] = [statSync(descriptor), statSync(file)]
+    return open.dev === named.dev && open.ino === named.ino
+  }
+  const names = unlessFails(() => readdirSync(descriptors)) ?? []
+  return names.some(name => unlessFails(() => isFile(`${descriptors}/${name}`)))
+}
+
 function tryLock(file: string): Database.Database | undefined {
   let lock: Database.Database | undefined
   try {
@@ -144,8 +169,22 @@ function holderError({ directory, holder: file }: JournalFiles, advice: string):
 }
 
 function readHolder(file: string): Holder | undefined {
+  return unlessFails(() => JSON.parse(readFileSync(file, 'utf8')) as Holder)
+}
+
+/** Undefined if there is no holder. */
+export function holderText({ holder }: JournalFiles): string | undefined {
   try {
-    return JSON.parse(readFileSync(file, 'utf8')) as Holder
+    return readFileSync(holder, 'utf8')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}
+
+function unlessFails<Result>(read: () => Result): Result | undefined {
+  try {
+    return read()
   } catch {
     return undefined
   }

@@ -10,8 +10,10 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { JournalMetadata } from '../common/commits.js'
 import { checkpointWal, connect, type Durability, translating } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
+import { FileGuard } from '../files/file-guard.js'
 import { readHighWater } from '../files/high-water.js'
-import { type DirectoryLock, type Holder, lockDirectory } from '../files/lock.js'
+import { type DirectoryLock, type Holder, holderText, lockDirectory } from '../files/lock.js'
+import { linkLog, restoreLogAfterKill, unlinkLog } from '../files/log-links.js'
 import type { PackedSegment } from '../segment/segment.js'
 import { checkHighWater } from './memtable/load.js'
 import { type OpenedFiles, SqliteJournal } from './sqlite-journal.js'
@@ -118,37 +120,58 @@ function openFiles(
   const open = () => connect(files.journal, { readOnly, durability, bytesMax })
   const downgradeTo = () => (readOnly ? undefined : options.downgradeTo?.())
   const keptSchema = downgradeTo()
-  if (keptSchema !== undefined) cleanup.add(() => cleanup.isOpened && settleSchema(open, downgradeTo()))
+  const isHolder = () => lock !== undefined && holderText(files) === lock.holderText
+  if (keptSchema !== undefined)
+    cleanup.add(() => cleanup.isOpened && isHolder() && settleSchema(open, downgradeTo()))
+  if (!readOnly) restoreLogAfterKill(files.journal)
   let db = open()
-  cleanup.add(() => db.close())
+  let guard: FileGuard | undefined
+  let report: (report: Report) => void
+  const close = () => {
+    db.close()
+    guard?.close()
+    if (isHolder()) unlinkLog(files.journal)
+  }
+  const protect = (holder: string) => {
+    linkLog(files.journal)
+    guard = new FileGuard(files, holder, () => report({ kind: 'log-restored' }))
+    return guard
+  }
+  cleanup.add(close)
   migrate(db, readOnly, keptSchema)
   const segments = new SegmentTable(db)
   const bounds = { ...limits, ...options.limits }
   const hasThread = !readOnly && (options.ownThread === true || sharedThread !== undefined)
   const begin = (notify: (report: Report) => void) => {
     if (options.acceptLoss !== true) checkHighWater(files, mark, segments)
-    if (readOnly) return undefined
+    if (lock === undefined) return undefined
+    report = notify
     // A writer killed between write and fsync leaves commits that are readable but not on disk. Sync them now, before
     // they are marked and their effects are dispatched. Truncating the WAL also removes stale frames past its end,
     // which would become valid again if the same bytes were rewritten before them.
     if (!checkpointWal(db)) syncFile(`${files.journal}-wal`)
     const deps = { durability, limits: bounds }
-    if (!hasThread) return new DirectWriter({ ...files, ...deps, db, notify })
+    const guard = protect(lock.holderText)
+    if (!hasThread) return new DirectWriter({ ...files, ...deps, db, guard, notify })
     // The writer thread has its own connection.
     db.pragma('query_only = ON')
     db.pragma('shrink_memory')
     const Kind = durability === 'normal' ? CopyWriter : ThreadWriter
-    return new Kind({ ...deps, files, bytesMax }, notify, sharedThread)
+    return new Kind({ ...deps, files, holderText: lock.holderText, bytesMax }, notify, sharedThread)
   }
   return {
     files,
     db,
     reconnect: () => {
-      db.close()
+      close()
       db = open()
       db.pragma('query_only = ON')
+      // The first read opens the log.
+      db.pragma('user_version')
+      if (lock !== undefined && isHolder()) protect(lock.holderText)
       return db
     },
+    guard: () => guard,
     wasKilled: lock?.wasKilled ?? false,
     limits: bounds,
     clock: options.clock,

@@ -49,6 +49,7 @@ import { replaceByCopy } from '../compaction/compact-copy.js'
 import { Compaction } from '../compaction/compaction.js'
 import { type Connection, translating } from '../files/database.js'
 import { directoryBytes, type JournalFiles } from '../files/directory.js'
+import type { FileGuard } from '../files/file-guard.js'
 import { fileSpace } from '../files/file-space.js'
 import type { HighWaterMark } from '../files/high-water.js'
 import {
@@ -59,6 +60,7 @@ import {
   tailOf,
   unpackPending,
 } from '../segment/segment.js'
+import { readingThreads } from '../threads/reading-threads.js'
 import { BlobTable } from './blob-table.js'
 import { endOf, readMaterialized } from './memtable/load.js'
 import type { DueKind } from './memtable/memtables.js'
@@ -83,6 +85,8 @@ export interface OpenedFiles {
   readonly db: Connection
   /** Closes the connection and opens the file that has the journal's name now. */
   reconnect(): Connection
+  /** That of the present connection; undefined for a read-only journal. */
+  guard(): FileGuard | undefined
   readonly wasKilled: boolean
   readonly limits: JournalLimits
   readonly clock: Clock | undefined
@@ -108,6 +112,9 @@ interface PendingCommit extends PreparedCommit {
   readonly resolve: () => void
   readonly reject: (error: unknown) => void
 }
+
+const LOG_DELETED =
+  'this process has opened journal.db with another SQLite library, or has read the file. That can damage the journal: use queryJournal() and backup()'
 
 export class SqliteJournal implements Journal {
   readonly #opened: OpenedFiles
@@ -411,17 +418,37 @@ export class SqliteJournal implements Journal {
   }
 
   #replaceFile(directory: string, replaced: number[]): void {
-    const { files, onDamage } = this.#opened
+    const { files } = this.#opened
     this.flush()
     if (this.#copy?.lag.isNone === false)
       throw new SetupError('JournalFull', `not enough disk space to compact ${files.journal}`, {
         file: files.journal,
       })
+    this.#reopen(db => translating(files.journal, () => replaceByCopy(db, directory, replaced)))
+  }
+
+  /** New connections take the locks again. Those of a thread or a compaction would keep them from that. */
+  #lockAgain(): void {
+    const { files, onDamage } = this.#opened
+    onDamage({ what: 'write-ahead-log', reason: LOG_DELETED })
+    if (!this.#isOpen || this.#failure !== undefined || this.#compaction?.isRunning === true) return
+    if (readingThreads(files.directory).length > 0) return
+    try {
+      this.flush()
+      if (this.#copy?.lag.isNone !== false) this.#reopen(() => {})
+    } catch (error) {
+      this.#handle({ kind: 'failed', error })
+    }
+  }
+
+  /** @param between gets the only connection of the journal, before that is closed. */
+  #reopen(between: (db: Connection) => void): void {
     let { db } = this.#readers
     try {
       this.#writer().reopen?.(() => {
         try {
-          translating(files.journal, () => replaceByCopy(db, directory, replaced))
+          this.#opened.guard()?.check()
+          between(db)
         } finally {
           db = this.#opened.reconnect()
         }
@@ -429,7 +456,7 @@ export class SqliteJournal implements Journal {
     } finally {
       // The writer opens the file at the same time.
       if (db !== this.#readers.db) {
-        this.#readers = new Readers(db, onDamage)
+        this.#readers = new Readers(db, this.#opened.onDamage)
         db.transaction(() => this.#load())()
       }
     }
@@ -489,6 +516,9 @@ export class SqliteJournal implements Journal {
   #handle(report: Report): void {
     switch (report.kind) {
       case 'committed':
+        // The commits of a copy are durable in the log, which also keeps out a second writer.
+        if (this.#pendingCommit !== undefined && !this.#finds(readers => readers.segments.has(report.number)))
+          return
         this.#copy?.lag.written(report.number)
         return this.#completeCommit()
       case 'refused':
@@ -497,6 +527,7 @@ export class SqliteJournal implements Journal {
       case 'begun':
         return this.#readers.memTables.close()
       case 'materialized':
+        if (!this.#finds(({ db }) => (readFact(db, FACT.materialized) ?? 0) >= report.number)) return
         this.#readers.memTables.drop(report.number)
         this.blobs.collectSoon()
         return this.#readers.due.reset()
@@ -508,10 +539,29 @@ export class SqliteJournal implements Journal {
         return this.#compaction?.fail(report.error)
       case 'damaged':
         return this.#opened.onDamage(report.damage)
+      case 'log-restored':
+        // Not at once: the writer may be in the middle of a call.
+        return void Promise.resolve().then(() => this.#lockAgain())
       case 'failed':
         this.#failure ??= report.error
         this.#compaction?.fail(report.error)
         return this.#failCommit(report.error)
+    }
+  }
+
+  /** Whether what the writer has reported is in the journal's files. If not, the journal has failed. */
+  #finds(isThere: (readers: Readers) => boolean): boolean {
+    const guard = this.#opened.guard()
+    if (guard === undefined) return true
+    try {
+      guard.check()
+      if (isThere(this.#readers)) return true
+      guard.invalidateIndex()
+      if (isThere(this.#readers)) return true
+      throw guard.failure('another program has removed its last write')
+    } catch (error) {
+      this.#handle({ kind: 'failed', error })
+      return false
     }
   }
 

@@ -1,5 +1,5 @@
 /**
- * The backups and checkpoints that threads of this process are making, by the journal's directory. A compaction waits for
+ * The backups, checkpoints and queries that threads of this process are making, by the journal's directory. A compaction waits for
  * them before it replaces the file: file locks do not separate the threads of a process.
  */
 import { resolve } from 'node:path'

@@ -11,7 +11,7 @@ import { loadingState, settleLoading } from './sqlite-loading.js'
 
 /** A thread's `workerData`. */
 export interface ThreadData {
-  /** `write` writes journals, `wal` copies a write-ahead log, `checkpoint` packs and unpacks checkpoints, `copy` copies a journal. */
+  /** `write` writes journals, `wal` copies a write-ahead log, `checkpoint` packs and unpacks checkpoints, `copy` copies or queries a journal. */
   readonly job: 'write' | 'wal' | 'checkpoint' | 'copy'
   readonly task?: unknown
   readonly loading: Int32Array

@@ -48,10 +48,13 @@ export function openDataDirectory(options: DataDirectory): Journal {
     clock,
     ownThread,
     holder: { ...holder, since: clock.now() },
-    onDamage: damage =>
-      damage.what === 'compaction'
-        ? logger.warn({ reason: damage.reason }, 'the journal was not compacted')
-        : logger.error({ damage }, 'part of the journal is damaged and was skipped'),
+    onDamage: damage => {
+      const { what, reason } = damage
+      if (what === 'compaction') logger.warn({ reason }, 'the journal was not compacted')
+      else if (what === 'write-ahead-log')
+        logger.error({ reason }, 'the write-ahead log was deleted, and has been restored')
+      else logger.error({ damage }, 'part of the journal is damaged and was skipped')
+    },
     acceptLoss,
     sharedThread,
     durability,

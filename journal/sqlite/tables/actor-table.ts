@@ -22,7 +22,7 @@ import { readAttributes } from './attribute-text.js'
 
 /** Damage that was detected and worked around. */
 export interface Damage {
-  readonly what: 'record' | 'snapshot' | 'high-water' | 'segment' | 'compaction'
+  readonly what: 'record' | 'snapshot' | 'high-water' | 'segment' | 'compaction' | 'write-ahead-log'
   readonly address?: Address
   readonly seq?: number
   readonly reason: string

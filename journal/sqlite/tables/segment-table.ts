@@ -95,6 +95,7 @@ function queriesFor(db: Connection) {
   const before = `FROM (${inBoth('number, hash', 'number < own.number')} ORDER BY number DESC LIMIT 1)`
   return {
     byNumber: inBoth(COLUMNS, 'number = @number'),
+    has: inBoth('1', 'number = @number'),
     oldByPosition: `SELECT ${COLUMNS} FROM segment WHERE last >= ? ORDER BY last, number LIMIT 1`,
     newFrom: `SELECT ${COLUMNS} FROM ${newSegments} WHERE number >= ? ORDER BY number LIMIT 1`,
     newest: `${inBoth(COLUMNS, 'true')} ORDER BY number DESC LIMIT 1`,
@@ -172,6 +173,10 @@ export class SegmentTable {
 
   #stored(bytes: Buffer): Buffer {
     return this.#isCurrent ? compressed(bytes) : bytes
+  }
+
+  has(number: number): boolean {
+    return this.#db.has(this.#sql.has, { number })
   }
 
   header(number: number): SegmentHeader | undefined {

@@ -9,6 +9,7 @@
 import type { JournalMetadata } from '../../common/commits.js'
 import type { Connection, Durability } from '../../files/database.js'
 import { syncFile } from '../../files/directory.js'
+import type { FileGuard } from '../../files/file-guard.js'
 import { HighWaterFile, type HighWaterMark } from '../../files/high-water.js'
 import { type PackedSegment, type Segment, sealSegment } from '../../segment/segment.js'
 import { endOf } from '../memtable/load.js'
@@ -25,6 +26,8 @@ export interface CommitStoreDeps {
   readonly durability: Durability
   readonly limits: JournalLimits
   readonly notify: (report: Report) => void
+  /** Absent for a file that no other program knows of. */
+  readonly guard?: FileGuard
   /** Starts a thread that copies the WAL. Default: WAL checkpoints do all the work. */
   readonly startCopier?: (task: CopierTask) => void
 }
@@ -32,13 +35,17 @@ export interface CommitStoreDeps {
 /** Runs `work` in a transaction. */
 export type Transaction = <Result>(work: () => Result) => Result
 
+const STALE_INDEX = Symbol('stale index')
+
 export class CommitStore {
   readonly segments: SegmentTable
   readonly patches = new RecordPatches()
   readonly wal: WriteAheadLog
   readonly #deps: CommitStoreDeps
   readonly #mark: HighWaterFile
-  readonly #transaction: Transaction
+  readonly #immediate: Transaction
+  /** Changes when another connection has written, or has built the index of the WAL again. */
+  #dataVersion: number | undefined
   #end: HighWaterMark
   #synchronous: Durability
 
@@ -47,7 +54,9 @@ export class CommitStore {
     this.#deps = deps
     this.segments = new SegmentTable(db)
     this.wal = new WriteAheadLog(db, journal, limits, startCopier && new WalCopier(journal, startCopier))
-    this.#transaction = db.transaction((work: () => unknown) => work()).immediate as Transaction
+    this.#immediate = db.transaction((work: () => unknown) => (this.#isIndexKnown() ? work() : STALE_INDEX))
+      .immediate as Transaction
+    this.#noteDataVersion()
     this.#synchronous = deps.durability
     this.#end = endOf(this.segments.newest())
     this.#mark = new HighWaterFile(deps.highWater, this.#end, limits.markSyncCommitsMax)
@@ -125,12 +134,19 @@ export class CommitStore {
 
   /** A WAL checkpoint that keeps the file for the next commits. */
   restartWal(): void {
+    if (this.shrinkWal()) this.#markEnd()
+  }
+
+  /** As `restartWal`, without moving the mark. Returns whether it was done. */
+  shrinkWal(): boolean {
     this.#setSynchronous('normal')
-    if (this.wal.restart()) this.#markEnd()
+    this.checkFiles()
+    return this.wal.restart()
   }
 
   /** A WAL checkpoint that truncates the file. */
   emptyWal(): void {
+    this.checkFiles()
     if (this.wal.empty()) this.#markEnd()
   }
 
@@ -142,7 +158,9 @@ export class CommitStore {
   vacuum(upTo: number): boolean {
     const { db } = this.#deps
     this.wal.copier?.finish()
+    this.checkFiles()
     db.exec('VACUUM')
+    this.#noteDataVersion()
     if (!this.wal.empty()) return false
     // A log whose truncation is lost in a power failure would bring the bytes back.
     syncFile(`${db.name}-wal`)
@@ -153,6 +171,39 @@ export class CommitStore {
   close(): void {
     this.wal.copier?.stop()
     this.#mark.close()
+  }
+
+  /** The files are checked under the write lock, so no other writer gets in between. */
+  #transaction<Result>(work: () => Result): Result {
+    for (;;) {
+      const result = this.#immediate<Result | typeof STALE_INDEX>(work)
+      if (result !== STALE_INDEX) return result as Result
+      this.#rebuildIndex()
+    }
+  }
+
+  /** Call it before a WAL checkpoint, which closing the last connection makes too. */
+  checkFiles(): void {
+    if (!this.#isIndexKnown()) this.#rebuildIndex()
+  }
+
+  /** @throws SetupError `JournalFailed` if the journal must not be written any more. */
+  #isIndexKnown(): boolean {
+    const { db, guard } = this.#deps
+    guard?.check()
+    return guard === undefined || db.value('PRAGMA data_version') === this.#dataVersion
+  }
+
+  #rebuildIndex(): void {
+    const { guard } = this.#deps
+    guard?.invalidateIndex()
+    this.#noteDataVersion()
+    if (guard !== undefined && !endOf(this.segments.newest()).hash.equals(this.#end.hash))
+      throw guard.failure(`another program has changed it: its last commit is no longer ${this.#end.number}`)
+  }
+
+  #noteDataVersion(): void {
+    this.#dataVersion = this.#deps.db.value('PRAGMA data_version')
   }
 
   /** Sets `PRAGMA synchronous` for the following transactions. It does not sync anything itself. */

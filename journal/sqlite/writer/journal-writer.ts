@@ -50,6 +50,8 @@ export type Report =
   /** Background work has stopped because the disk is full. */
   | { readonly kind: 'stalled'; readonly error: unknown }
   | { readonly kind: 'damaged'; readonly damage: Damage }
+  /** Another program had deleted the write-ahead log, so the locks of this process are lost. */
+  | { readonly kind: 'log-restored' }
   /** Fatal: nothing more will be written. */
   | { readonly kind: 'failed'; readonly error: unknown }
 
@@ -98,6 +100,8 @@ export interface JournalWriter {
 /** Sent to the thread to open a journal. */
 export interface ThreadSetup {
   readonly files: JournalFiles
+  /** `DirectoryLock.holderText` */
+  readonly holderText: string
   readonly durability: Durability
   readonly bytesMax: number | undefined
   readonly limits: JournalLimits

@@ -6,6 +6,7 @@
 import { type MessagePort, parentPort, receiveMessageOnPort } from 'node:worker_threads'
 import type { JournalMetadata } from '../../common/commits.js'
 import { type Connection, connect, isDiskFull } from '../../files/database.js'
+import { FileGuard } from '../../files/file-guard.js'
 import type { PackedSegment } from '../../segment/segment.js'
 import { failureOf } from '../../threads/result.js'
 import type {
@@ -38,6 +39,7 @@ const CACHE_KIB = 8 * 1024
 class WrittenJournal {
   readonly #setup: ThreadSetup
   readonly #port: MessagePort
+  #guard!: FileGuard
   #db: Connection
   #writer: Writer
   /** Commits of a copy that did not fit on the disk, and the metadata after them. */
@@ -58,8 +60,16 @@ class WrittenJournal {
   }
 
   #connect(): Connection {
-    const { files, durability, bytesMax } = this.#setup
+    const { files, holderText, durability, bytesMax } = this.#setup
+    this.#guard = new FileGuard(files, holderText, () => this.#notify({ kind: 'log-restored' }))
+    // Otherwise this connection could open another log than the journal's own one.
+    this.#guard.check()
     return connect(files.journal, { readOnly: false, durability, bytesMax, cacheKib: CACHE_KIB })
+  }
+
+  #disconnect(): void {
+    this.#db.close()
+    this.#guard.close()
   }
 
   #newWriter(): Writer {
@@ -69,6 +79,7 @@ class WrittenJournal {
     return new Writer({
       ...files,
       db: this.#db,
+      guard: this.#guard,
       durability,
       limits,
       notify: report => this.#notify(report),
@@ -128,7 +139,7 @@ class WrittenJournal {
         return this.#writer.endCompaction()
       case 'disconnect':
         this.#writer.release()
-        this.#db.close()
+        this.#disconnect()
         return this.#reply(() => 0)
       case 'connect':
         this.#db = this.#connect()
@@ -186,7 +197,7 @@ class WrittenJournal {
       try {
         this.#writer.finish()
       } finally {
-        this.#db.close()
+        this.#disconnect()
       }
       return 0
     })
@@ -203,7 +214,7 @@ class WrittenJournal {
       flushReports()
       wake(this.#setup)
       this.#port.close()
-      this.#db.close()
+      this.#disconnect()
     }
   }
 

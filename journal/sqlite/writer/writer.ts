@@ -157,17 +157,22 @@ export class Writer {
 
   /** Ends without materializing, because another writer continues. */
   release(): void {
-    this.#store.close()
+    try {
+      this.#store.checkFiles()
+    } finally {
+      this.#store.close()
+    }
   }
 
   /** Materializes as much as disk space allows, empties the WAL and ends. */
   finish(): void {
     try {
+      if (this.#deps.guard?.problem() !== undefined) return
       // If the disk is full, the segments remain and are materialized after the next open.
       this.#ignoringDiskFull(() => this.#materializeAll())
       this.#store.emptyWal()
     } finally {
-      this.release()
+      this.#store.close()
     }
   }
 
@@ -225,7 +230,7 @@ export class Writer {
   #endIdle(): boolean {
     if (this.#mode !== 'idle') return false
     const { wal } = this.#store
-    if (wal.isOversized && wal.restart()) return true
+    if (wal.isOversized && this.#store.shrinkWal()) return true
     this.#mode = 'busy'
     this.#store.syncMark()
     if (wal.needsIdleCheckpoint) this.#store.emptyWal()

@@ -6,7 +6,7 @@
  * without a control socket if none can be created.
  */
 
-import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage, RequestListener, Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { dirname, join } from 'node:path'
@@ -127,7 +127,7 @@ const besideJournal: ListenAddress = async (server, { socket, staging, pointer }
     rmSync(staging, { recursive: true, force: true })
   }
   rmSync(pointer, { force: true })
-  return () => rmSync(socket, { force: true })
+  return unlessReplaced(socket, () => rmSync(socket, { force: true }))
 }
 
 const inTempDirectory: ListenAddress = async (server, { socket, pointer }, directory) => {
@@ -136,10 +136,18 @@ const inTempDirectory: ListenAddress = async (server, { socket, pointer }, direc
   await publishSocket(server, join(temporary, 's'), there)
   rmSync(socket, { force: true })
   writeFileSync(pointer, `${there}\n`, { mode: 0o600 })
-  return () => {
+  return unlessReplaced(there, () => {
     rmSync(pointer, { force: true })
     rmSync(there, { force: true })
     rmdirSync(dirname(there))
+  })
+}
+
+/** A runtime that has lost its directory leaves the socket of the new owner. */
+function unlessReplaced(socket: string, remove: () => void): () => void {
+  const { ino } = statSync(socket)
+  return () => {
+    if ((statSync(socket, { throwIfNoEntry: false })?.ino ?? ino) === ino) remove()
   }
 }
 

@@ -1,0 +1,84 @@
+/**
+ * Checks what the locks of a journal promise, since its host process can drop them by accident (log-links.ts). The writer asks before each
+ * write, and the journal before it reports a commit.
+ *
+ * Invariants: a commit is reported only if its log has its name, and if the directory's holder is still this one. A new holder names itself
+ * before it reads the journal, so it finds every commit that an earlier one has reported.
+ */
+import { closeSync, openSync, statSync, writeSync } from 'node:fs'
+import { SetupError } from '../../actors/errors/errors.js'
+import { inodeOf } from './database.js'
+import { IS_WINDOWS, type JournalFiles } from './directory.js'
+import { holderText } from './lock.js'
+import { inodeOfLog, restoreLog } from './log-links.js'
+
+/** The two copies of the header of SQLite's index of the log (sqlite.org/walformat.html). */
+const INDEX_HEADER_BYTES = 96
+
+const MAY_BE_MISSING = { throwIfNoEntry: false } as const
+
+export class FileGuard {
+  readonly #files: JournalFiles
+  readonly #holder: string
+  readonly #wal: string
+  readonly #onRestored: () => void
+  readonly #logInode: number | undefined
+  /** When the holder's file had last changed at the time it was read. */
+  #holderChangedAt: number | undefined
+  /** Stays open, since closing it would drop SQLite's locks. */
+  #index: number | undefined
+
+  /** @param holder `DirectoryLock.holderText` */
+  constructor(files: JournalFiles, holder: string, onRestored: () => void) {
+    this.#files = files
+    this.#holder = holder
+    this.#wal = `${files.journal}-wal`
+    this.#onRestored = onRestored
+    this.#logInode = inodeOfLog(files.journal)
+  }
+
+  /** Restores a deleted log. @throws SetupError `JournalFailed` */
+  check(): void {
+    const problem = this.problem()
+    if (problem !== undefined) throw this.failure(problem)
+  }
+
+  /** As `check`, but returns why the journal must not be written. */
+  problem(): string | undefined {
+    if (!this.#isHolder())
+      return 'another runtime has opened it, or holder.json was removed. This process loses its lock when it reads or copies hold.db'
+    if (IS_WINDOWS || inodeOf(this.#wal) === this.#logInode) return undefined
+    if (!restoreLog(this.#files.journal)) return 'its write-ahead log was deleted or replaced'
+    this.#onRestored()
+    return undefined
+  }
+
+  #isHolder(): boolean {
+    const changedAt = statSync(this.#files.holder, MAY_BE_MISSING)?.ctimeMs
+    if (changedAt === undefined) return false
+    if (changedAt !== this.#holderChangedAt && holderText(this.#files) !== this.#holder) return false
+    this.#holderChangedAt = changedAt
+    return true
+  }
+
+  /**
+   * Makes SQLite build its index from the log at the next read, as after a crash. A connection that takes itself for the first one builds
+   * the index too, without locks, and so can leave out a transaction that was written meanwhile.
+   */
+  invalidateIndex(): void {
+    if (IS_WINDOWS) return
+    this.#index ??= openSync(`${this.#files.journal}-shm`, 'r+')
+    writeSync(this.#index, Buffer.alloc(INDEX_HEADER_BYTES), 0, INDEX_HEADER_BYTES, 0)
+  }
+
+  failure(reason: string): SetupError {
+    const { directory } = this.#files
+    return new SetupError('JournalFailed', `cannot write to ${directory}: ${reason}`, { directory, reason })
+  }
+
+  /** Call it when the journal's connections are being closed. */
+  close(): void {
+    if (this.#index !== undefined) closeSync(this.#index)
+    this.#index = undefined
+  }
+}

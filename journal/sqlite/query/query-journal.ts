@@ -1,0 +1,26 @@
+/** Runs a user's SQL on a journal, in a thread and with the copy of SQLite that knows the locks of this process. */
+import { existsSync } from 'node:fs'
+import { SetupError } from '../../../actors/errors/errors.js'
+import { journalFiles } from '../../files/directory.js'
+import { readByThread } from '../../threads/reading-threads.js'
+import { inWorker } from '../../threads/start-thread.js'
+import type { SqlResult, SqlTask } from './sql-task.js'
+
+/**
+ * The rows of one `SELECT` on the views `history` and `actors` of a data directory, whether a runtime runs on it or not. Unlike another SQLite
+ * library, it is safe in the process of that runtime. Values are not redacted.
+ * @param parameters the values for the `?` in `sql`
+ * @throws SetupError `JournalMissing`; TypeError if the statement is invalid or would write
+ */
+export async function queryJournal<Row = Record<string, unknown>>(
+  path: string,
+  sql: string,
+  parameters: readonly (string | number | bigint | Uint8Array | null)[] = [],
+): Promise<Row[]> {
+  if (!existsSync(journalFiles(path).journal))
+    throw new SetupError('JournalMissing', `there is no journal in ${path} to read`, { directory: path })
+  const task: SqlTask = { kind: 'sql', directory: path, sql, parameters }
+  const result = await readByThread(path, inWorker<SqlResult>('copy', task, 'a query'))
+  if ('refused' in result) throw new TypeError(`queryJournal: ${result.refused}`)
+  return result.rows as Row[]
+}

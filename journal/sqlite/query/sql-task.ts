@@ -1,0 +1,27 @@
+/** The part of `queryJournal` that runs in a thread. */
+import { connect } from '../../files/database.js'
+import { journalFiles } from '../../files/directory.js'
+
+export interface SqlTask {
+  readonly kind: 'sql'
+  readonly directory: string
+  readonly sql: string
+  readonly parameters: readonly unknown[]
+}
+
+export type SqlResult = { readonly rows: unknown[] } | { readonly refused: string }
+
+export function runSql({ directory, sql, parameters }: SqlTask): SqlResult {
+  const db = connect(journalFiles(directory).journal, { readOnly: true, durability: 'normal' })
+  try {
+    const statement = db.prepare(sql)
+    if (!statement.reader || !statement.readonly) return { refused: 'expected a statement that only reads' }
+    return { rows: statement.all(...parameters) }
+  } catch (error) {
+    const { code = 'SQLITE_ERROR', message } = error as NodeJS.ErrnoException
+    if (code !== 'SQLITE_ERROR') throw error
+    return { refused: message }
+  } finally {
+    db.close()
+  }
+}

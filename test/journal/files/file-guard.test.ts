@@ -1,0 +1,176 @@
+/** A journal whose own process drops its locks by accident, and what other programs then do to its files. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { suite, type TestContext, test } from 'node:test'
+import { lockedError, queryJournal, type WriterOptions } from '../../../journal/index.js'
+import { CommitMaker } from '../../support/journal-commits.js'
+import { copyJournal, openForTest, temporaryDirectory, writers } from '../../support/journal-files.js'
+
+const urlOf = (path: string) => JSON.stringify(new URL(path, import.meta.url).href)
+const require = createRequire(import.meta.url)
+const onPosix = { skip: process.platform === 'win32' && 'locks belong to the process only on POSIX' }
+
+/** Runs code in another process, and returns what it prints. */
+function elsewhere(path: string, code: string): string {
+  const program = `
+    import { createRequire } from 'node:module'
+    import { CommitMaker } from ${urlOf('../../support/journal-commits.js')}
+    import { openForTest } from ${urlOf('../../support/journal-files.js')}
+    const Database = createRequire(${urlOf('.')})('better-sqlite3')
+    const path = process.argv[1]
+    const holder = { pid: process.pid, host: 'here', since: 1, program: 'another' }
+    try { ${code} } catch (error) { console.log(error.code) }`
+  const run = spawnSync(process.execPath, ['--input-type=module', '-e', program, path], { encoding: 'utf8' })
+  assert.equal(run.stderr, '')
+  return run.stdout.trim()
+}
+
+const QUERY = `const db = new Database(path + '/journal.db'); db.prepare('SELECT * FROM history').all(); db.close()`
+
+/** As a file watcher or a backup library would. */
+function readFiles(path: string): void {
+  for (const name of readdirSync(path)) readFileSync(join(path, name))
+}
+
+async function opened(t: TestContext, options: Partial<WriterOptions>) {
+  const { path: root, remove } = temporaryDirectory()
+  const path = join(root, 'data')
+  const damages: string[] = []
+  const journal = openForTest(path, { ...options, onDamage: ({ what }) => damages.push(what) })
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  const maker = new CommitMaker()
+  const append = () => journal.append(maker.make([{ address: 'order/1' }]))
+  await append()
+  /** The position that a start would find after a kill now. */
+  const afterKill = () => {
+    const copy = join(root, `copy-${maker.position}`)
+    copyJournal(path, copy)
+    const again = openForTest(copy)
+    const position = again.verifyChain()
+    again.close()
+    return position
+  }
+  return { path, journal, damages, append, afterKill }
+}
+
+for (const { name, ownThread } of writers)
+  suite(`a journal ${name}`, onPosix, () => {
+    test('restores a deleted log before the next commit is reported', async t => {
+      const { path, damages, append, afterKill } = await opened(t, { ownThread })
+      readFiles(path)
+      for (const name of ['journal.db-shm', 'journal.db-wal']) rmSync(join(path, name))
+      await append()
+      await append()
+      assert.deepEqual([...new Set(damages)], ['write-ahead-log'])
+      if (ownThread) {
+        elsewhere(path, QUERY)
+        assert.ok(existsSync(join(path, 'journal.db-wal')), 'it has its locks again')
+      }
+      assert.equal(afterKill(), 3)
+    })
+
+    test('reports no commit if its log is deleted and cannot be restored', async t => {
+      const { path, append } = await opened(t, { ownThread })
+      for (const name of readdirSync(path)) if (name.endsWith('-wal')) rmSync(join(path, name))
+      await assert.rejects(append(), { code: 'JournalFailed', message: /write-ahead log was deleted/ })
+    })
+
+    test('reports no commit once a second writer has started, and leaves its files alone', async t => {
+      // As if the holder were in another container, where its open files cannot be seen.
+      const holder = { pid: 0, host: 'there', since: 0, program: 'a test' }
+      const { path, journal, append } = await opened(t, { ownThread, holder })
+      readFileSync(join(path, 'hold.db'))
+      const second = `await openForTest(path, { holder }).append(new CommitMaker(1).make([{ address: 'order/2' }]))`
+      elsewhere(path, `${second}; process.kill(process.pid, 'SIGKILL')`)
+      await assert.rejects(append(), { code: 'JournalFailed', message: /another runtime has opened it/ })
+      journal.close()
+      const next = openForTest(path)
+      assert.deepEqual([next.wasKilled, next.verifyChain(), next.read('order/2')?.record.seq], [true, 2, 1])
+      next.close()
+    })
+  })
+
+// Without a writer thread, which could touch the index just while SQLite truncates it.
+suite('a connection that does not see the locks', onPosix, () => {
+  test('of another process loses nothing', async t => {
+    const { path, append, afterKill } = await opened(t, {})
+    readFiles(path)
+    elsewhere(path, QUERY)
+    assert.ok(!existsSync(join(path, 'journal.db-wal')))
+    await append()
+    assert.equal(afterKill(), 2)
+  })
+
+  const hasNodeSqlite = process.getBuiltinModule?.('node:sqlite') !== undefined
+  test('of node:sqlite loses nothing', { skip: !hasNodeSqlite }, async t => {
+    const { path, append, afterKill } = await opened(t, {})
+    for (let count = 0; count < 3; count++) {
+      const db = new (require('node:sqlite').DatabaseSync)(join(path, 'journal.db'))
+      db.prepare('SELECT * FROM history').all()
+      db.close()
+      await append()
+    }
+    assert.equal(afterKill(), 4)
+  })
+
+  test('loses nothing if it builds an index without the last commit', async t => {
+    const { path, append, afterKill } = await opened(t, {})
+    const index = join(path, 'journal.db-shm')
+    const before = readFileSync(index)
+    await append()
+    writeFileSync(index, before, { flag: 'r+' })
+    await append()
+    assert.equal(afterKill(), 3)
+  })
+})
+
+test('a holder that has lost its lock still keeps others out', {
+  skip: process.platform !== 'linux',
+}, async t => {
+  const { path, journal, append } = await opened(t, {})
+  readFiles(path)
+  assert.equal(elsewhere(path, 'openForTest(path, { holder })'), 'DirectoryHeld')
+  await append()
+  journal.close()
+  assert.equal(lockedError(path), undefined)
+  assert.deepEqual(readdirSync(path).sort(), ['high-water', 'hold.db', 'journal.db'])
+})
+
+suite('after a kill', onPosix, () => {
+  /** Commits until the log is younger than the database, also by a coarse clock. */
+  const KILLED = `
+    const [journal, maker] = [openForTest(path, { holder }), new CommitMaker()]
+    const { statSync } = await import('node:fs')
+    do await journal.append(maker.make([{ address: 'order/1' }]))
+    while (statSync(path + '/journal.db-wal').mtimeMs <= statSync(path + '/journal.db').ctimeMs)
+    console.log(journal.position)
+    process.kill(process.pid, 'SIGKILL')`
+
+  test('a log that was deleted after the last commit is restored', t => {
+    const { path, remove } = temporaryDirectory()
+    t.after(remove)
+    const position = Number(elsewhere(path, KILLED))
+    rmSync(join(path, 'journal.db-wal'))
+    const journal = openForTest(path)
+    assert.equal(journal.verifyChain(), position)
+    journal.close()
+  })
+
+  test('a log that another program has copied into the database is not applied over later changes', async t => {
+    const { path, remove } = temporaryDirectory()
+    t.after(remove)
+    const position = Number(elsewhere(path, KILLED))
+    elsewhere(path, `new Database(path + '/journal.db').exec('CREATE TABLE notes (text); VACUUM').close()`)
+    assert.equal(statSync(join(path, 'journal.db-wal'), { throwIfNoEntry: false }), undefined)
+    const journal = openForTest(path)
+    assert.equal(journal.verifyChain(), position)
+    journal.close()
+    assert.deepEqual(await queryJournal(path, 'SELECT * FROM notes'), [])
+  })
+})

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { queryJournal } from '../../../../journal/index.js'
+import { CommitMaker } from '../../../support/journal-commits.js'
+import { openForTest, temporaryDirectory } from '../../../support/journal-files.js'
+
+test('the views of a journal that is open can be queried in its process, and not changed', async t => {
+  const { path, remove } = temporaryDirectory()
+  const journal = openForTest(path, { onDamage: damage => assert.fail(damage.reason) })
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  const maker = new CommitMaker()
+  await journal.append(maker.make([{ address: 'order/1' }, { address: 'order/2' }, { address: 'order/1' }]))
+  journal.materialize()
+  const rows = await queryJournal(path, 'SELECT seq, position FROM history WHERE address = ?', ['order/1'])
+  assert.deepEqual(rows, [
+    { seq: 1, position: 1 },
+    { seq: 2, position: 3 },
+  ])
+  await assert.rejects(queryJournal(path, 'DELETE FROM actor RETURNING address'), /only reads/)
+  await assert.rejects(queryJournal(path, 'SELECT * FROM histroy'), { name: 'TypeError', message: /histroy/ })
+  await assert.rejects(queryJournal(join(path, 'none'), 'SELECT 1'), { code: 'JournalMissing' })
+  await journal.append(maker.make([{ address: 'order/1' }]))
+  assert.equal(journal.verifyChain(), 4)
+})
