@@ -19,7 +19,7 @@ export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<Activity
       continue
     }
     const joined = [place, scopes.get(policy) ?? place, scopes.get(usedAt.get(place) ?? policy) ?? place]
-    const scope = joined.reduce((first, one) => (one < first ? one : first))
+    const [scope = place] = joined.toSorted()
     for (const [other, its] of scopes) if (joined.includes(its)) scopes.set(other, scope)
     scopes.set(policy, scope)
     usedAt.set(place, policy)
