@@ -1,8 +1,20 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { activity, defineActor, each, type PerdureError, starts, workflow } from 'perdure'
-import { type Disturbance, type Exploration, ExploreError, explore } from 'perdure/testing'
 import { setup } from 'xstate'
+import {
+  activity,
+  defineActor,
+  each,
+  type PerdureError,
+  starts,
+  workflow,
+} from '../../../../runtime/index.js'
+import {
+  type Disturbance,
+  type Exploration,
+  ExploreError,
+  explore,
+} from '../../../../runtime/testing/index.js'
 import { type Bug, shipping } from './planted-bugs.js'
 
 const logger = { warn() {}, error() {} }

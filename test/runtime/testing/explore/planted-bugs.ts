@@ -1,7 +1,7 @@
 /** The shop's shipment, which here also charges for the postage, and with a bug if one is asked for. */
 import assert from 'node:assert/strict'
-import { type ActivityArguments, activity, workflow } from 'perdure'
-import type { Exploration } from 'perdure/testing'
+import { type ActivityArguments, activity, workflow } from '../../../../runtime/index.js'
+import type { Exploration } from '../../../../runtime/testing/index.js'
 
 export type Bug = 'charge without its key' | 'missing compensation' | 'overtaking compensation'
 
