@@ -43,6 +43,9 @@ export interface RestartUpgrader extends NonNullable<StepContext['upgrader']> {
   apply(): void
 }
 
+/** What the clean-up of a workflow may at least use above a limit. */
+export const RESERVE_BYTES_MIN = 16 * 1024
+
 const NONE: readonly never[] = []
 
 export class Draft {
@@ -146,6 +149,9 @@ export class Draft {
     const exempt = head > 0 && this.mayUse(FORMAT_OF.longRecordedSteps) ? head : 0
     if (lengthMaxOf(state) - exempt <= stateBytesMax) return
     const length = state.length - exempt
+    // A workflow whose mailbox is full must still be able to clean up.
+    const isCleaningUp = this.code === 'ending' && this.record.status === 'active'
+    if (isCleaningUp && length <= stateBytesMax + RESERVE_BYTES_MIN && this.mayUse(FORMAT_OF.endings)) return
     if (this.#exceeds(length, stateBytesMax, FORMAT_OF.errorsBeyondStateLimit))
       throw new ValueTooLargeError(address, 'its state', length, stateBytesMax)
   }

@@ -9,10 +9,9 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { lengthMaxOf } from '../../../actors/codec/split-bytes.js'
 import type { Command } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { type Draft, log, sendOperation } from './draft.js'
+import { type Draft, log, RESERVE_BYTES_MIN, sendOperation } from './draft.js'
 
 const RESERVE_SHARE = 0.25
-const RESERVE_BYTES_MIN = 16 * 1024
 const HALF_FULL =
   'a workflow has filled half of its record, and will fail when it is full: call continueAsNew to drop the recorded steps'
 

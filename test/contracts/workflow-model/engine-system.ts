@@ -192,7 +192,7 @@ export class EngineSystem implements System {
     this.#instances.set(target, instance)
     for (const { event } of published) this.#log.push(`${nameOf(record)} ${event.label} ${event.value}`)
     if (record.status === 'active') this.#active.add(target)
-    else {
+    else if (entry.outcome !== 'unhandled') {
       const { output, error } = readWorkflowState(joined(record.state)).data
       this.#log.push(
         `${nameOf(record)} ${record.status} ${JSON.stringify(error?.code ?? error?.message ?? output)}`,

@@ -89,6 +89,31 @@ test('a workflow whose mailbox has filled its record to the last byte can be can
   assertRefolds(rt)
 })
 
+test('a workflow whose mailbox has filled its state can be canceled', async () => {
+  let unlocks = 0
+  const holder = workflow({
+    type: 'holder',
+    types: { events: {} as { type: 'OTHER'; page: string } },
+    actors: { unlock: activity(async () => void unlocks++) },
+    *run({ unlock, sleep }) {
+      try {
+        yield* sleep('1d')
+      } finally {
+        yield* unlock()
+      }
+    },
+  })
+  await using rt = await engineFixture([holder], { stateBytesMax: 3_000 })
+  const handle = rt.actor(holder, 'h')
+  await handle.start()
+  for (let length = 2_048; length >= 1; length /= 2)
+    await handle.send({ type: 'OTHER', page: 'x'.repeat(length) }).catch(() => {})
+  await handle.cancel('a test')
+  assert.equal((await handle.waitFor('done')).status, 'stopped')
+  assert.equal(unlocks, 1)
+  assertRefolds(rt)
+})
+
 test('a clean-up that uses up the reserve ends in the same error', async t => {
   const { rt, failure } = await filled(t, 'endless clean-up')
   await failure()
