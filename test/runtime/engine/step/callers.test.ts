@@ -3,6 +3,11 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, setup } from 'xstate'
 import { z } from 'zod'
+import { limits } from '../../../../actors/limits/limits.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
+import { Bindings } from '../../../../runtime/engine/step/bindings.js'
+import { builtInDefinitions } from '../../../../runtime/features/built-in.js'
 import { calls, defineActor, each, type PerdureError, workflow } from '../../../../runtime/index.js'
 import { deadLetters } from '../../../support/engine-fixture.js'
 import { Outside, retryAll, runtimeFor } from '../../../support/retry-fixture.js'
@@ -17,7 +22,7 @@ const events = {
   GO: z.object({ how: z.enum(['reply', 'reject', 'return', 'throw', 'restart', 'act']) }),
 }
 
-function shop(t: TestContext, limits = {}) {
+function shop(t: TestContext, ownLimits = {}) {
   const outside = new Outside()
   /** Holds each `TAKE` until `GO` says what becomes of it. */
   const stock = workflow({
@@ -73,7 +78,7 @@ function shop(t: TestContext, limits = {}) {
       return yield* callAll(texts.map(text => ({ key: 's', event: { type: 'ECHO', text } })))
     },
   })
-  const runtime = runtimeFor(t, [stock, order, hasty], { limits })
+  const runtime = runtimeFor(t, [stock, order, hasty], { limits: ownLimits })
   const [s, o] = [runtime.actor(stock, 's'), runtime.actor(order, 'o')]
   const go = (how: z.input<typeof events.GO>['how']) => s.send({ type: 'GO', how })
   const taken = async () => (await s.getSnapshot())?.context.taken
@@ -232,6 +237,33 @@ test('a retry leaves a caller whose call may be forgotten, counted from when it 
   await runtime.advance('4d')
   assert.match((await retryAll(runtime, order)).reason ?? '', /'stock' may have forgotten/)
   assert.equal(await taken(), 1)
+})
+
+test('beside older members a call waits, and a batch that cancels is refused', t => {
+  const { order, stock } = shop(t)
+  const bindings = new Bindings([order, stock], { builtIn: builtInDefinitions() })
+  const deps = { now: 0, position: 1, limits, bindings, sendsMax: 10, sendsBytesMax: 100_000 }
+  const older = { ...deps, format: FORMAT_OF.actorCalls - 1 }
+  const start = { kind: 'start', commandId: 'c', target: 'order/o', input: { count: 1 } } as const
+  const started = applyCommand(undefined, start, older)
+  assert.ok(started.kind === 'applied')
+  assert.deepEqual(started.sends, [])
+  const token = { actor: 'order/o', incarnation: 1, id: 'callStock', epoch: 1, task: 0, attempt: 1 }
+  const due = {
+    kind: 'operator',
+    commandId: 'd',
+    target: 'order/o',
+    order: { type: 'attempt', token },
+  } as const
+  const later = applyCommand(started.instance, due, { ...deps, position: 2, format: FORMAT_OF.actorCalls })
+  assert.ok(later.kind === 'applied')
+  assert.deepEqual(
+    later.sends.map(({ target }) => target),
+    ['stock/s'],
+  )
+  const input = { query: { type: 'order' }, order: { cancel: 'closed' } }
+  const batch = applyCommand(undefined, { ...start, target: 'perdure:batch/b', input }, older)
+  assert.match(batch.kind === 'refused' ? batch.error.message : batch.kind, /'cancel' is unavailable until/)
 })
 
 test('a machine invokes a call that starts its workflow, and mistakes are named', async t => {
