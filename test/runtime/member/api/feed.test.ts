@@ -1,10 +1,12 @@
 /** The states that an owner pushes to the followers of an actor, live and from its history. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { encode } from '../../../../actors/codec/codec.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { Feed } from '../../../../runtime/member/api/feed.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
-import { readFeedMessage } from '../../../../runtime/transports/cluster/feeds.js'
+import { readFeedMessage, readFeedRequest } from '../../../../runtime/transports/cluster/feeds.js'
 import type { FeedRequest } from '../../../../runtime/transports/remote/transport.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture } from '../../../support/engine-fixture.js'
@@ -120,4 +122,8 @@ suite('a feed of an actor', () => {
       ],
     )
   })
+})
+
+test('a request for a compact feed is read under its released name', () => {
+  assert.equal(readFeedRequest(encode({ address: ADDRESS, isBare: true })).isCompact, true)
 })
