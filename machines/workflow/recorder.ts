@@ -5,7 +5,6 @@
 import type { FormatGate } from '../../actors/model/formats.js'
 import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { appended } from '../../actors/util/appended.js'
-import type { PendingStop } from './pending-stop.js'
 import { stepId } from './pending-waits.js'
 import { type InputRun, type RecordedInputs, withInput } from './recorded-inputs.js'
 import { type Outcome, RULES, type Rules } from './recorded-steps.js'
@@ -26,7 +25,7 @@ export class Recorder {
   changedStep: string | undefined
 
   /** Set while the code of a stopped branch runs up to its next step. */
-  pendingStop: PendingStop | undefined
+  pendingStop: { admitsEffect(): boolean } | undefined
 
   effects: readonly Effect[] = NONE
   logs: readonly LogLine[] = NONE

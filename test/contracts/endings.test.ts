@@ -8,7 +8,7 @@ import { type Client, createRuntime, type PerdureError } from '../../runtime/ind
 import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
 import { assertRefolds, historyOf } from '../support/engine-fixture.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { NEVER_MS, testLimits } from '../support/timeouts.js'
+import { faultTestLimits, NEVER_MS, testLimits } from '../support/timeouts.js'
 import { ended, until } from '../support/until.js'
 import { type Shape, Subject } from './endings/subject.js'
 
@@ -93,11 +93,7 @@ const ENDINGS = {
   'attempt: result': by('run', returns),
   'attempt: error': by(
     'run',
-    inTurn(
-      scene => scene.attempt('throws and is retried'),
-      scene => scene.advance(1),
-      returns,
-    ),
+    inTurn(scene => scene.attempt('throws and is retried'), returns),
   ),
   'attempt: time limit': by(
     'run',
@@ -247,7 +243,7 @@ function errorCell({ code, details = {}, cause }: PerdureError): string {
 }
 
 const unsupported = () => Promise.reject(new Error('this row needs the other kind of runtime'))
-const limits = { ...testLimits, activitiesRunningMax: 1, recordBytesMax: 32_768 }
+const limits = { ...testLimits, ...faultTestLimits, activitiesRunningMax: 1, recordBytesMax: 32_768 }
 
 async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade }: Ending) {
   const first = subject.definition()

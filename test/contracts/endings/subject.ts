@@ -59,7 +59,7 @@ export class Subject {
       concurrency: 1,
       attemptMs: '1h',
       overallMs: '1d',
-      retry: { attempts: 2, initialMs: 1, nonRetryable: ['TypeError'] },
+      retry: { attempts: 2, initialMs: 0, nonRetryable: ['TypeError'] },
     }),
     release: activity(async () => void this.cleanUps++),
     load: activity(async () => 'x'.repeat(2_000)),
