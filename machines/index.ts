@@ -4,7 +4,13 @@
 
 import './common/xstate-version.js'
 
-export type { ActorDefinition, AnyDefinition, Searchable, Selectors } from './common/definition-types.js'
+export type {
+  ActorDefinition,
+  AnyDefinition,
+  LogicOf,
+  Searchable,
+  Selectors,
+} from './common/definition-types.js'
 export { isInWindow, runDeterministically, type WindowContext } from './common/deterministic-window.js'
 export { seedWithActor } from './common/random.js'
 export { PoolWarning } from './common/random-pools.js'

@@ -9,7 +9,7 @@ export {
   SetupError,
   type SetupErrorCode,
 } from '../actors/errors/errors.js'
-export type { Services } from '../actors/model/logic.js'
+export type { ActorStatus, Services } from '../actors/model/logic.js'
 export type { Duration } from '../actors/options/duration.js'
 export type { Logger } from '../actors/util/logger.js'
 export { queryJournal } from '../journal/index.js'
@@ -21,9 +21,11 @@ export type {
   AnyDefinition,
   BackgroundTask,
   CallLogic,
+  NoEvent,
   Start,
   Step,
   StepRequest,
+  StoreActorLogic,
   Task,
   WorkflowLogic,
   WorkflowSteps as Steps,

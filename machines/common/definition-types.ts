@@ -35,3 +35,6 @@ export interface AnyDefinition extends Definition, Searchable<object> {
   readonly machine: AnyActorLogic
   readonly selectors: Readonly<Record<string, (snapshot: never, nowMs: number, argument: never) => unknown>>
 }
+
+/** The logic of a definition, or the logic itself. */
+export type LogicOf<Actor> = Actor extends AnyDefinition ? Actor['machine'] : Actor

@@ -112,18 +112,18 @@ export function callOutsideRuntime(
  * @throws SetupError `InvalidDefinition` for invalid options.
  */
 export function activity<Output, Input = NonReducibleUnknown, Live extends EventObject = EventObject>(
-  run: (call: ActivityArguments<Input, Live>) => Promise<Output>,
+  run: (call: ActivityArguments<Input, Live>) => Promise<Output> | Output,
   options?: ActivityOptions | ActivityOptions<NoInfer<Input>>,
 ): PromiseActorLogic<Output, Input, Live> {
   if (typeof run !== 'function')
     throw new SetupError('InvalidDefinition', `activity expects a function, found ${typeof run}`)
   const logic = fromPromise<Output, Input, Live>(({ input, signal, emit, self }) =>
-    run({ ...callOutsideRuntime(self, signal), input, emit }),
+    Promise.resolve(run({ ...callOutsideRuntime(self, signal), input, emit })),
   )
   const given = options as ActivityOptions<unknown> | undefined
   const source: ActivitySource = {
     kind: 'activity',
-    run: call => run(call as ActivityCall & ActivityArguments<Input, Live>),
+    run: call => Promise.resolve(run(call as ActivityCall & ActivityArguments<Input, Live>)),
     policy: activityPolicy(given),
   }
   return tagged(logic, source, activityStructure(given))

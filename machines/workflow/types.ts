@@ -15,7 +15,7 @@ import type {
 } from 'xstate'
 import type { Duration } from '../../actors/options/duration.js'
 import type { Logger } from '../../actors/util/logger.js'
-import type { AnyDefinition } from '../common/definition-types.js'
+import type { AnyDefinition, LogicOf } from '../common/definition-types.js'
 
 /** The request of a step to the code that runs the body. */
 export interface StepRequest {
@@ -46,7 +46,6 @@ type ResultOf<Of> = Of extends Awaitable<infer Result> ? Result : never
 
 export type WorkflowActors = Readonly<Record<string, AnyActorLogic | AnyDefinition>>
 
-type LogicOf<Actor> = Actor extends AnyDefinition ? Actor['machine'] : Actor
 type StepOf<Logic> = Logic extends { readonly calledLogic: infer Called extends AnyActorLogic }
   ? <Type extends EventFromLogic<Called>['type']>(
       input: Call<EventFromLogic<Called> & { type: Type }, InputFrom<Called>>,
@@ -159,20 +158,29 @@ interface ShadowableTools<Event extends EventObject, Replies> {
   readonly log: Logger
 }
 
-/** The functions for the body: one for each of its actors, and those that combine steps. */
+/** Lets the steps of a workflow be passed to a helper that knows only some of its events. Nothing can call these. */
+interface ForHelpers<Event extends EventObject> {
+  receive(type: never, options?: unknown): Step<never>
+  '~events'?(event: Exclude<Event, NoEvent>): void
+}
+
+/** Like `unknown`, but an argument of this type may be left out. */
+// biome-ignore lint/suspicious/noConfusingVoidType: that is what makes it optional
+type AnyInput = NonNullable<unknown> | null | undefined | void
+
+/**
+ * The functions for the body: one for each of its actors, and those that combine steps. A helper names only the actors that it uses:
+ * `Steps<{ charge: typeof charge }>` accepts the steps of every workflow that has `charge`.
+ */
 export type WorkflowSteps<
   Actors extends WorkflowActors = Record<never, never>,
-  Input = void,
-  Event extends EventObject = NoEvent,
+  Input = AnyInput,
+  Event extends EventObject = never,
   Context = Record<never, never>,
-  Emitted extends EventObject = NoEvent,
+  Emitted extends EventObject = never,
   Replies = Record<never, never>,
-> = { readonly [Name in keyof Actors]: StepOf<LogicOf<Actors[Name]>> } & WorkflowTools<
-  Input,
-  Event,
-  Context,
-  Emitted
-> &
+> = { readonly [Name in keyof Actors]: StepOf<LogicOf<Actors[Name]>> } & ForHelpers<Event> &
+  WorkflowTools<Input, Event, Context, Emitted> &
   Omit<ShadowableTools<Event, Replies>, keyof Actors>
 
 /** The type of a workflow's logic for XState: a machine whose states are the steps that it can wait for. */

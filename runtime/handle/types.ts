@@ -18,14 +18,14 @@ import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { WhereOf } from '../../actors/model/attributes.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { Duration } from '../../actors/options/duration.js'
-import type { ActorDefinition, ReplyFrom } from '../../machines/index.js'
+import type { ActorDefinition, AnyDefinition, LogicOf, ReplyFrom } from '../../machines/index.js'
 
 type SnapshotKey = 'value' | 'context' | 'status' | 'output' | 'error' | 'tags' | 'matches' | 'hasTag' | 'can'
 
-/** An actor's state as committed, with the number of the entry that made it and the version it runs. */
-export type DurableSnapshot<L extends AnyActorLogic> = Pick<
-  SnapshotFrom<L>,
-  Extract<keyof SnapshotFrom<L>, SnapshotKey>
+/** An actor's state as committed, with the number of the entry that made it and the version it runs. `L` is its definition or its logic. */
+export type DurableSnapshot<L extends AnyActorLogic | AnyDefinition> = Pick<
+  SnapshotFrom<LogicOf<L>>,
+  Extract<keyof SnapshotFrom<LogicOf<L>>, SnapshotKey>
 > & { readonly seq: number; readonly version: string }
 
 /** What a sender gets once its command is durable. */

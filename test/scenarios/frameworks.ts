@@ -1,12 +1,12 @@
 /**
- * Runs the code of the guide to web frameworks as it is written, with the packed package and the newest release of each framework:
- * `npm run test:frameworks`. It is not part of `npm test`, because it installs some 500 MB. `PERDURE_FRAMEWORKS` names a directory
+ * Runs the code of the guide to web frameworks as it is written, with the packed package and the newest release of each framework,
+ * and the tutorials under Bun: `npm run test:frameworks`. It is not part of `npm test`, because it installs some 500 MB. `PERDURE_FRAMEWORKS` names a directory
  * in which the installation is kept for the next run.
  */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -22,6 +22,8 @@ const installed = kept ?? mkdtempSync(join(tmpdir(), 'perdure-frameworks-'))
 const env = { ...outside, ADMIN_TOKEN: 'secret', NEXT_TELEMETRY_DISABLED: '1' }
 const ADMIN = { authorization: 'Bearer secret' }
 const NEXT = join(installed, 'node_modules/next/dist/bin/next')
+const BUN_PACKAGE = `@oven/bun-${process.platform}-${process.arch === 'arm64' ? 'aarch64' : process.arch}`
+const BUN = join(installed, 'node_modules', BUN_PACKAGE, 'bin/bun')
 
 before(async () => {
   mkdirSync(installed, { recursive: true })
@@ -32,12 +34,14 @@ before(async () => {
     .filter(({ title }) => title === 'install')
     .flatMap(({ code }) => code.trim().split(' ').slice(2))
   const { devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const tools = ['xstate', 'typescript', '@types/node'].map(name => `${name}@${devDependencies[name]}`)
+  const tools = ['xstate', 'typescript', '@types/node', 'ai', 'zod'].map(
+    name => `${name}@${devDependencies[name]}`,
+  )
   writeFileSync(join(installed, 'package.json'), '{ "private": true, "type": "module" }')
   for (const stale of ['node_modules/perdure', 'package-lock.json'])
     rmSync(join(installed, stale), { recursive: true, force: true })
   const install = ['install', '--no-audit', '--no-fund', '--prefer-offline', `./${stdout.trim()}`]
-  await run('npm', [...install, ...tools, ...packages], { cwd: installed, env })
+  await run('npm', [...install, ...tools, ...packages, BUN_PACKAGE], { cwd: installed, env })
 })
 after(() => kept ?? rmSync(installed, { recursive: true, force: true, maxRetries: 20 }))
 
@@ -152,6 +156,39 @@ for (const name of ['express', 'fastify', 'hono', 'nest'])
     await assertDeploys(server, start)
   })
 
+/** In place of the guide's charge: one that notes its attempts, and lasts until the file `paid` exists. */
+const SLOW_CHARGE = `import { appendFileSync, existsSync } from 'node:fs'
+import { setTimeout } from 'node:timers/promises'
+
+const charge = activity(async ({ input, attempt, signal }: ActivityArguments<number>) => {
+  if (input === 1) appendFileSync('attempts', attempt + '\\n')
+  while (input === 1 && !existsSync('paid')) await setTimeout(20, undefined, { signal })
+  return \`charged \${input} cents\`
+})`
+
+const PAGES = {
+  'app/layout.tsx':
+    'export default ({ children }: { children: React.ReactNode }) => <html><body>{children}</body></html>',
+  'app/page.tsx': `import { getRuntime } from '../lib/runtime'
+import { order } from '../orders'
+export const dynamic = 'force-dynamic'
+export default async function Page() {
+  const snapshot = await (await getRuntime()).actor(order, 'slow').getSnapshot()
+  return <p>{'the order is ' + snapshot?.status}</p>
+}`,
+}
+
+/** Pages and routes have their own copies of the module that creates the runtime, which are evaluated at their first request. */
+async function assertKeepsCharge({ url, request, place }: Server, folder: string): Promise<void> {
+  await request('/perdure/actors/order/slow/start', { input: { cents: 1 } })
+  await until(() => existsSync(join(folder, 'attempts')) || undefined)
+  assert.match(await (await fetch(url)).text(), /the order is active/)
+  assert.equal(await place('fast'), 'charged 900 cents')
+  writeFileSync(join(folder, 'paid'), '')
+  await until(async () => (await (await fetch(url)).text()).includes('the order is done') || undefined)
+  assert.equal(readFileSync(join(folder, 'attempts'), 'utf8'), '1\n')
+}
+
 suite('next', () => {
   const NEXT_FILES = /^(next\.config|instrumentation|lib\/|app\/)/
   const DEV = [NEXT, 'dev', '--hostname', '127.0.0.1']
@@ -169,10 +206,20 @@ suite('next', () => {
     assert.equal((await server.request('/perdure/')).pid, pid)
   })
 
-  test('build makes a server that another one takes over from', async t => {
+  test('build makes a server whose first page views abort no charge, and that another one takes over from', async t => {
     const folder = project('next-build', NEXT_FILES)
+    const orders = join(folder, 'orders.ts')
+    writeFileSync(
+      orders,
+      readFileSync(orders, 'utf8').replace(/^const charge = .*/m, () => SLOW_CHARGE),
+    )
+    for (const [name, code] of Object.entries(PAGES)) writeFileSync(join(folder, name), code)
     await run(process.execPath, [NEXT, 'build'], { cwd: folder, env })
     const start = () => serve(t, folder, [NEXT, 'start', '--hostname', '127.0.0.1'])
+    const first = await start()
+    await assertKeepsCharge(first, folder)
+    await first.stop()
+    rmSync(join(folder, 'data'), { recursive: true })
     const server = await start()
     await assertServes(server)
     await assertDeploys(server, start)
@@ -182,5 +229,75 @@ suite('next', () => {
     const server = await serve(t, project('next-bundled', /^(lib|app)\//), DEV)
     await assert.rejects(server.place('o-1'))
     await until(() => server.output().includes('serverExternalPackages') || undefined, server.output)
+  })
+})
+
+const CANCELLATION = `import { type ActivityArguments, activity, createRuntime, type Steps, workflow } from 'perdure'
+
+const note = activity(async ({ input }: ActivityArguments<string>) => console.log(input))
+const fail = activity(async () => Promise.reject(new Error('down')), { retry: { attempts: 1 } })
+
+function* hold({ note: say, fail: refund, sleep }: Steps<{ note: typeof note; fail: typeof fail }>) {
+  try {
+    yield* sleep('1d')
+  } finally {
+    try {
+      yield* refund()
+    } catch {
+      yield* say('refund later')
+    }
+    yield* say('release the seat')
+  }
+}
+
+const seat = workflow({
+  type: 'seat',
+  version: '1',
+  actors: { note, fail },
+  *run(steps) {
+    try {
+      yield* hold(steps)
+      yield* steps.note('charge the card')
+    } catch {
+      yield* steps.note('caught')
+    } finally {
+      yield* steps.note('say goodbye')
+    }
+  },
+})
+
+await using runtime = await createRuntime({ actors: [seat] })
+await runtime.actor(seat, 's-1').start()
+await runtime.actor(seat, 's-1').cancel('the customer has left')
+console.log((await runtime.actor(seat, 's-1').waitFor('done')).status)
+`
+
+suite('bun', () => {
+  const withBun = (command: string) =>
+    command
+      .replaceAll('npx tsx', BUN)
+      .replaceAll('npx perdure', `${BUN} ${join(installed, 'node_modules/perdure/dist/bundle/main.js')}`)
+
+  for (const name of ['machine', 'workflow', 'agent'])
+    test(`runs the programs of the ${name} tutorial`, async () => {
+      const page = blocksOf(readPage(`docs/start/${name}.md`))
+      const cwd = join(installed, `bun-${name}`)
+      rmSync(cwd, { recursive: true, force: true })
+      mkdirSync(cwd)
+      for (const { title, code } of page) if (title.endsWith('.ts')) writeFileSync(join(cwd, title), code)
+      const shell = (command: string) => run('sh', ['-ec', withBun(command)], { cwd, env })
+      for (const [index, { title, code }] of page.entries()) {
+        if (title === 'look') await shell(code)
+        if (title !== 'run') continue
+        const { stdout } = await shell(code.startsWith('CRASH=') ? `! ${code}` : code)
+        assert.equal(stdout, page[index + 1]?.code, code)
+      }
+    })
+
+  test('runs the finally blocks of a canceled workflow, and no other code', async () => {
+    const cwd = project('bun-cancellation', /^orders/)
+    writeFileSync(join(cwd, 'seat.ts'), CANCELLATION)
+    const { stdout } = await run(BUN, ['seat.ts'], { cwd, env })
+    assert.equal(stdout, 'refund later\nrelease the seat\nsay goodbye\nstopped\n')
   })
 })

@@ -100,3 +100,17 @@ test('the commands of the manual install an XState within the range', () => {
   )
   assert.deepEqual(new Set(named), new Set([`xstate@${manifest.peerDependencies.xstate}`]))
 })
+
+test('what a project exports compiles with declarations', async () => {
+  cpSync(join(root, 'test/support/exported'), cwd, { recursive: true })
+  const compilerOptions = {
+    module: 'nodenext',
+    strict: true,
+    types: ['node'],
+    skipLibCheck: true,
+    declaration: true,
+  }
+  writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.ts'] }))
+  const { stdout } = await run(join(root, 'node_modules/.bin/tsc'), [], { cwd }).catch(error => error)
+  assert.equal(stdout, '')
+})
