@@ -175,13 +175,13 @@ type AnyInput = NonNullable<unknown> | null | undefined | void
 export type WorkflowSteps<
   Actors extends WorkflowActors = Record<never, never>,
   Input = AnyInput,
-  Event extends EventObject = never,
+  Event extends EventObject = NoEvent,
   Context = Record<never, never>,
-  Emitted extends EventObject = never,
+  Emitted extends EventObject = NoEvent,
   Replies = Record<never, never>,
 > = { readonly [Name in keyof Actors]: StepOf<LogicOf<Actors[Name]>> } & ForHelpers<Event> &
-  WorkflowTools<Input, Event, Context, Emitted> &
-  Omit<ShadowableTools<Event, Replies>, keyof Actors>
+  WorkflowTools<Input, Event, Context, Emitted | NoEvent> &
+  Omit<ShadowableTools<Event | NoEvent, Replies>, keyof Actors>
 
 /** The type of a workflow's logic for XState: a machine whose states are the steps that it can wait for. */
 export type WorkflowLogic<

@@ -59,3 +59,6 @@ export const handles = [runtime.actor(order, 'o-1'), runtime.actor(cart, 'c-1')]
 export const stats = await runtime.stats()
 export const snapshot: DurableSnapshot<typeof order> | undefined = await handles[0].getSnapshot()
 export const by: string | undefined = snapshot?.context.by
+
+export const paused = workflow({ type: 'paused', version: '1', run: pause })
+export const started = await runtime.actor(paused, 'p-1').start()
