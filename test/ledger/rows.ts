@@ -178,6 +178,11 @@ function changed(weight: number, change: Code['changes'][string]): Row {
 const takesOverWithGrace: Row['run'] = async scene => {
   const { outside } = scene
   const host = scene.host as DirectoryHost
+  const key = scene.newId('slow')
+  const program = [{ kind: 'pay', name: `${key}.1`, body: [] }] as const
+  outside.inject(key, 'late')
+  await host.awaited(scene.handle({ type: 'order', key, program }).start({ program }))
+  await host.settle()
   const waiting = [...outside.waiting].map(({ step }) => step)
   const before = outside.calls.length
   const respond = () => host.settle().then(() => outside.respond())
