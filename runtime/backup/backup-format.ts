@@ -48,7 +48,7 @@ export function readClusterManifest(directory: string): ClusterManifest | undefi
   const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
   if (!text.includes('"cluster"')) return undefined
   const manifest = parseManifest(text)
-  if (manifest !== undefined && manifest.format > CURRENT_FORMAT)
+  if (typeof manifest?.format === 'number' && manifest.format > CURRENT_FORMAT)
     throw new SetupError(
       'JournalTooNew',
       `the backup in ${directory} has format ${manifest.format}, but this version of Perdure reads formats up to ${CURRENT_FORMAT}: upgrade Perdure`,

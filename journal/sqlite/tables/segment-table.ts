@@ -110,6 +110,17 @@ function queriesFor(db: Connection) {
   }
 }
 
+/** The columns that hold bytes. */
+const BYTES_ARE_NULLABLE: Readonly<Record<string, boolean>> = {
+  entriesHash: false,
+  recordsHash: false,
+  hash: false,
+  bytes: false,
+  keptHash: true,
+  beforeHash: true,
+  base: true,
+}
+
 export class SegmentTable {
   readonly #db: Connection
   readonly #sql: ReturnType<typeof queriesFor>
@@ -180,7 +191,7 @@ export class SegmentTable {
   }
 
   header(number: number): SegmentHeader | undefined {
-    return this.#db.get<SegmentHeader>(this.#sql.byNumber, { number })
+    return this.#row<SegmentHeader>(this.#sql.byNumber, { number })
   }
 
   /** The commit after which the chain starts; undefined if the chain is complete. */
@@ -189,12 +200,12 @@ export class SegmentTable {
   }
 
   newest(): SegmentHeader | undefined {
-    return this.#db.get<SegmentHeader>(this.#sql.newest)
+    return this.#row<SegmentHeader>(this.#sql.newest)
   }
 
   /** The segment an entry is in; undefined past the end. */
   at(position: number): SegmentHeader | undefined {
-    const find = () => this.#db.get<SegmentHeader>(this.#sql.oldByPosition, position)
+    const find = () => this.#row<SegmentHeader>(this.#sql.oldByPosition, position)
     const old = find()
     if (old !== undefined) return old
     const found = this.#newAt(position)
@@ -204,7 +215,7 @@ export class SegmentTable {
 
   /** A binary search, since an index would cost each commit another page. */
   #newAt(position: number): SegmentHeader | undefined {
-    const firstFrom = (number: number) => this.#db.get<SegmentHeader>(this.#sql.newFrom, number)
+    const firstFrom = (number: number) => this.#row<SegmentHeader>(this.#sql.newFrom, number)
     const oldest = firstFrom(0)
     let found = this.newest()
     if (oldest === undefined || found === undefined || found.last < position) return undefined
@@ -247,7 +258,7 @@ export class SegmentTable {
    * @throws SetupError `JournalCorrupt` when it does not follow from the row before it.
    */
   next(from: number): LinkedHeader | undefined {
-    const header = this.#db.get<LinkedHeader>(this.#sql.linked, { from: Math.max(from, this.#base + 1) })
+    const header = this.#row<LinkedHeader>(this.#sql.linked, { from: Math.max(from, this.#base + 1) })
     if (header === undefined) return undefined
     const before = header.beforeHash ?? chainStart
     if ((header.beforeNumber ?? 0) < header.number - 1) {
@@ -306,7 +317,7 @@ export class SegmentTable {
 
   /** Like `entries`, without the cache. */
   readEntries(header: SegmentHeader): Buffer | undefined {
-    const row = this.#db.get<EntriesRow>(this.#sql.entries, { number: header.number })
+    const row = this.#row<EntriesRow>(this.#sql.entries, { number: header.number })
     if (row === undefined) return undefined
     const bytes = decompressed(row.bytes)
     const isIntact =
@@ -317,12 +328,25 @@ export class SegmentTable {
   }
 
   #readRecords(header: SegmentHeader): Buffer | undefined {
-    const stored = this.#db.get<RecordsRow>(this.#sql.records, { number: header.number })
+    const stored = this.#row<RecordsRow>(this.#sql.records, { number: header.number })
     if (stored === undefined) return undefined
     const bytes = recordsOf(stored)
     if (bytes === undefined || !sha256(bytes).equals(header.recordsHash))
       throw this.corrupt(header, 'its records do not match their hash')
     return bytes
+  }
+
+  /** SQLite returns what a damaged page has, whatever the type of the column. */
+  #row<Row extends object>(sql: string, ...values: unknown[]): Row | undefined {
+    const row = this.#db.get<Record<string, unknown>>(sql, ...values)
+    for (const column in row) {
+      const isNullable = BYTES_ARE_NULLABLE[column]
+      if (isNullable === undefined || Buffer.isBuffer(row[column]) || (isNullable && row[column] === null))
+        continue
+      const file = this.#db.name
+      throw new SetupError('JournalCorrupt', `${file} is damaged: a commit has no valid ${column}`, { file })
+    }
+    return row as Row | undefined
   }
 
   corrupt({ number, first, last }: SegmentHeader, reason: string): SetupError {
