@@ -54,8 +54,14 @@ async function runOnce(args: readonly string[], files: SourceWatch, stop: AbortS
   const stopped = stop.aborted ? Promise.resolve() : once(stop, 'abort')
   const changed = files.changed().then(file => `${file} has changed`)
   let isStopping = false
-  const killed = ended.then(([code, signal]) => {
+  let isExiting = false
+  child.on('message', message => (isExiting ||= Object(message).isExiting === true))
+  const killed = ended.then(async ([code, signal]) => {
     if (signal !== null) return `the process was killed (${signal})`
+    if (process.platform === 'win32' && code === 1) {
+      if (child.connected) await once(child, 'disconnect')
+      if (!isExiting) return 'the process was killed'
+    }
     if (!isStopping) printError(`the process exited with code ${code}; it restarts when a file changes`)
     return changed
   })

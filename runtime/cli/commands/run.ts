@@ -263,6 +263,8 @@ function untilStopped({ dev }: Flags): Promise<undefined> {
     if (!dev || process.send === undefined) return
     if (!process.connected) resolve(undefined)
     process.on('disconnect', () => resolve(undefined))
+    // Windows reports a kill as an exit with code 1.
+    process.on('exit', () => process.connected && process.send?.({ isExiting: true }))
     process.channel?.unref()
   })
 }
