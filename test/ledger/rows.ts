@@ -117,6 +117,13 @@ const cancels = operation(0, 'cancels', (scene, actor) =>
   operator.outcomeOf(scene, scene.handle(actor).cancel('by the plan')),
 ).run
 
+const cancelsInShield: Row['run'] = async (scene, draw) => {
+  const rents = nodesOf(draw.actor.program).filter(({ kind }) => kind === 'rent')
+  if (rents.length === 0) return undefined
+  for (const { name } of rents) scene.outside.inject(`${name}.take`, 'late')
+  return `the stock responds late; ${await inTurn(sends, sends, cancels)(scene, draw)}`
+}
+
 const mailIsDown: Row['run'] = async ({ outside, groups }) => {
   outside.isMailDown = true
   return groups.length > 0 ? 'the mail server is down' : undefined
@@ -281,7 +288,7 @@ const operators = {
     },
   },
   cancel: { weight: 2, run: cancels },
-  cancelDuringStep: { weight: 1.5, run: inTurn(gateway(0, 'late', 'responds late').run, sends, cancels) },
+  cancelInShield: { weight: 6, run: cancelsInShield },
   terminate: operation(0.7, 'terminates', operator.terminate),
   erase: { weight: 0.3, run: erases },
   eraseAndBackUp: { weight: 0.1, run: inTurn(erases, backsUp) },

@@ -54,7 +54,7 @@ const KINDS = {
   wait: { weight: 6, by: ANY },
   /** Takes an item from the stock, and gives it back in a `finally` block. */
   hold: { weight: 3, by: WORKFLOWS, encloses: 'same' },
-  /** The same, but it takes the item in a `shield`, and enters the `try` block with the result. */
+  /** The same after a `wait`, but it takes the item in a `shield`, and enters the `try` block with the result. */
   rent: { weight: 3, by: WORKFLOWS, encloses: 'same' },
   /** A task pays for each event of a client and replies, while nothing waits for that task. */
   handler: { weight: 3, by: ['order'] },

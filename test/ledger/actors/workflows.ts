@@ -78,6 +78,7 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
 
   /** A call that has failed may have taken the item too. */
   function* rent({ name, body }: Node, mayReceive: boolean): Step<void> {
+    yield* wait(mayReceive)
     const [taken] = yield* steps.shield(steps.allSettled([steps.stock(`${name}.take`)]))
     try {
       receipts[`${name}.take`] = fulfilled(taken)
