@@ -13,18 +13,25 @@ export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<Activity
   const scopes = new Map<ActivityPolicy, string>()
   const usedAt = new Map<string, ActivityPolicy>()
   for (const [place, policy] of versions.flatMap(({ type, logic }) => placesIn(logic, [type], []))) {
-    const group = policy.throttle?.group
-    if (group !== undefined) {
-      scopes.set(policy, `group ${group}`)
-      continue
-    }
     const joined = [place, scopes.get(policy) ?? place, scopes.get(usedAt.get(place) ?? policy) ?? place]
     const [scope = place] = joined.toSorted()
     for (const [other, its] of scopes) if (joined.includes(its)) scopes.set(other, scope)
     scopes.set(policy, scope)
     usedAt.set(place, policy)
   }
-  return scopes
+  return withGroups(scopes)
+}
+
+/** An activity without a group is in the one that another version gives it. */
+function withGroups(scopes: ReadonlyMap<ActivityPolicy, string>): ReadonlyMap<ActivityPolicy, string> {
+  const groups = new Map<string, string | undefined>()
+  for (const [{ throttle }, scope] of scopes) groups.set(scope, groups.get(scope) ?? throttle?.group)
+  return new Map(
+    [...scopes].map(([policy, scope]) => {
+      const group = policy.throttle?.group ?? groups.get(scope)
+      return [policy, group === undefined ? scope : `group ${group}`]
+    }),
+  )
 }
 
 /** The place is the type, the names of the children that lead to the activity, and its own name. */

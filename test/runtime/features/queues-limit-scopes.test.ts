@@ -67,6 +67,17 @@ test('an activity counts together with those of its name in other versions of th
   assert.deepEqual([current === old, current === other], [true, false])
 })
 
+test('a group that a new version names also counts the older versions, unless they name another', () => {
+  const { limited } = tenants()
+  const previous = [
+    caller('order', limited('old'), { version: '2' }),
+    caller('order', limited('older', 'chat')),
+  ]
+  const types = [caller('order', limited('new', 'crm'), { version: '3', previous })]
+  const scopes = limitScopes(new Bindings(types).defined).values()
+  assert.deepEqual([...scopes], ['group crm', 'group crm', 'group chat'])
+})
+
 test('while a member reports no scopes, keys are counted by the names of their activities', () => {
   const report = (scope: string | undefined, running: number) => {
     const throttle = { concurrency: 1, key: 'send', isPerKey: true } as const
