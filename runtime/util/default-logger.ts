@@ -58,6 +58,11 @@ function pinoLogger(): HostLogger | undefined {
   )
   // The application's own lines are written from `info` up, as plain JSON.
   const application = pino({ ...common, level: 'info', hooks: { logMethod: logAnyValue } }, stream)
+  // Children inherit this from their parents. pino calls no hook for the fields of a child.
+  const { child } = application
+  application.child = function (this: Pino.Logger, fields, options) {
+    return Reflect.apply(child, this, [loggable(fields), options])
+  }
   return {
     warn: (fields, message) => own.warn(fields, message),
     error: (fields, message) => own.error(fields, message),
