@@ -9,8 +9,14 @@ import { hasLegacyValues } from './legacy.js'
 
 export const CLASS_INSTANCE = 'classInstance'
 
-/** On a restored instance: the error that it was restored from. */
+/** On a restored instance: its `Origin`. */
 const RESTORED_FROM = Symbol.for('perdure.restoredFrom')
+
+interface Origin {
+  readonly error: Error
+  /** The properties of the instance before any code got it. */
+  readonly restored: PropertyDescriptorMap
+}
 
 /**
  * The instance in a restored error, with the error's name, message, causes and other fields; the error itself if it has none.
@@ -29,11 +35,28 @@ export function withDefinedClass(error: Error): Error {
       own !== undefined && (key === 'details' || (key === 'code' && String(own) === property.value))
     if (!isKept) Reflect.defineProperty(instance, key, property)
   }
-  Reflect.defineProperty(instance, RESTORED_FROM, { value: error, configurable: true })
+  const origin: Origin = { error, restored: Object.getOwnPropertyDescriptors<object>(instance) }
+  Reflect.defineProperty(instance, RESTORED_FROM, { value: origin, configurable: true })
   return instance
 }
 
-/** The error that `withDefinedClass` has made this instance from. */
-export function restoredFrom(instance: object): Error | undefined {
-  return Reflect.get(instance, RESTORED_FROM)
+/** Whether `withDefinedClass` has returned this instance. */
+export function isRestored(instance: object): boolean {
+  return RESTORED_FROM in instance
+}
+
+/** The error that `withDefinedClass` has made this instance from, with what code has added, changed or deleted since. */
+export function withoutDefinedClass(instance: object): Error | undefined {
+  const origin: Origin | undefined = Reflect.get(instance, RESTORED_FROM)
+  if (origin === undefined) return undefined
+  const { error, restored } = origin
+  const properties = Object.getOwnPropertyDescriptors<object>(error)
+  const present = Object.getOwnPropertyDescriptors<object>(instance)
+  for (const key of Object.keys(properties)) if (!Object.hasOwn(present, key)) delete properties[key]
+  for (const [key, property] of Object.entries(present)) {
+    const isOfDefinition = Object.hasOwn(restored, key) && !Object.hasOwn(error, key)
+    const isSame = Object.hasOwn(restored, key) && Object.is(property.value, restored[key]?.value)
+    if (!isOfDefinition && !isSame) properties[key] = property
+  }
+  return Object.create(Object.getPrototypeOf(error), properties)
 }

@@ -7,17 +7,47 @@
 import { prototypeHere, setOwn } from '../util/objects.js'
 import { isOpaque } from './classes.js'
 
-/** Left out if they are objects: a text under such a name is usually the application's own. */
-const ATTACHED =
-  /^\$?(request|response|req|res|config|options|raw|socket|agent|client|connection|command|timings)$/i
-/** Left out unless they are numbers or booleans. The names are compared without separators. */
+/** The names are compared without separators. Numbers and booleans are always kept. */
 const CONFIDENTIAL =
-  /headers?$|cookie|authorization|auth$|password|passwd|passphrase|secret|credential|(api|access|private)key|signature|token\d*$|^(request|response)body|canonicalrequest|stringtosign|^(sql|parameters|spawnargs)$/i
+  /headers$|cookie|auth(orization)?(header)?$|password|passwd|passphrase|secret(?!ar)|credential|(api|access|private)key|(access|refresh|id|auth|api|bearer|session|security)token|^(request|response)body|canonicalrequest|stringtosign|^(sql|spawnargs)$/i
+/** Left out if they are objects: a text under such a name is usually the application's own. */
+const EXCHANGE = /^\$?(request|response|req|res|socket)$/i
 
-export function isWithheld(name: string, value: unknown): boolean {
+/** Applications use these names too, so they are left out only of a client's error. */
+const CLIENT_VALUE = /token\d*$|signature|authorization|header$|^parameters$/i
+const CLIENT_OBJECT = /^(config|options|raw|agent|client|connection|command|timings)$/i
+/** A field that makes such an object a client's, and one that makes an error a client's. */
+const OF_REQUEST = ['url', 'uri', 'baseURL', 'headers', 'host', 'hostname', 'connectionString', 'args']
+const OF_CLIENT = /headers$|^(requestBodyValues|sql|driverError)$/i
+
+function isObject(value: unknown): value is object {
+  try {
+    return typeof value === 'object' && value !== null && !Array.isArray(value)
+  } catch {
+    // A revoked proxy.
+    return false
+  }
+}
+
+/** Whether a client or a driver has attached something to the object. */
+export function isOfClient(object: object): boolean {
+  return Object.keys(object).some(name => OF_CLIENT.test(name) || isAttached(name, read(object, name)))
+}
+
+function isAttached(name: string, value: unknown): boolean {
+  if (!isObject(value)) return false
+  return (
+    EXCHANGE.test(name) ||
+    (CLIENT_OBJECT.test(name) && OF_REQUEST.some(one => read(value, one) !== undefined))
+  )
+}
+
+export function isWithheld(name: string, value: unknown, isInClient: boolean): boolean {
   if (typeof value === 'number' || typeof value === 'boolean') return false
-  if (CONFIDENTIAL.test(name.replace(/[-_]/g, ''))) return true
-  return typeof value === 'object' && value !== null && !Array.isArray(value) && ATTACHED.test(name)
+  const joined = name.replace(/[-_]/g, '')
+  if (CONFIDENTIAL.test(joined) || (isObject(value) && (name === 'config' || EXCHANGE.test(name))))
+    return true
+  return isInClient && (CLIENT_VALUE.test(joined) || (isObject(value) && CLIENT_OBJECT.test(name)))
 }
 
 const URL_PASSWORD = /(:\/\/[^\s/?#:@]{0,256}:)[^\s/?#]{1,1024}@/g
@@ -35,6 +65,8 @@ const FIELD_DEPTH_MAX = 16
 export interface FieldSearch {
   /** How many more values may be visited. */
   values: number
+  /** Whether the error is a client's. */
+  readonly isInClient: boolean
   /** For what is neither plain data nor a primitive: its storable form, or undefined. */
   special(value: unknown): unknown
 }
@@ -59,7 +91,7 @@ function copyOf(value: unknown, search: FieldSearch, parents: readonly object[])
       return search.values < 0 ? undefined : Array.from(value, item => copyOf(item, search, path))
     }
     const copy = {}
-    for (const [name, field] of fieldsOf(value)) {
+    for (const [name, field] of fieldsOf(value, search.isInClient || isOfClient(value))) {
       const kept = copyOf(field, search, path)
       if (kept !== undefined) setOwn(copy, name, kept)
     }
@@ -71,10 +103,10 @@ function copyOf(value: unknown, search: FieldSearch, parents: readonly object[])
 }
 
 /** The own enumerable fields that are not withheld. */
-export function fieldsOf(object: object): [string, unknown][] {
+export function fieldsOf(object: object, isInClient = isOfClient(object)): [string, unknown][] {
   return Object.keys(object)
     .map((name): [string, unknown] => [name, read(object, name)])
-    .filter(([name, value]) => !isWithheld(name, value))
+    .filter(([name, value]) => !isWithheld(name, value, isInClient))
 }
 
 export function isPlainObject(value: unknown): value is object {

@@ -7,8 +7,16 @@
 import { type ErrorValue, PerdureError, SetupError, UnserialisableError } from '../errors/errors.js'
 import { isError } from '../util/objects.js'
 import { opaqueFormOf } from './classes.js'
-import { CLASS_INSTANCE, restoredFrom } from './error-class.js'
-import { type FieldSearch, fieldsOf, isPlainObject, isWithheld, keptPart, read } from './error-fields.js'
+import { CLASS_INSTANCE, withoutDefinedClass } from './error-class.js'
+import {
+  type FieldSearch,
+  fieldsOf,
+  isOfClient,
+  isPlainObject,
+  isWithheld,
+  keptPart,
+  read,
+} from './error-fields.js'
 import { hasLegacyValues } from './legacy.js'
 
 /** Bounds of one stored error. Longer parts are cut or left out. */
@@ -91,19 +99,20 @@ export function nameOf(thrown: object): unknown {
 /** Perdure's own errors say everything in their codes and details. */
 function ownFields(thrown: object, name: string, budget: Budget, depth: number): object {
   if ([PerdureError, SetupError, UnserialisableError].some(one => thrown instanceof one)) return {}
-  if (!isError(thrown)) return isPlainObject(thrown) ? storedFields(otherFields(thrown), budget, depth) : {}
+  if (!isError(thrown))
+    return isPlainObject(thrown) ? storedFields(thrown, otherFields(thrown), budget, depth) : {}
   const [className] = classesOf(thrown)
   const isNamed = className === undefined || className === name || isBuiltInError(className)
   const instance = definedInstance(thrown, budget)
   // The definition of a class says which fields it has.
   const isWhole = instance !== undefined && Object.getPrototypeOf(instance) === Object.getPrototypeOf(thrown)
-  const original = restoredFrom(thrown)
+  const original = withoutDefinedClass(thrown)
   const fields = isWhole && original === undefined ? [] : otherFields(original ?? thrown)
   const status = isWhole ? undefined : responseStatus(thrown)
   return {
     ...(!isNamed && original === undefined && { className: cut(className, budget) }),
     ...(status !== undefined && { status }),
-    ...storedFields(fields, budget, depth),
+    ...storedFields(thrown, fields, budget, depth),
     ...(instance !== undefined && { [CLASS_INSTANCE]: instance }),
   }
 }
@@ -113,7 +122,14 @@ function isBuiltInError(className: string): boolean {
 }
 
 function otherFields(error: object): [string, unknown][] {
-  return fieldsOf(error).filter(([name]) => !STANDARD_FIELDS.includes(name) && !(name in Object.prototype))
+  // What `using` throws if a disposal fails after an error. It has both errors, but does not list them.
+  const both = read(error, 'name') === 'SuppressedError' && {
+    error: read(error, 'error'),
+    suppressed: read(error, 'suppressed'),
+  }
+  return [...fieldsOf(both || {}), ...fieldsOf(error)].filter(
+    ([name]) => !STANDARD_FIELDS.includes(name) && !(name in Object.prototype),
+  )
 }
 
 /** Some HTTP clients have the status only in the response, which is not kept. */
@@ -134,17 +150,23 @@ function definedInstance(error: object, budget: Budget): unknown {
 }
 
 /** A field that cannot be stored, or is too large, is left out. */
-function storedFields(fields: readonly [string, unknown][], budget: Budget, depth: number): object {
+function storedFields(
+  of: object,
+  fields: readonly [string, unknown][],
+  budget: Budget,
+  depth: number,
+): object {
   const stored: [string, unknown][] = []
+  const isInClient = isOfClient(of)
   for (const [name, field] of fields.slice(0, FIELDS_MAX)) {
-    const kept = keptPart(field, fieldSearch(budget, depth))
+    const kept = keptPart(field, fieldSearch(budget, depth, isInClient))
     const entry = kept === undefined ? undefined : within<[string, unknown]>([name, kept], budget)
     if (entry !== undefined) stored.push(entry)
   }
   return Object.fromEntries(stored)
 }
 
-function fieldSearch(budget: Budget, depth: number): FieldSearch {
+function fieldSearch(budget: Budget, depth: number, isInClient: boolean): FieldSearch {
   const special = (value: unknown): unknown => {
     const isUndefinedError = isError(Object(value)) && opaqueFormOf(value as object) === undefined
     if (!isUndefinedError) return budget.take(value).value
@@ -153,9 +175,9 @@ function fieldSearch(budget: Budget, depth: number): FieldSearch {
     budget.visited = new Set(visited)
     const error = part(value, budget, depth)
     budget.visited = visited
-    return keptPart(error, { values: FIELD_VALUES_MAX, special })
+    return keptPart(error, { values: FIELD_VALUES_MAX, isInClient, special })
   }
-  return { values: FIELD_VALUES_MAX, special }
+  return { values: FIELD_VALUES_MAX, isInClient, special }
 }
 
 /** The value as it is restored; undefined if it exceeds the budget, or is nested too deeply. */
@@ -170,12 +192,14 @@ function within<Value>(value: Value, budget: Budget): Value | undefined {
   }
 }
 
-/** Without `details`, the list of issues from a validator is used. */
+/** Without `details`, what a validator has found is used: its list of issues, or its `errors` by the names of fields. */
 function detailsOf(thrown: object): unknown {
   const details = read(thrown, 'details')
   if (details !== undefined) return details
   const issues = read(thrown, 'issues')
-  return Array.isArray(issues) ? issues : undefined
+  if (Array.isArray(issues)) return issues
+  const errors = read(thrown, 'errors')
+  return isPlainObject(errors) && !hasLegacyValues() ? errors : undefined
 }
 
 /** Details that can be stored stay as they are. Of others, the parts are kept that fields would keep. */
@@ -193,7 +217,7 @@ function storedDetails(details: unknown, budget: Budget, depth: number): unknown
   }
   if (hasLegacyValues()) return description
   const fields: [string, unknown][] = isPlainObject(details) ? fieldsOf(details) : [['all', details]]
-  const stored = storedFields(fields, budget, depth)
+  const stored = storedFields(isPlainObject(details) ? details : {}, fields, budget, depth)
   if (Object.keys(stored).length === 0) return description
   return isPlainObject(details) ? stored : read(stored, 'all')
 }
@@ -287,7 +311,7 @@ function messageOf(thrown: object): string {
   try {
     const isData = classOf(thrown) === 'Object' || Array.isArray(thrown)
     const shown = (name: string, value: unknown) =>
-      isWithheld(name, value) && !hasLegacyValues() ? undefined : value
+      isWithheld(name, value, true) && !hasLegacyValues() ? undefined : value
     const text: unknown = isData ? JSON.stringify(thrown, shown) : undefined
     return typeof text === 'string' ? text : describe(thrown)
   } catch {

@@ -9,7 +9,7 @@ import { Reference } from '../model/address.js'
 import { isError, NativeDate, prototypeHere, setOwn } from '../util/objects.js'
 import { assembleBlob, dismantleBlob } from './blob.js'
 import { decodeInstance, encodeInstance, opaqueFormOf } from './classes.js'
-import { CLASS_INSTANCE, restoredFrom, withDefinedClass } from './error-class.js'
+import { CLASS_INSTANCE, withDefinedClass, withoutDefinedClass } from './error-class.js'
 import { SplitBytes } from './split-bytes.js'
 
 /** Converting a bigint to or from decimal takes time quadratic in its length. */
@@ -61,7 +61,7 @@ export function dismantle(value: object): Parts | undefined {
   if (how !== undefined) return how(value)
   // Subclasses of Reference (for a machine itself, or a child) are stored as plain references.
   if (value instanceof Reference) return dismantleReference(value)
-  const original = restoredFrom(value)
+  const original = withoutDefinedClass(value)
   if (original !== undefined) return { kind: 'error', parts: restoredParts(value as Error, original) }
   const entries = encodeInstance(value)
   if (entries !== undefined) return { kind: 'bare', parts: entries }

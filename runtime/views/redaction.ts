@@ -7,7 +7,7 @@
 
 import { isOpaque, opaqueFormOf } from '../../actors/codec/classes.js'
 import { toErrorValue } from '../../actors/codec/codec.js'
-import { restoredFrom } from '../../actors/codec/error-class.js'
+import { isRestored } from '../../actors/codec/error-class.js'
 import { type Api, type VerbName, verbOf } from '../../actors/contract/contract.js'
 import { NO_USER_DATA, type Schema } from '../../actors/contract/schema.js'
 import { STATE_FIELD } from '../../actors/contract/views.js'
@@ -141,7 +141,7 @@ export function redacted(value: unknown, names: Names): unknown {
     return new Map([...value].map(([key, item]) => [redacted(key, names), field(key, item)]))
   if (value instanceof Set) return new Set([...value].map(item => redacted(item, names)))
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return REDACTED
-  const opaque = restoredFrom(value) === undefined ? opaqueFormOf(value) : undefined
+  const opaque = isRestored(value) ? undefined : opaqueFormOf(value)
   if (opaque !== undefined) return redacted(opaque, names)
   return value instanceof Error ? redacted({ ...toErrorValue(value) }, names) : value
 }

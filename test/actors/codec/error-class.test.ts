@@ -119,6 +119,22 @@ test('a subclass without a definition is restored as its base class, with its na
   )
 })
 
+test('what code changes in a caught instance is kept when it is thrown again or passed on', () => {
+  class Stolen extends Declined {
+    readonly since = 2020
+    readonly owner = 'Ann'
+  }
+  const caught = errorOf(toErrorValue(new Stolen('visa')))
+  const changes = { order: 'o1', since: 2021, code: 'Fraud' }
+  Object.assign(caught, changes, { cause: new Error('bank') })
+  Reflect.deleteProperty(caught, 'owner')
+  for (const error of [errorOf(toErrorValue(caught)), decode(encode(caught))]) {
+    assert.ok(error instanceof Declined)
+    const { order, since, code, owner, cause } = Object(error)
+    assert.deepEqual([{ order, since, code }, owner, cause.message], [changes, undefined, 'bank'])
+  }
+})
+
 test('redaction reaches the instance', () => {
   const stored = toErrorValue(Object.assign(new Declined('visa'), { message: 'no' }))
   assert.match(toJson(stored), /visa/)

@@ -50,6 +50,51 @@ test('a part that cannot be stored, or is too large, costs only that part', () =
   assert.deepEqual(toErrorValue(withFields({ details })).details, kept)
 })
 
+test("an application's own fields are kept, also under names that clients use", () => {
+  const own = {
+    token: 'USDC',
+    nextPageToken: 'p2',
+    signature: '5xTx',
+    authorizationId: 'a1',
+    header: 'amount',
+    options: { method: 'card', token: 'EUR' },
+    client: { id: 'c1' },
+    command: { type: 'PAY' },
+    parameters: ['min'],
+  }
+  const bare = { name: 'Error', message: 'no' }
+  assert.deepEqual(toErrorValue(withFields({ ...own, accessToken: 'SECRET' })), { ...bare, ...own })
+  for (const attached of [{ headers: {} }, { request: {} }, { config: { url: '/' } }, { sql: 'SELECT 1' }])
+    assert.deepEqual(toErrorValue(withFields({ ...own, ...attached, body: { token: 'SECRET' } })), {
+      ...bare,
+      body: {},
+    })
+})
+
+test('errors by field, and the two errors of a failed disposal, are kept', () => {
+  const errors = { email: ['is taken'] }
+  assert.deepEqual(toErrorValue(withFields({ errors })).details, errors)
+  const disposal = Object.defineProperties(new Error('no'), {
+    name: { value: 'SuppressedError' },
+    error: { value: new Error('close') },
+    suppressed: { value: new Error('write') },
+  })
+  const stored = toErrorValue(disposal)
+  const [error, suppressed] = ['close', 'write'].map(message => ({ name: 'Error', message }))
+  assert.deepEqual(stored, { name: 'SuppressedError', message: 'no', error, suppressed })
+  assert.deepEqual(toErrorValue(errorOf(stored)), stored)
+})
+
+test('a field that is a revoked proxy costs only that field', () => {
+  const { proxy, revoke } = Proxy.revocable({}, {})
+  revoke()
+  assert.deepEqual(toErrorValue(withFields({ options: proxy, status: 402 })), {
+    name: 'Error',
+    message: 'no',
+    status: 402,
+  })
+})
+
 test('an error within the details is still the cause', () => {
   const cause = withFields({ socket: new Socket(), port: 1 }, 'reset')
   const stored = { name: 'Error', message: 'reset', port: 1 }
