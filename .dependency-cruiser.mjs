@@ -117,7 +117,8 @@ const otherRules = [
   {
     name: 'no-input-or-output',
     comment: 'actors/ and machines/ do no input or output. Take it as a port.',
-    from: { path: under('actors|machines') },
+    // Under Bun, the text of a function that is loaded can only be read from its file.
+    from: { path: under('actors|machines'), pathNot: '^machines/workflow/generator-source[.]ts$' },
     to: {
       dependencyTypes: ['core'],
       dependencyTypesNot: ['type-only'],
