@@ -61,7 +61,7 @@ export function encodePayload(value: unknown): Uint8Array {
 
 /** A writer of plain values in the same encoding. */
 export function plainWriter(): PlainWriter {
-  return new PlainWriter(stored.reserved, LEVELS_MAX)
+  return new PlainWriter(stored.reserved, LEVELS_MAX, assertTreeFits)
 }
 
 /**

@@ -9,7 +9,6 @@
 import { prototypeHere } from '../util/objects.js'
 import { itemsOf, SharedList } from '../util/shared-list.js'
 import { type EncodedGroup, GROUP_ITEMS, groupsOf, KEPT_ITEMS_MIN } from './kept-list.js'
-import { assertTreeFits } from './tree-size.js'
 
 const INITIAL_BYTES = 16 * 1024
 /** If a large value has made the buffer larger than that, the buffer is released. */
@@ -25,7 +24,11 @@ const LOOP_COPY_BYTES_MAX = 64
 /** Whether a key has a meaning in the stored form or in JavaScript. */
 export type IsReserved = (key: string) => boolean
 
+/** Throws for a value that would be too large (tree-size.ts). */
+type AssertFits = (value: unknown, levels: number) => void
+
 export class PlainWriter {
+  readonly #assertFits: AssertFits
   readonly #isReserved: IsReserved
   readonly #levelsMax: number
   #bytes: Buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES)
@@ -38,7 +41,8 @@ export class PlainWriter {
   #uncheckedAt = 0
 
   /** @param levelsMax nesting depth allowed for the engine's own values. */
-  constructor(isReserved: IsReserved, levelsMax: number) {
+  constructor(isReserved: IsReserved, levelsMax: number, assertFits: AssertFits) {
+    this.#assertFits = assertFits
     this.#isReserved = isReserved
     this.#levelsMax = levelsMax
   }
@@ -297,7 +301,7 @@ export class PlainWriter {
     if (needed - this.#uncheckedAt > KEPT_BYTES_MAX) {
       const value = this.#unchecked
       this.#unchecked = undefined
-      assertTreeFits(value, this.#levels)
+      this.#assertFits(value, this.#levels)
     }
     const larger = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2))
     this.#bytes.copy(larger, 0, 0, this.#end)
