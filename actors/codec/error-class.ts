@@ -29,10 +29,8 @@ export function withDefinedClass(error: Error): Error {
   Reflect.deleteProperty(error, CLASS_INSTANCE)
   const name = { value: error.name, writable: true, configurable: true }
   for (const [key, property] of Object.entries({ ...Object.getOwnPropertyDescriptors(error), name })) {
-    const own: unknown = Reflect.get(instance, key)
-    // A numeric code is stored as text, and details may have lost parts.
-    const isKept =
-      own !== undefined && (key === 'details' || (key === 'code' && String(own) === property.value))
+    // The stored details may have lost parts. A numeric code becomes text, as in every error and release.
+    const isKept = key === 'details' && Reflect.get(instance, key) !== undefined
     if (!isKept) Reflect.defineProperty(instance, key, property)
   }
   const origin: Origin = { error, restored: Object.getOwnPropertyDescriptors<object>(instance) }

@@ -31,7 +31,7 @@ const charge = activity(({ input }: { input: string }) => Promise.reject(thrown(
 })
 const seen = (error: unknown) =>
   error instanceof Declined && [error.name, error.code, error.card, error.pin, (error.cause as Error).message]
-const expected = (card: string) => ['Declined', 402, card, undefined, 'bank']
+const expected = (card: string) => ['Declined', '402', card, undefined, 'bank']
 
 test('a workflow catches the instance, also in a replay, and passes it on as it is', async () => {
   const report = activity(async ({ input }: { input: unknown }) => seen(input))
