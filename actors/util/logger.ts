@@ -31,7 +31,9 @@ export function childLogger(parent: ParentLogger, fields: Record<string, unknown
   if (typeof child?.info === 'function') return child
   const method =
     (level: Level): LogMethod =>
-    (first: unknown, ...rest: unknown[]) => {
+    (first: unknown, ...values: unknown[]) => {
+      // Formatting would show all fields of an error, with the request that an HTTP client has attached.
+      const rest = values.map(value => (types.isNativeError(value) ? String(value) : value))
       if (typeof first !== 'object') return parent[level]?.({ ...fields }, format(first, ...rest))
       const message = format(...rest) || (types.isNativeError(first) ? first.message : '')
       parent[level]?.({ ...fields, ...fieldsOfLine(first) }, message)

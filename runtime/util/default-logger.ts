@@ -72,16 +72,29 @@ function pinoLogger(): HostLogger | undefined {
 
 function logAnyValue(
   this: Pino.Logger,
-  [first, ...rest]: unknown[],
+  [first, ...values]: unknown[],
   method: (...values: never[]) => void,
 ): void {
-  if (typeof first !== 'object') {
-    const text = typeof first === 'symbol' || typeof first === 'function' ? loggable(first) : first
-    return Reflect.apply(method, this, [text, ...rest])
-  }
+  const rest = values.map(formattable)
+  if (typeof first !== 'object') return Reflect.apply(method, this, [formattable(first), ...rest])
   const fields = loggable(fieldsOfLine(first)) as { readonly err?: { readonly message?: unknown } }
   const isUnexplained = rest.length === 0 && types.isNativeError(first)
   Reflect.apply(method, this, isUnexplained ? [fields, fields.err?.message] : [fields, ...rest])
+}
+
+/** For a message, or a value that pino formats into it: as JSON by `%o`, or as text by `%s`. */
+function formattable(value: unknown): unknown {
+  const safe = loggable(value)
+  if (typeof safe !== 'object' || safe === null) return safe
+  return Object.defineProperty(safe, 'toString', { value: () => textOf(value, safe), enumerable: false })
+}
+
+function textOf(value: unknown, safe: object): string {
+  try {
+    return String(value)
+  } catch {
+    return toReplyJson(safe)
+  }
 }
 
 /** Errors, maps and big integers at any depth are written as in replies, if all values can be. */

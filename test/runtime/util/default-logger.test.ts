@@ -73,16 +73,21 @@ test('writes any value, and errors without the requests that are attached to the
     log.info([1, 2], 'list')
     log.error(failure)
     logger.warn({ cycle, url: new URL('https://a.test/') }, 'own')
-    log.child({ order: 1 }).child({ failure, ids: new Set([1]) }).info('child')`
+    log.child({ order: 1 }).child({ failure, ids: new Set([1]) }).info('child')
+    log.info('%o, %s and %s', failure, failure, Object.create(null))
+    log.info({}, failure)
+    log.info({}, Symbol('message'))`
   const missing = `Module.prototype.require = () => { throw new Error('not installed') }`
   for (const { stderr } of await Promise.all([run(program), run(missing + program)])) {
-    const [fields, list, error, own, child] = linesOf(stderr)
+    const [fields, list, error, own, child, formatted, , symbol] = linesOf(stderr)
     assert.deepEqual(
       [fields.cycle, fields.sizes, fields.run, fields.nested[0].status, list.value, own.url],
       [{ self: '[Circular]' }, [['a', [1]]], '[Function: run]', 402, [1, 2], 'https://a.test/'],
     )
     assert.deepEqual([error.msg, error.err.type, error.err.status], ['declined', 'Error', 402])
     assert.deepEqual([child.order, child.failure.message, child.ids], [1, 'declined', [1]])
+    assert.match(formatted.msg, /declined.*, Error: declined and .*\{\}$/s)
+    assert.equal(symbol.msg, 'Symbol(message)')
     assert.doesNotMatch(stderr, /SECRET/)
   }
 })
