@@ -58,7 +58,8 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
   if (sent.kind === 'operator' && rulesOf(sent.order).revise) return applyRevision(before, sent, deps)
   if (before?.record.child !== undefined && deps.format >= FORMAT_OF.successors)
     if (isForSuccessor(before.record, sent)) return hold(before, sent, deps)
-  const actor = subject(before, sent, deps)
+  // A repeated call is for the run that has it, and must not reopen the workflow.
+  const actor = subject(before, repeated === undefined ? sent : withoutStart(sent), deps)
   if ('kind' in actor) return actor
 
   const draft = new Draft(actor, sent, deps)
@@ -91,6 +92,11 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
     return { kind: 'refused', error: new NotHandledError(sent.target, sent.event.type, stateValueOf(actor)) }
   const withState = deps.digest ?? isSampled(draft.record, draft.binding, deps.limits.digestEvery)
   return applied(actor.isNew ? undefined : actor, draft, command, withState)
+}
+
+function withoutStart(command: Command): Command {
+  const { start: _, ...others } = command as MessageCommand
+  return others
 }
 
 /** The actor to step, or what becomes of the command instead: the result of `addressee`, unless that actor is quarantined. */

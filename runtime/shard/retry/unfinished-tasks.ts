@@ -111,8 +111,10 @@ function whyNotCalledAgain(
   if (!isCall(source)) return undefined
   const { bindings, limits } = history
   const { actorType } = source
-  const ownMs = bindings.has(actorType) ? bindings.current(actorType).rememberIdsMs : undefined
-  const rememberedMs = ownMs ?? (limitsIdsByCount(limits) ? 0 : limits.recentCommandAgeMsMax)
+  const called = bindings.has(actorType) ? bindings.current(actorType) : undefined
+  // By default the ids are deleted with a workflow that has ended.
+  const defaultMs = Math.min(limits.recentCommandAgeMsMax, called?.retainMs ?? Number.POSITIVE_INFINITY)
+  const rememberedMs = called?.rememberIdsMs ?? (limitsIdsByCount(limits) ? 0 : defaultMs)
   if (now - timeOfCall(key) < rememberedMs) return undefined
   return `has made a call that '${actorType}' may have forgotten, and would apply again: see rememberIdsMs`
 }

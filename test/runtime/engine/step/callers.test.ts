@@ -22,7 +22,7 @@ const events = {
   GO: z.object({ how: z.enum(['reply', 'reject', 'return', 'throw', 'restart', 'act']) }),
 }
 
-function shop(t: TestContext, ownLimits = {}) {
+function shop(t: TestContext, ownLimits = {}, ofStock: { reopen?: 'ended'; retainMs?: number } = {}) {
   const outside = new Outside()
   /** Holds each `TAKE` until `GO` says what becomes of it. */
   const stock = workflow({
@@ -32,6 +32,7 @@ function shop(t: TestContext, ownLimits = {}) {
     replies: { TAKE: z.number(), ECHO: z.string() },
     context: { taken: 0 },
     create: () => undefined,
+    ...ofStock,
     accepts: { TAKE: ({ count }) => count > 0 || 'too few' },
     actors: { act: outside.activity() },
     *run({ act, receive, reply, reject, continueAsNew, context }) {
@@ -237,6 +238,47 @@ test('a retry leaves a caller whose call may be forgotten, counted from when it 
   await runtime.advance('4d')
   assert.match((await retryAll(runtime, order)).reason ?? '', /'stock' may have forgotten/)
   assert.equal(await taken(), 1)
+})
+
+test('a retry leaves a caller once retention may have deleted the called workflow', async t => {
+  const { runtime, order, s, o, go } = shop(t, {}, { retainMs: 3_600_000 })
+  await o.start({ count: 1 })
+  await go('return')
+  await runtime.advance('1d')
+  assert.match((await retryAll(runtime, order)).reason ?? '', /'stock' may have forgotten/)
+  assert.equal(await s.getSnapshot(), undefined)
+})
+
+test('a repeated call does not reopen the workflow that has replied to it', async t => {
+  const outside = new Outside()
+  const payment = workflow({
+    type: 'payment',
+    reopen: 'ended',
+    types: { events: {} as { type: 'STATUS' } },
+    actors: { act: outside.activity() },
+    *run({ act, receive, reply }, what: string) {
+      const result = yield* act(what)
+      reply(yield* receive('STATUS'), result)
+    },
+  })
+  const order = workflow({
+    type: 'order',
+    actors: { callPayment: calls(payment), act: outside.activity() },
+    *run({ callPayment, act, all }) {
+      return yield* all([act('ship'), callPayment({ key: 'p', event: { type: 'STATUS' }, start: 'pay' })])
+    },
+  })
+  const runtime = runtimeFor(t, [payment, order])
+  const o = runtime.actor(order, 'o')
+  outside.down.add('ship')
+  await o.start(undefined)
+  await assert.rejects(o.output(), /the service is down/)
+  await runtime.actor(payment, 'p').output()
+  outside.repair()
+  assert.deepEqual(await retryAll(runtime, order), RESUMED)
+  assert.deepEqual(await o.output(), ['did ship', 'did pay'])
+  await runtime.advance(1)
+  assert.deepEqual(outside.done, ['pay', 'ship'])
 })
 
 test('beside older members a call waits, and a batch that cancels is refused', t => {
