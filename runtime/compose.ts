@@ -19,6 +19,7 @@ import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runti
 import { EventTimeEmbedded } from './embedded/event-time.js'
 import { runsHere, trackDefinitions } from './embedded/running-definitions.js'
 import type { Owner } from './embedded/shared-runtime.js'
+import { standingOf } from './engine/dispatch/activity-runner.js'
 import { HOOK_NAMES, type Hooks, hooksOf } from './engine/ports/hooks.js'
 import type { VerifyOptions } from './engine/ports/shard-options.js'
 import { warnOfIgnoredOptions } from './engine/step/activity-names.js'
@@ -253,6 +254,7 @@ async function createSharedRuntime(
   const runtime = await startSharedRuntime({
     ...deps,
     ifHeld,
+    isMember: cluster !== undefined,
     path,
     process: `${process.pid}@${encodeURIComponent(hostname())}`,
     open: (onHandover, isTried) =>
@@ -318,6 +320,7 @@ export async function createEmbeddedRuntime(
       await openControl(runtime, embedded, options, {
         onHandover,
         submitDetached: command => runtime.service.submit(command),
+        standingOf: token => standingOf(runtime.shard.journal.read(token.actor)?.record, token),
       }),
     )
   if (onHandover !== undefined) runtime.addEndpoint(trackDefinitions(path, options.actors))
@@ -381,7 +384,7 @@ function openControl(
   runtime: Pick<EmbeddedRuntime, 'api' | 'handlerDeps'>,
   { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
   { path }: RuntimeOptions,
-  routes: Pick<ControlOptions, 'onHandover' | 'submitDetached'>,
+  routes: Pick<ControlOptions, 'onHandover' | 'submitDetached' | 'standingOf'>,
 ): Promise<ControlSocket> {
   const handler = httpHandler(runtime.api, { ...runtime.handlerDeps, isLocal: true })
   const directory = path ?? DEFAULT_PATH

@@ -137,6 +137,8 @@ export const documentedLimits = {
 
   /** How long a stop without `graceMs` lets activities with `once` finish before it aborts them. */
   onceGraceMs: 5_000,
+  /** How long a member of a cluster lets activities finish before it releases its directory to `ifHeld: 'take'`; at least `onceGraceMs`. */
+  takeoverGraceMs: 5_000,
   /** How long a stop waits for work in progress, after it has aborted the activities. */
   stopMsMax: 10_000,
   /** How long a client waits for a runtime that is unreachable. */

@@ -31,7 +31,7 @@ export interface DetachedDeps {
   readonly limits: Limits
   readonly logger: HostLogger
   readonly process: string
-  readonly control: Pick<ControlApi, 'blobs' | 'sendDetached'>
+  readonly control: Pick<ControlApi, 'blobs' | 'sendDetached' | 'standingsOf'>
   mintId(): string
   /** Called while no owner responds, so that this process may take the directory back. */
   onUnreachable(): void
@@ -48,6 +48,7 @@ export class DetachedAttempts implements Successor {
   #sending: Promise<void> | undefined
   #ended: Promise<void> | undefined
   #drained: Promise<void> | undefined
+  #cancelPoll = () => {}
 
   /** @param runner one that begins no more attempts. @throws SetupError if the lock cannot be created */
   constructor(runner: ActivityRunner, deps: DetachedDeps) {
@@ -70,6 +71,7 @@ export class DetachedAttempts implements Successor {
 
   /** Resolves when all attempts have ended, and the session with them. */
   ended(): Promise<void> {
+    if (this.#drained === undefined) this.#watchStops()
     this.#drained ??= this.#runner.drain()
     this.#ended ??= this.#drained.then(async () => {
       // First the results, so that no attempt is repeated whose result is on its way.
@@ -94,6 +96,15 @@ export class DetachedAttempts implements Successor {
     this.#close()
   }
 
+  /** Asks the owner again and again which attempts have been stopped. One that does not respond has stopped none. */
+  #watchStops(): void {
+    const { control, clock } = this.#deps
+    this.#cancelPoll = clock.after(POLL_MS, async () => {
+      await this.#runner.reconcileDetached(tokens => control.standingsOf(tokens).catch(() => []))
+      if (this.#unlock !== undefined) this.#watchStops()
+    })
+  }
+
   async #sendAll(): Promise<void> {
     const { control, clock } = this.#deps
     do {
@@ -114,6 +125,7 @@ export class DetachedAttempts implements Successor {
     const message =
       'the outcomes of activities did not reach the new owner of the data directory: their attempts count as lost'
     if (actors.length > 0) this.#deps.logger.error({ actors }, message)
+    this.#cancelPoll()
     this.#unlock?.()
     this.#unlock = undefined
   }

@@ -37,6 +37,8 @@ export interface OwnershipDeps<Owner> {
   readonly logger: HostLogger
   readonly control: Pick<ControlApi, 'describe' | 'requestHandover'> & RunOwner & DetachedDeps['control']
   mintId(): string
+  /** Whether the runtimes are members of a cluster. */
+  readonly isMember: boolean
   /** Identifies this process among those that can reach the directory. */
   readonly process: string
   /**
@@ -105,10 +107,11 @@ export class Ownership<Owner extends Resigning> {
       await this.#poll(async () => (await this.#responds()) || this.#open())
       if (this.owner !== undefined) return
       await assertRunsReplay(control)
+      const graceMs = this.#deps.isMember ? takeoverGraceMsOf(this.#deps.limits) : 0
       await this.#poll(async () => {
         await this.#requestHandover()
         return this.#open(true)
-      })
+      }, graceMs)
     } finally {
       unlock?.()
     }
@@ -136,9 +139,9 @@ export class Ownership<Owner extends Resigning> {
   }
 
   /** Repeats the attempt for as long as an owner may need to stop or to start. @throws SetupError `DirectoryHeld` */
-  async #poll(attempt: () => Promise<boolean>): Promise<void> {
+  async #poll(attempt: () => Promise<boolean>, graceMs = 0): Promise<void> {
     const { clock, limits, path } = this.#deps
-    const waitMs = limits.remoteAwayMsMax + limits.stopMsMax
+    const waitMs = limits.remoteAwayMsMax + limits.stopMsMax + graceMs
     for (const endsAt = clock.elapsed() + waitMs; !(await attempt()); await this.#pause(START_POLL_MS))
       if (clock.elapsed() >= endsAt)
         throw this.#lockedError(
@@ -207,7 +210,7 @@ export class Ownership<Owner extends Resigning> {
     try {
       const mayDetach = takesDetached && owner.handOver !== undefined
       // Otherwise the successor, and with it every request, waits for the attempts.
-      if (!mayDetach) await owner.stop({ graceMs: limits.remoteAwayMsMax / 4 })
+      if (!mayDetach) await owner.stop({ graceMs: takeoverGraceMsOf(limits) })
       const detached = mayDetach
         ? await owner.handOver?.({ ...this.#deps, onUnreachable: this.used })
         : undefined
@@ -271,6 +274,10 @@ export class Ownership<Owner extends Resigning> {
     await this.#wakeup.wait()
     cancel()
   }
+}
+
+function takeoverGraceMsOf({ takeoverGraceMs, onceGraceMs }: Limits): number {
+  return Math.max(takeoverGraceMs, onceGraceMs)
 }
 
 function unlessAway(error: unknown): undefined {

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { type ActivityArguments, activity, createRuntime, workflow } from '../../runtime/index.js'
 import { testLimits } from './timeouts.js'
 
-/** Runs one activity, which has `once` if its input is `'once'`. */
+/** Runs one activity, which has `once` if its input is `'once'`, and `onStop: 'wait'` if it is `'awaited'`. */
 export function jobOf(run: (call: ActivityArguments<string>) => Promise<unknown>) {
   return workflow({
     type: 'job',
@@ -11,8 +11,10 @@ export function jobOf(run: (call: ActivityArguments<string>) => Promise<unknown>
     actors: {
       work: activity(run, { attemptMs: '1d' }),
       workOnce: activity(run, { attemptMs: '1d', once: true }),
+      workToEnd: activity(run, { attemptMs: '1d', onStop: 'wait' }),
     },
-    *run({ work, workOnce }, input: string) {
+    *run({ work, workOnce, workToEnd }, input: string) {
+      if (input === 'awaited') return yield* workToEnd(input)
       return yield* input === 'once' ? workOnce(input) : work(input)
     },
   })

@@ -59,11 +59,24 @@ export interface RunnerOptions extends ShardOptions {
   readonly suspectsLock?: PoisonLock
 }
 
+const OBSOLETE = 'the actor no longer waits for this activity'
+
 /** The next owner of a journal, for the attempts that go on after this process has closed it. */
 export interface Successor {
   readonly at: MemberSession
   readonly blobs: BlobStore
   submit(command: Command): void
+}
+
+/** What a record says about an attempt that runs elsewhere: it is awaited, awaited after a stop of its step, or no longer awaited. */
+export type AttemptStanding = 'awaited' | 'stopping' | 'obsolete'
+
+export function standingOf(record: ActorRecord | undefined, token: InvocationToken): AttemptStanding {
+  const invocation =
+    record?.incarnation === token.incarnation ? invocationIn(record.invocations, token) : undefined
+  const task = invocation && taskAt(invocation, token.task)
+  if (task === undefined || !isDispatchable(task, token)) return 'obsolete'
+  return invocation?.isStopping === true ? 'stopping' : 'awaited'
 }
 
 type RunnerHost = Host & { readonly queues: Queues }
@@ -285,7 +298,7 @@ export class ActivityRunner {
     if (attempt.isOver) return
     // An attempt that continues on an external worker does not have its signal aborted.
     if (task?.state === 'elsewhere' && task.attempt === token.attempt) attempt.leave()
-    else attempt.cancel('the actor no longer waits for this activity')
+    else attempt.cancel(OBSOLETE)
     this.#release(attempt)
   }
 
@@ -484,6 +497,21 @@ export class ActivityRunner {
         attempts.all().flatMap(({ isOver, request }) => (isOver ? [] : [request.token])),
       )
     return [...running].map(([target, tokens]) => detachCommand(target, at, tokens))
+  }
+
+  /** For detached attempts, in place of `reconcile`. @param ask gives the standing of each token, as the new owner has it */
+  async reconcileDetached(
+    ask: (tokens: readonly InvocationToken[]) => Promise<readonly AttemptStanding[]>,
+  ): Promise<void> {
+    const attempts = this.#unended()
+    if (attempts.length === 0) return
+    const standings = await ask(attempts.map(({ request }) => request.token))
+    for (const [index, attempt] of attempts.entries()) {
+      if (standings[index] === 'stopping') attempt.requestStop()
+      if (standings[index] !== 'obsolete' || attempt.isOver) continue
+      attempt.cancel(OBSOLETE)
+      this.#release(attempt)
+    }
   }
 
   /**

@@ -13,9 +13,10 @@ import type { Verb } from '../../../actors/contract/schema.js'
 import { PerdureError, TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
-import type { Command } from '../../../actors/model/command.js'
+import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import type { AttemptStanding } from '../../engine/dispatch/activity-runner.js'
 import { forwardingApi } from '../../views/forwarding-api.js'
 import {
   BLOB_PATH,
@@ -26,6 +27,7 @@ import {
   MSGPACK,
   OCTET_STREAM,
   PROCESS_HEADER,
+  STANDINGS_PATH,
 } from '../http/paths.js'
 import { writeRequest } from '../http/write-request.js'
 import { type Transport, throughVerbs } from '../remote/transport.js'
@@ -54,6 +56,8 @@ export interface ControlApi extends Transport {
   requestHandover(process: string): Promise<boolean>
   /** Passes on the commands of attempts that have outlasted a handover. Resolves with whether they are stored. */
   sendDetached(commands: readonly Command[]): Promise<boolean>
+  /** Whether the actors still wait for those attempts. Empty if the owner cannot say. */
+  standingsOf(tokens: readonly InvocationToken[]): Promise<readonly AttemptStanding[]>
 }
 
 type Input = Readonly<Record<string, unknown>> & { readonly signal?: AbortSignal }
@@ -83,16 +87,21 @@ export function controlApi({ path, clock, limits, isWorker }: ControlApiOptions)
       const headers = { [PROCESS_HEADER]: process, [DETACHES_HEADER]: 'true' }
       return (await connection.request({ method: 'POST', path: HANDOVER_PATH, headers })).status === 202
     },
-    sendDetached: async commands => {
-      const request = {
-        method: 'POST',
-        path: DETACHED_PATH,
-        headers: { 'content-type': MSGPACK },
-        body: encode(commands),
-      }
-      return (await connection.request(request)).status === 204
+    sendDetached: async commands => (await post(connection, DETACHED_PATH, commands)).status === 204,
+    standingsOf: async tokens => {
+      const { status, body } = await post(connection, STANDINGS_PATH, tokens)
+      return status === 200 ? (decodeReceived(body) as AttemptStanding[]) : []
     },
   }
+}
+
+function post(connection: ControlConnection, path: string, value: unknown) {
+  return connection.request({
+    method: 'POST',
+    path,
+    headers: { 'content-type': MSGPACK },
+    body: encode(value),
+  })
 }
 
 async function metrics(connection: ControlConnection): Promise<string> {

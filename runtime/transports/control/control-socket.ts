@@ -10,15 +10,22 @@ import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, statSync, writeFil
 import type { IncomingMessage, RequestListener, Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { dirname, join } from 'node:path'
-import { decode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import type { Command } from '../../../actors/model/command.js'
+import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import type { AttemptStanding } from '../../engine/dispatch/activity-runner.js'
 import { isOfAttempt } from '../../engine/step/attempt-commands.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { http } from '../../util/node-http.js'
-import { DETACHED_PATH, DETACHES_HEADER, HANDOVER_PATH, PROCESS_HEADER } from '../http/paths.js'
+import {
+  DETACHED_PATH,
+  DETACHES_HEADER,
+  HANDOVER_PATH,
+  PROCESS_HEADER,
+  STANDINGS_PATH,
+} from '../http/paths.js'
 import { type ChannelDeps, ChannelServer } from './channel-server.js'
 import { inRequestOrder } from './request-order.js'
 import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
@@ -33,6 +40,8 @@ export interface ControlOptions {
   readonly onHandover?: ((process: string, takesDetached: boolean) => void) | undefined
   /** Stores a command of an attempt that a former owner still runs. Absent: that route does not exist. */
   readonly submitDetached?: ((command: Command) => Promise<unknown>) | undefined
+  /** Whether the actor still waits for such an attempt. Absent: that route does not exist. */
+  readonly standingOf?: ((token: InvocationToken) => AttemptStanding) | undefined
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
@@ -72,11 +81,16 @@ export async function openControlSocket(options: ControlOptions): Promise<Contro
 }
 
 function serverOf(options: ControlOptions): Server {
-  const { onHandover, submitDetached, limits } = options
+  const { onHandover, submitDetached, standingOf, limits } = options
   const handler = inRequestOrder(options.handler, options.clock)
   const server = http.createServer({ keepAliveTimeout: limits.controlIdleMsMax }, (request, response) => {
     if (submitDetached !== undefined && request.method === 'POST' && request.url === DETACHED_PATH)
       return void storeDetached(request, submitDetached).then(status => response.writeHead(status).end())
+    if (standingOf !== undefined && request.method === 'POST' && request.url === STANDINGS_PATH)
+      return void standingsFor(request, standingOf).then(
+        body => response.writeHead(200).end(body),
+        () => response.writeHead(400).end(),
+      )
     if (onHandover === undefined || request.method !== 'POST' || request.url !== HANDOVER_PATH)
       return handler(request, response)
     response.writeHead(202, { connection: 'close' }).end()
@@ -88,6 +102,14 @@ function serverOf(options: ControlOptions): Server {
   server.on('request', ({ socket }) => socket.setTimeout(0))
   server.maxConnections = limits.controlConnectionsMax
   return server
+}
+
+async function standingsFor(
+  request: IncomingMessage,
+  standingOf: (token: InvocationToken) => AttemptStanding,
+): Promise<Uint8Array> {
+  const tokens = decode(Buffer.concat(await request.toArray())) as InvocationToken[]
+  return encode(tokens.map(token => standingOf(token)))
 }
 
 /** Resolves with the status. A command that is refused for good is obsolete or has become a dead letter, so it is not sent again. */

@@ -24,6 +24,8 @@ export const PROCESS_HEADER = 'perdure-process'
 export const DETACHES_HEADER = 'perdure-detaches'
 /** Only on the control socket: those outcomes, as a list of commands. */
 export const DETACHED_PATH = '/detached'
+/** Only on the control socket: for a list of their tokens, whether the actors still wait for those attempts. */
+export const STANDINGS_PATH = '/detached/standings'
 /** Only on the control socket: who asks, for the audit log. */
 export const CALLER_HEADER = 'perdure-caller'
 

@@ -3,7 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
 import { activity, createRuntime, workflow } from '../../../runtime/index.js'
+import { jobOf } from '../../support/detaching-owner.js'
+import { gate } from '../../support/engine-fixture.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
 
@@ -43,4 +46,25 @@ test('a member hands its directory over and goes on as a client; one that shares
   await next.stop()
   await standby.actor(greeter, 'b').send({ type: 'GREET' })
   assert.equal(await old.actor(greeter, 'b').output(), 'standby')
+})
+
+test('a member gives its activities takeoverGraceMs, and the next one waits for that', async t => {
+  const { url: servers } = await serverFor(t)
+  const path = mkdtempSync(join(tmpdir(), 'perdure-shared-member-'))
+  t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
+  const begun = gate()
+  const job = jobOf(async ({ signal }) => {
+    begun.open()
+    // Longer than the default grace.
+    await setTimeout(5_500, undefined, { signal })
+    return 'finished'
+  })
+  const limits = { ...testLimits, leaveMsMax: 100, leaseMs: 6_000, takeoverGraceMs: 600_000 }
+  const start = () =>
+    createRuntime({ actors: [job], path, ifHeld: 'take', limits, cluster: { servers, shards: 1 } })
+  await using old = await start()
+  await old.actor(job, 'j').start('once')
+  await begun.opened
+  await using next = await start()
+  assert.equal(await next.actor(job, 'j').output(), 'finished')
 })

@@ -96,6 +96,26 @@ test('attempts that the stop of the old process aborts end as at any stop', asyn
   assert.deepEqual(attempts.slice(2), ['next plain 1'])
 })
 
+test('attempts in the old process see that their steps were stopped, and the others go on', async t => {
+  const { start, begin, locks } = directory(t)
+  const finish = gate()
+  const aborted: string[] = []
+  const old = await start('old', async ({ input, signal }) => {
+    await Promise.race([once(signal, 'abort'), finish.opened])
+    if (signal.aborted) aborted.push(input)
+    return 'old'
+  })
+  await begin(old, ['awaited', 'once', 'plain'])
+  const next = await start('next')
+  await next.actor(job, 'once').terminate('a duplicate')
+  await next.actor(job, 'awaited').cancel('not needed')
+  await assert.rejects(next.actor(job, 'awaited').output(), /cancelled: not needed/)
+  await until(() => aborted.length === 2 || undefined)
+  finish.open()
+  assert.deepEqual([await endOf(next, 'plain'), aborted.sort()], ['old', ['awaited', 'once']])
+  await until(() => locks().length === 0 || undefined)
+})
+
 test('the old process takes a free directory back for its results, and passes on a hand-off', async t => {
   const { attempts, start, begin, locks } = directory(t)
   const finish = gate()
