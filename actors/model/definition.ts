@@ -8,6 +8,7 @@ import type { ActorEvent } from './command.js'
 import type {
   ActorLogic,
   ActorSnapshot,
+  CancelEvent,
   DeclaredSchemas,
   Effect,
   Parser,
@@ -57,7 +58,7 @@ export interface Behavior {
   readonly reopen?: 'ended' | 'failed'
   readonly unhandled: 'ignore' | 'refuse'
   /** The event that requests cancellation. If absent, the logic's own `cancel` is used. */
-  readonly cancelEvent?: ActorEvent
+  readonly cancelEvent?: CancelEvent
   readonly parser?: Parser | undefined
   /** The option `schemas`, which only checks. */
   readonly checkedSchemas?: DeclaredSchemas | undefined

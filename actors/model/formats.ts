@@ -154,7 +154,7 @@ export const FORMAT_OF = {
   wholeValues: 6,
   /** A message with `isCall` and `ask`, and `ActorRecord.callers`. */
   actorCalls: 6,
-  /** `senderReason` of `stop` and `cancel`; the reason in a workflow's recorded cancellation and in a `cancelEvent`. */
+  /** `senderReason` of `stop` and `cancel`; the reason in a workflow's recorded cancellation. */
   passedReasons: 6,
   /** The operation `cancel` of a batch. */
   batchCancels: 6,

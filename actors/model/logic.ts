@@ -246,7 +246,7 @@ export interface ChildSource {
   readonly kind: 'child'
   readonly logic: ActorLogic
   /** That of the child's definition. */
-  readonly cancelEvent?: ActorEvent | undefined
+  readonly cancelEvent?: CancelEvent | undefined
   readonly parser?: Parser | undefined
 }
 
@@ -276,6 +276,9 @@ export interface Parser {
   checkEvent(event: ActorEvent, isCopy?: boolean): Promise<string | undefined> | string | undefined
   readonly isOfMachine?: boolean
 }
+
+/** The event that cancels an actor, or a function that makes it from the reason. */
+export type CancelEvent = ActorEvent | ((reason: string) => ActorEvent)
 
 /** Whether a child that is stopped may run code before it ends. */
 export function isCancellable({ logic, cancelEvent }: Omit<ChildSource, 'kind'>): boolean {

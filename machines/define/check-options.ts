@@ -47,8 +47,11 @@ export function checkOptions(type: string, given: object, kind?: 'workflow'): vo
   checkSchema('input', options.input, problems)
   checkSchemasByType('events', options.events, problems)
   checkSchemasByType('replies', options.replies, problems)
-  const { cancelEvent } = options
-  if (cancelEvent !== undefined && typeof (cancelEvent as { type?: unknown } | null)?.type !== 'string')
+  const cancelEvent = sampleCancelEvent(options)
+  if (
+    options.cancelEvent !== undefined &&
+    typeof (cancelEvent as { type?: unknown } | null)?.type !== 'string'
+  )
     problems.add('cancelEvent', `expected an event with a type, found ${formatted(cancelEvent)}`)
   checkChoice('unhandled', options.unhandled, ['ignore', 'refuse'], problems)
   checkChoice('changedInput', options.changedInput, ['stop', 'warn'], problems)
@@ -209,4 +212,15 @@ function xstateFrom(file: string): string | undefined {
   } catch {
     return undefined
   }
+}
+
+/** The `cancelEvent`, or what its function returns for some reason. */
+export function sampleCancelEvent<Event>({
+  cancelEvent,
+}: {
+  readonly cancelEvent?: Event | ((reason: string) => Event)
+}): Event | undefined {
+  return typeof cancelEvent === 'function'
+    ? (cancelEvent as (reason: string) => Event)('it was cancelled')
+    : cancelEvent
 }

@@ -90,10 +90,10 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
    */
   readonly unhandled?: 'ignore' | 'refuse'
   /**
-   * The event that cancels the actor, with the `reason` unless it has that field. Without it, a workflow runs its
+   * The event that cancels the actor, or a function that makes it from the reason. Without it, a workflow runs its
    * `finally` blocks and any other actor is stopped.
    */
-  readonly cancelEvent?: Event
+  readonly cancelEvent?: Event | ((reason: string) => NoInfer<Event>)
   /** Number of entries between two persisted snapshots. Default: 100. */
   readonly snapshotEvery?: number
   /** How long an actor is kept after it has ended. Default: forever. */
@@ -415,7 +415,15 @@ export function createDefinition(
   executed: Executed,
   structure: unknown,
 ): AnyDefinition {
-  const { previous = [], create, schemas, unhandled = 'ignore', retainMs, attributes } = definition
+  const {
+    previous = [],
+    create,
+    schemas,
+    unhandled = 'ignore',
+    retainMs,
+    attributes,
+    cancelEvent,
+  } = definition
   const selectors = definition.selectors ?? {}
   const hash = fingerprint(structure)
   const version = definition.version ?? hash
@@ -439,8 +447,8 @@ export function createDefinition(
     migration: executed.migration ?? migrationOf(kind, executed.logic, definition),
     ...(definition.reopen !== undefined && { reopen: definition.reopen }),
     unhandled,
-    ...(definition.cancelEvent !== undefined && {
-      cancelEvent: normalize(definition.cancelEvent as ActorEvent),
+    ...(cancelEvent !== undefined && {
+      cancelEvent: typeof cancelEvent === 'function' ? cancelEvent : normalize(cancelEvent as ActorEvent),
     }),
     snapshotEvery: definition.snapshotEvery ?? limits.snapshotEvery,
     ...(retainMs !== undefined && { retainMs: toMs(retainMs) }),

@@ -4,9 +4,8 @@ import { inspect, types } from 'node:util'
 import { type AnyActorLogic, createMachine, type EventObject, type MachineContext } from 'xstate'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { DeclaredAttributes } from '../../actors/model/attributes.js'
-import type { ActorEvent } from '../../actors/model/command.js'
 import { behavior } from '../../actors/model/definition.js'
-import type { ActorLogic, ChildSource, Parser, Source } from '../../actors/model/logic.js'
+import type { ActorLogic, CancelEvent, ChildSource, Parser, Source } from '../../actors/model/logic.js'
 import { OptionNames, suggestion } from '../../actors/options/option-names.js'
 import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
 import type {
@@ -32,7 +31,7 @@ import type {
   WorkflowTools,
 } from '../workflow/types.js'
 import { WorkflowActorLogic, type WorkflowDefinition } from '../workflow/workflow-logic.js'
-import { checkOptions } from './check-options.js'
+import { checkOptions, sampleCancelEvent } from './check-options.js'
 import {
   createDefinition,
   DEFINITION_NAMES,
@@ -247,7 +246,7 @@ function workflowDefinition(options: UncheckedOptions): AnyDefinition {
     options,
     machineOf(
       type,
-      { kind: 'child', logic, parser, cancelEvent: options.cancelEvent as ActorEvent },
+      { kind: 'child', logic, parser, cancelEvent: options.cancelEvent as CancelEvent },
       structure,
     ),
     { logic, parser, readsInput: run.length > 1 },
@@ -301,7 +300,8 @@ function checkWorkflow(options: UncheckedOptions): void {
 
 /** A workflow keeps an event until it receives it, so one that `events` does not list is refused, unless `types` declares more. */
 function workflowParser(options: UncheckedOptions): Parser | undefined {
-  const { types = {}, cancelEvent } = options
+  const { types = {} } = options
+  const cancelEvent = sampleCancelEvent(options)
   return parserOf(options, 'events' in types ? undefined : cancelEvent ? [cancelEvent.type] : [])
 }
 

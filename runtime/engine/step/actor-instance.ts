@@ -8,10 +8,9 @@
 
 import { encode, encodedLength } from '../../../actors/codec/codec.js'
 import { joined, SplitBytes, type StateBytes } from '../../../actors/codec/split-bytes.js'
-import type { ActorEvent } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Behavior } from '../../../actors/model/definition.js'
-import type { ActorLogic, ActorSnapshot, Parser } from '../../../actors/model/logic.js'
+import type { ActorLogic, ActorSnapshot, CancelEvent, Parser } from '../../../actors/model/logic.js'
 import { type ActorRecord, itemCount, type Timer } from '../../../actors/model/record.js'
 import { SharedList } from '../../../actors/util/shared-list.js'
 import type { ChangedPolicies } from './policies.js'
@@ -34,7 +33,7 @@ export interface Binding {
   readonly behavior: Behavior
   readonly logic: ActorLogic
   /** The event by which this actor is cancelled. */
-  readonly cancelEvent?: ActorEvent | undefined
+  readonly cancelEvent?: CancelEvent | undefined
   readonly parser?: Parser | undefined
   /** As in the records of its actors. */
   readonly generation?: string | undefined

@@ -1,5 +1,6 @@
 /** The rules of each kind of operation, in one table, and the steps of those that spawn, watch, quarantine or end an actor. */
 
+import { normalize } from '../../../actors/codec/codec.js'
 import { NotStartedError, QuarantinedError } from '../../../actors/errors/errors.js'
 import { childAddress, parentOf } from '../../../actors/model/address.js'
 import type {
@@ -14,6 +15,7 @@ import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { isCancellable } from '../../../actors/model/logic.js'
 import { type ActorRecord, isRetrying } from '../../../actors/model/record.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
+import { runDeterministically } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
 import { applyStep, reportTerminated, startLogic, stepLogic, stopAll } from './apply-effects.js'
@@ -257,12 +259,15 @@ function stop(draft: Draft, { epoch, cleansUp, senderReason }: OperationOf<'stop
 function cleanUp(draft: Draft, why: string): boolean {
   const { cancelEvent, logic } = draft.binding
   if (!isCancellable(draft.binding)) return false
-  const reason = draft.mayUse(FORMAT_OF.passedReasons) ? why : undefined
-  if (cancelEvent !== undefined)
-    stepLogic(draft, {
-      type: 'event',
-      event: reason === undefined || 'reason' in cancelEvent ? cancelEvent : { ...cancelEvent, reason },
-    })
-  else if (logic.cancel !== undefined) applyStep(draft, logic.cancel(draft.state, draft.context, reason))
+  if (cancelEvent !== undefined) {
+    const event =
+      typeof cancelEvent === 'function'
+        ? normalize(runDeterministically(draft.context, () => cancelEvent(why)))
+        : cancelEvent
+    stepLogic(draft, { type: 'event', event })
+  } else if (logic.cancel !== undefined) {
+    const reason = draft.mayUse(FORMAT_OF.passedReasons) ? why : undefined
+    applyStep(draft, logic.cancel(draft.state, draft.context, reason))
+  }
   return true
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { assign, createMachine } from 'xstate'
+import { z } from 'zod'
 import {
   activity,
   defineActor,
@@ -32,7 +33,7 @@ function tree(t: TestContext) {
     },
   })
   const machine = defineActor({
-    cancelEvent: { type: 'QUIT' },
+    cancelEvent: reason => ({ type: 'QUIT', reason }),
     machine: createMachine({
       id: 'machine',
       context: { reason: '' },
@@ -139,4 +140,36 @@ test('the first reason lasts through a crash, and a workflow that is not cancell
     cancelled: 'first',
     terminated: 'it takes too long',
   })
+})
+
+test('a cancelEvent has the reason only if its function puts it there', async t => {
+  const events = { STOP: z.strictObject({ why: z.string().optional() }) }
+  const plain = workflow({
+    type: 'plain',
+    events,
+    cancelEvent: { type: 'STOP' },
+    *run({ receive }) {
+      return yield* receive('STOP')
+    },
+  })
+  const asking = workflow({
+    type: 'asking',
+    events,
+    cancelEvent: why => ({ type: 'STOP', why }),
+    *run({ receive }) {
+      return yield* receive('STOP')
+    },
+  })
+  const runtime = runtimeFor(t, [plain, asking])
+  const outputs = []
+  for (const handle of [runtime.actor(plain, 'a'), runtime.actor(asking, 'a')]) {
+    await handle.start(undefined)
+    await handle.cancel('sold out')
+    outputs.push(await handle.output())
+  }
+  assert.deepEqual(outputs, [{ type: 'STOP' }, { type: 'STOP', why: 'sold out' }])
+  assert.throws(
+    () => defineActor({ machine: createMachine({ id: 'm' }), cancelEvent: (() => {}) as never }),
+    /cancelEvent: expected an event with a type/,
+  )
 })
