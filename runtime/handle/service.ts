@@ -1,7 +1,7 @@
 /**
  * The one interface through which handles, features and verbs reach actors: `ShardService` implements it in this process, and
  * `RemoteService` over a transport. It has the verbs of the contract, and what must not cost a view or an encoding: sending commands, and
- * reading states and entries.
+ * reading states, entries and addresses.
  */
 
 import type { Api, Input } from '../../actors/contract/contract.js'
@@ -13,6 +13,7 @@ import type { JournalEntry } from '../../actors/model/commit.js'
 import { positionOf } from '../../actors/model/list.js'
 import type { ActorLogic, ActorSnapshot } from '../../actors/model/logic.js'
 import type { BlobStore } from '../../actors/ports/blobs.js'
+import type { ListFilter } from '../../actors/ports/journal.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import type { Sender, Target } from './admission.js'
 import type { Submitter } from './send-order.js'
@@ -92,6 +93,8 @@ export interface ActorService extends Sender, Submitter, StateSource {
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void
   /** The entries after `after`, oldest first. Keeps one page in memory. */
   entries(address: Address, after: number): AsyncIterable<JournalEntry>
+  /** The addresses of up to `limit` root actors, in order. Unlike the ages of the verb `list`, its bounds of time do not move. */
+  addresses(filter: ListFilter, after: Address | undefined, limit: number): Promise<Address[]>
 }
 
 export type Recipient = Target<ActorService>
@@ -110,11 +113,4 @@ export async function* listedActors(
     left -= page.length
     after = positionOf({ ...last, address: last.id }, query)
   }
-}
-
-/** As `listedActors`. */
-export async function listedAddresses(service: ActorService, request: Input<'list'>): Promise<Address[]> {
-  const addresses: Address[] = []
-  for await (const { id } of listedActors(service, request)) addresses.push(id)
-  return addresses
 }

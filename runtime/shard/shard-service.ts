@@ -13,7 +13,7 @@ import type { BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand, CommandOutcome, Delivery, LetterReceipt } from '../../actors/ports/inbox.js'
-import type { Journal, StoredDeadLetter, TimeSliced } from '../../actors/ports/journal.js'
+import type { Journal, ListFilter, StoredDeadLetter, TimeSliced } from '../../actors/ports/journal.js'
 import { required } from '../../actors/util/invariant.js'
 import { isWorkflowMistake } from '../../machines/index.js'
 import type { FollowedStep } from '../engine/dispatch/followers.js'
@@ -352,6 +352,12 @@ export class ShardService implements ActorService {
   turn(): Promise<void> {
     this.#turns = this.#turns.then(() => new Promise(resolve => this.clock.soon(resolve)))
     return this.#turns
+  }
+
+  async addresses(filter: ListFilter, after: Address | undefined, limit: number): Promise<Address[]> {
+    if (after !== undefined) await this.turn()
+    const found = await this.scan(this.journal.listing({ ...filter, roots: true, after, limit }))
+    return found.map(({ address }) => address)
   }
 
   /** Runs a scan of the journal. All scans together get one time slice in each round of the event loop. @throws UnavailableError once it has ended */

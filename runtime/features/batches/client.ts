@@ -4,7 +4,7 @@
 
 import type { AnyActorLogic, EventFromLogic } from 'xstate'
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { Api } from '../../../actors/contract/contract.js'
 import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, isBuiltIn, parentOf, typeOf } from '../../../actors/model/address.js'
@@ -22,7 +22,6 @@ import { admitEvent, admitInput, admitReason } from '../../handle/admission.js'
 import { durableSnapshot } from '../../handle/durable-snapshot.js'
 import { lazyBehavior, noRuntime } from '../../handle/lazy-behavior.js'
 import type { ActorService, CommittedState } from '../../handle/service.js'
-import { listedAddresses } from '../../handle/service.js'
 import type { ActorHandle, DurableSnapshot, Sendable } from '../../handle/types.js'
 import {
   type ApplyReply,
@@ -146,11 +145,7 @@ export function batchAccess({
       bindings.current(query.type)
       if (query.problem !== undefined)
         return { actors: await addressesIn(query.problem, query.type, api, after, limit) }
-      const actors = await listedAddresses(service, {
-        ...agedBy(query, service.clock.now() - now),
-        after,
-        limit,
-      })
+      const actors = await service.addresses(filterOf(query, now), after, limit)
       return format() >= FORMAT_OF.conditions ? { actors } : actors
     },
     async apply({ batch, actors, order: operation, onlyIf }, { isRepeat, isLast, signal }) {
@@ -187,14 +182,6 @@ export function batchAccess({
       return replyOf(outcomes, filter !== undefined)
     },
   }
-}
-
-/** The request that selects what the query has selected that long ago. */
-function agedBy(query: BatchQuery, elapsedMs: number): Input<'list'> {
-  const { problem: _, status = 'active', ...request } = withMs(query)
-  for (const age of ['idleMs', 'olderThanMs', 'newerThanMs'] as const)
-    if (request[age] !== undefined) request[age] += elapsedMs
-  return { ...request, status }
 }
 
 function filterOf(query: BatchQuery, now: number): ListFilter {

@@ -21,7 +21,7 @@ import { LocalActorHandle } from '../../handle/actor-handle.js'
 import { admitInput } from '../../handle/admission.js'
 import { lazyBehavior, noRuntime } from '../../handle/lazy-behavior.js'
 import type { ActorService } from '../../handle/service.js'
-import { listedActors, listedAddresses } from '../../handle/service.js'
+import { listedActors } from '../../handle/service.js'
 import type { ActorHandle } from '../../handle/types.js'
 import { tickOf } from './activities.js'
 import { legacyAccess } from './legacy-access.js'
@@ -281,8 +281,8 @@ export function scheduleAccess(service: ActorService, bindings: Bindings): Sched
     async keys(type, after, limit, status) {
       if (!bindings.has(type)) return []
       const rows = Math.min(limit, service.limits.pageRowsMax)
-      const request = { type, after: addressOf(type, after), limit: rows, ...(status && { status }) }
-      return (await listedAddresses(service, request)).map(address => idOf(address).key)
+      const found = await service.addresses({ type, ...(status && { status }) }, addressOf(type, after), rows)
+      return found.map(address => idOf(address).key)
     },
     warn: (fields, message) => service.logger?.warn(fields, message),
     ...legacyAccess(service, handleOf),

@@ -16,6 +16,7 @@ import { assertMayResend } from '../../../actors/model/command-id.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import type { ListFilter } from '../../../actors/ports/journal.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { committedIn, EncodedApplied } from '../../handle/encoded-state.js'
 import { BlobGate, SendOrder, STORED, type SubmitUntil } from '../../handle/send-order.js'
@@ -23,6 +24,7 @@ import type { ActorService, CommittedState, StateListener, Watch } from '../../h
 import type { HostLogger } from '../../util/default-logger.js'
 import { forwardingApi } from '../../views/forwarding-api.js'
 import { Barrier } from './barrier.js'
+import { listAddresses } from './list-addresses.js'
 import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
 import { isAway, Reconnecting } from './reconnecting.js'
 import { retried } from './retried-verbs.js'
@@ -317,6 +319,10 @@ export class RemoteService implements ActorService {
       if (page.length === 0) return
       last = page.at(-1)!.seq
     }
+  }
+
+  addresses(filter: ListFilter, after: Address | undefined, limit: number): Promise<Address[]> {
+    return listAddresses(this, filter, after, limit)
   }
 
   /** Resolves when no command awaits its reply. */

@@ -32,6 +32,7 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
     followEvents: (address, listener) => service.followEvents(address, listener),
     onEnd: listener => service.onEnd(listener),
     entries: (address, after) => service.entries(address, after),
+    addresses: (filter, after, limit) => service.addresses(filter, after, limit),
     sharesLimits: true,
     async getState(address: Address, atSeq?: number) {
       const seen = await service.getState(address, atSeq)

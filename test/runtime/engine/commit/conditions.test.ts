@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import type { Api } from '../../../../actors/contract/contract.js'
 import { activity, defineActor } from '../../../../machines/index.js'
 import { assertRefolds, deadLetters, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 
@@ -46,11 +45,11 @@ async function twoOrders() {
 
 /** Runs `change` after a batch has found its first page, before it gives its order. */
 function afterSearch(rt: Fixture, change: () => Promise<unknown>) {
-  const api: { list: Api['list'] } = rt.engine.service.api
-  const { list } = api
-  api.list = async query => {
-    api.list = list
-    const found = await list(query)
+  const { service } = rt.engine
+  const addresses = service.addresses.bind(service)
+  service.addresses = async (...query) => {
+    service.addresses = addresses
+    const found = await addresses(...query)
     await change()
     return found
   }
