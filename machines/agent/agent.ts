@@ -37,7 +37,7 @@ import {
 } from './inputs.js'
 import * as legacy from './legacy.js'
 import { runLoop } from './legacy.js'
-import { modelCallFor, transitionFor } from './legacy-format-4.js'
+import { inPresentForm, modelCallFor, toolRecorderFor, transitionFor } from './legacy-format-4.js'
 import { streamedParts } from './live-text.js'
 import { pageDefinition } from './messages.js'
 import { callModel } from './model-call.js'
@@ -207,8 +207,9 @@ class AgentActorLogic implements Logic {
 
   step(state: WorkflowState, stimulus: Stimulus, context: StepContext): Step<WorkflowState> {
     if (state.recorded.length > 0) return this.#workflow.step(state, stimulus, context)
-    const transition = transitionFor(this.#rules, state.data.context as AgentData, context)
-    const handled = state.data.status === 'active' && transition.apply(stimulus)
+    const before = state.data.context as AgentData
+    const transition = transitionFor(this.#rules, before, context)
+    const handled = state.data.status === 'active' && transition.apply(inPresentForm(stimulus, before))
     return handled ? stepOf(transition) : { state, effects: [], handled }
   }
 
@@ -232,7 +233,7 @@ class AgentActorLogic implements Logic {
   source(src: string): Source | undefined {
     const known = SOURCES.get(src) ?? this.#workflow.source(src)
     if (known !== undefined || !src.startsWith(TOOL_SOURCE)) return known
-    return toolSource(this.#rules, src.slice(TOOL_SOURCE.length))
+    return toolSource(this.#rules, src.slice(TOOL_SOURCE.length), toolRecorderFor)
   }
 }
 

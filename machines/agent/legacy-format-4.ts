@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { UIMessage } from 'ai'
 import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
-import type { StepContext } from '../../actors/model/logic.js'
+import type { StepContext, Stimulus } from '../../actors/model/logic.js'
 import type { Prompt } from './compaction.js'
 import type { LiveText } from './live-text.js'
 import type { Part } from './messages.js'
@@ -13,6 +13,7 @@ import { ModelCall, type Outcome } from './model-call.js'
 import { OpenCalls, type Rules, type ToolOutput } from './open-calls.js'
 import { type AgentData, hasRecords, type RecordedStep } from './state.js'
 import { recordStep, type SdkStep } from './step-parts.js'
+import { type ToolRecorder, toolRecorder } from './tool-call.js'
 import { type Message, Transition } from './transition.js'
 
 /** For the format that the step may write. */
@@ -25,6 +26,23 @@ export function transitionFor(rules: Rules, before: AgentData, context: StepCont
 /** For the format in which the activity with that input was invoked. */
 export function modelCallFor(input: unknown): typeof ModelCall {
   return hasRecords(input) ? ModelCall : Format4ModelCall
+}
+
+/** As `modelCallFor`. */
+export function toolRecorderFor(input: unknown): ToolRecorder {
+  return hasRecords(input) ? toolRecorder : format4Recorder
+}
+
+const format4Recorder: ToolRecorder = { result: ({ output }) => output, errorFields: () => ({}) }
+
+/** Gives the end of a tool call that was invoked in format 4 the present form. It may arrive in a step of any later format. */
+export function inPresentForm(stimulus: Stimulus, { answer }: AgentData): Stimulus {
+  if (stimulus.type !== 'done' && stimulus.type !== 'error') return stimulus
+  const call = answer?.calls.find(one => one.toolCallId === stimulus.id)
+  if (call?.runner !== 'execute' || call.state !== 'running' || hasRecords(call)) return stimulus
+  if (stimulus.type === 'done') return { ...stimulus, output: { output: stimulus.output, parts: [] } }
+  const { details: _, ...error } = stimulus.error
+  return { ...stimulus, error }
 }
 
 class Format4Transition extends Transition {

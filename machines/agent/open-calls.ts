@@ -18,14 +18,7 @@ import {
   withUpdate,
 } from './messages.js'
 import type { Settings } from './settings.js'
-import {
-  type AgentData,
-  answerOf,
-  hasRecords,
-  type OpenCall,
-  type ToolResult,
-  WITH_RECORDS,
-} from './state.js'
+import { type AgentData, answerOf, type OpenCall, type ToolResult, WITH_RECORDS } from './state.js'
 import type { AgentOutput, ToolResponse, WaitingCall } from './types.js'
 
 /** The name of a tool's source is this and the tool's name. */
@@ -129,9 +122,10 @@ export class OpenCalls {
   complete(toolCallId: string, result: unknown): void {
     const call = this.#find(toolCallId)
     if (call === undefined) return
-    const isWrapped = hasRecords(call) || this.#rules.subAgents.has(call.toolName)
+    const isActivity = call.runner === 'execute'
+    const isWrapped = isActivity || this.#rules.subAgents.has(call.toolName)
     let output = isWrapped ? (result as ToolResult | AgentOutput<unknown>).output : result
-    if (hasRecords(call)) this.#addData((result as ToolResult).parts)
+    if (isActivity) this.#addData((result as ToolResult).parts)
     try {
       if (call.runner !== 'execute' && largestFileBytes(output) === 0) output = asJson(output)
     } catch (error) {
@@ -146,7 +140,7 @@ export class OpenCalls {
   /** The error of an activity or an actor. */
   failWith(toolCallId: string, { name, message, details }: ErrorValue): void {
     const { parts } = Object(details)
-    if (name === 'ToolFailed' && hasRecords(this.#find(toolCallId)) && Array.isArray(parts))
+    if (name === 'ToolFailed' && this.#find(toolCallId)?.runner === 'execute' && Array.isArray(parts))
       this.#addData(parts)
     this.fail(toolCallId, message)
   }

@@ -13,7 +13,7 @@ import { asJson, recordOf } from './messages.js'
 import { modelOutput } from './model-messages.js'
 import { prepareCall, scopeOf } from './prepare-call.js'
 import { notify, type Settings } from './settings.js'
-import { hasRecords, type ToolInput, type ToolResult } from './state.js'
+import type { ToolInput, ToolResult } from './state.js'
 import { errorText } from './step-parts.js'
 import { costOf } from './tokens.js'
 import { isToolSearch, search } from './tool-search.js'
@@ -34,15 +34,40 @@ export function toolScope(options: { readonly toolCallId: string }): ToolScope {
   )
 }
 
-export function toolSource(settings: Settings, name: string): ActivitySource {
+/** How the end of a call is recorded. */
+export interface ToolRecorder {
+  result(call: EndedCall): unknown
+  /** The fields that are added to its error. */
+  errorFields(parts: ToolProgress['parts']): object
+}
+
+interface EndedCall extends ToolInput {
+  readonly settings: Settings
+  readonly output: unknown
+  /** The output as the model gets it. */
+  readonly sent: Awaited<ReturnType<typeof modelOutput>>
+  readonly mayHaveFiles: boolean
+  readonly parts: ToolProgress['parts']
+}
+
+export const toolRecorder: ToolRecorder = {
+  result: resultOf,
+  errorFields: parts => (parts.length > 0 ? { details: { parts } } : {}),
+}
+
+export function toolSource(
+  settings: Settings,
+  name: string,
+  recorderFor: (input: unknown) => ToolRecorder,
+): ActivitySource {
   const policy = activityPolicy({
     retry: { attempts: TOOL_ATTEMPTS, nonRetryable: ['ToolFailed', 'Timeout'] },
     attemptMs: getToolTimeoutMs(settings.timeout, name) ?? ATTEMPT_MS,
   })
-  return { kind: 'activity', run: call => callTool(settings, call), policy }
+  return { kind: 'activity', run: call => callTool(settings, call, recorderFor(call.input)), policy }
 }
 
-async function callTool(given: Settings, call: ActivityCall): Promise<unknown> {
+async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecorder): Promise<unknown> {
   const history = new History(call, given.historyTokens)
   const { answer } = history
   const settings = { ...(await prepareCall(given, call, history)).settings, ...answer.prepared }
@@ -65,34 +90,44 @@ async function callTool(given: Settings, call: ActivityCall): Promise<unknown> {
   try {
     const scope = { ...scopeOf(call, history), messages }
     const output = await executeTool({ ...settings, activeTools }, call, scope, progress)
-    const result = await resultOf(settings, call, output, progress)
+    const result = recorder.result(await endedCall(settings, call, output, progress))
     await notifyEnd({ type: 'tool-result', output })
     return result
   } catch (error) {
     await notifyEnd({ type: 'tool-error', error })
     // Interrupted by a stop of the runtime, it is repeated after the next start.
     if (call.signal.aborted) throw error
-    const { parts } = progress
-    const details = parts.length > 0 && hasRecords(call.input) && { details: { parts } }
-    throw Object.assign(new Error(errorText(error), { cause: error }), { name: 'ToolFailed', ...details })
+    const fields = recorder.errorFields(progress.parts)
+    throw Object.assign(new Error(errorText(error), { cause: error }), { name: 'ToolFailed', ...fields })
   } finally {
     progress.close()
   }
 }
 
-async function resultOf(
+async function endedCall(
   settings: Settings,
   call: ActivityCall,
   returned: unknown,
   { parts }: ToolProgress,
-): Promise<unknown> {
+): Promise<EndedCall> {
   const { toolCallId, toolName, input } = call.input as ToolInput
   const tool = settings.tools![toolName]!
   const mayHaveFiles = tool.toModelOutput !== undefined || returned instanceof Blob
   const output = mayHaveFiles ? storable(returned) : asJson(returned)
   // It runs before every later model call, so an output that it throws on must not be recorded.
   const sent = await modelOutput(tool, { toolCallId, input, output })
-  if (!hasRecords(call.input)) return output
+  return { settings, toolCallId, toolName, input, output, sent, mayHaveFiles, parts }
+}
+
+function resultOf({
+  settings,
+  toolCallId,
+  toolName,
+  output,
+  sent,
+  mayHaveFiles,
+  parts,
+}: EndedCall): ToolResult {
   const { fileBytes, textBytes } = costOf([
     { role: 'tool', content: [{ type: 'tool-result', toolCallId, toolName, output: sent }] },
   ])
