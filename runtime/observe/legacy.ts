@@ -1,4 +1,9 @@
-/** The former names of metrics, which dashboards and alerts may still use. */
+/** The former names of metrics and log fields, which dashboards and alerts may still use. */
+
+/** The field of a log line that names a checkpoint, also under its former name. */
+export function checkpointField(value: string | number): Record<string, string | number> {
+  return { checkpoint: value, image: value }
+}
 
 const FORMER_PREFIXES = {
   perdure_unmaterialized_: 'perdure_unsettled_',

@@ -17,6 +17,7 @@ import {
   type StoredCheckpoint,
 } from '../../../cluster/index.js'
 import type { CheckpointFiles } from '../../../journal/index.js'
+import { checkpointField } from '../../observe/legacy.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { CLAIM_ATTEMPTS_MAX } from '../shards/member-shard.js'
 import { hasJournal, shardDirectory } from '../shards/shard-directory.js'
@@ -60,7 +61,7 @@ export class ColdStart {
     try {
       if ((await this.#deps.checkpoints.kept(shard)).length === 0) return
       const { id, position, historyFrom, member, at } = await this.begin(shard, 'not read yet', () => {})
-      const fields = { shard, checkpoint: id, position, historyFrom, madeBy: member, madeAt: at }
+      const fields = { shard, ...checkpointField(id), position, historyFrom, madeBy: member, madeAt: at }
       if (historyFrom > 1)
         this.#deps.logger.warn(
           fields,
@@ -127,7 +128,7 @@ export class ColdStart {
       // If newer checkpoints have replaced it, nothing is wrong.
       if (isKept)
         logger.error(
-          { shard, checkpoint: checkpoint.id, error: toErrorValue(error) },
+          { shard, ...checkpointField(checkpoint.id), error: toErrorValue(error) },
           'an unusable checkpoint was skipped',
         )
       return `checkpoint ${checkpoint.id}: ${toErrorValue(error).message}`

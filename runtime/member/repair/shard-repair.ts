@@ -20,6 +20,7 @@ import {
   type LostTail,
   type LostTails,
 } from '../../../cluster/index.js'
+import { checkpointField } from '../../observe/legacy.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { ShardCopy } from '../shards/shard-directory.js'
 
@@ -150,7 +151,7 @@ export class ShardRepair {
     const checkpoint = await this.#deps.beginWithCheckpoint(shard, log, () => {
       if (position > 0) aside = this.#deps.setAside(shard, position)
     })
-    const fields = { shard, aside, position, logFirst: first, checkpoint: checkpoint.position }
+    const fields = { shard, aside, position, logFirst: first, ...checkpointField(checkpoint.position) }
     this.#deps.logger.error(
       { ...fields, reason: mismatch.message },
       'the entries that the journal lacks were purged from the log; the shard was restored from a checkpoint',
