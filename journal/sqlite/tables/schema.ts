@@ -459,6 +459,19 @@ export const commandIds = `
   CREATE INDEX IF NOT EXISTS dead_letter_if_rare ON dead_letter (segment, ordinal) WHERE ${IS_RARE_LETTER};
 `
 
+/** Adds `has_work` to the view, beside its former name. */
+export const hasWorkColumn = `
+  DROP VIEW actors;
+  CREATE VIEW actors AS
+    SELECT address, status, version, seq, position,
+      ${iso('at')} AS at,
+      value, tags,
+      ${iso('timer_due_at')} AS timer_due_at,
+      ${iso('retry_due_at')} AS retry_due_at,
+      owes, quarantined, retrying, attributes, owes AS has_work
+    FROM actor;
+`
+
 /** The migration at index n takes a database from version n to n + 1. */
 export const migrations: readonly string[] = [
   tables,
@@ -473,7 +486,7 @@ export const migrations: readonly string[] = [
   lists,
   removals,
   blobs + newSegments + audit + summaries + shortEntries,
-  commandIds,
+  commandIds + hasWorkColumn,
 ]
 
 /** The schema this code reads and writes. */

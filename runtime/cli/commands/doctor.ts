@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { Command, Option } from 'commander'
 import type { Finding } from '../../../actors/contract/system.js'
 import { SetupError, UnavailableError } from '../../../actors/errors/errors.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import { each, nonEmpty } from '../input/arguments.js'
 import { type ClusterFlags, serversOf, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
@@ -16,6 +17,8 @@ interface Flags extends ClusterFlags {
   readonly path?: string
   readonly actors?: string
 }
+
+const SEVERITY = { good: 'ok', note: 'info', [STORED_NAME.warning]: 'warning', bad: 'error' } as const
 
 export function doctorCommand(): Command {
   const command = new Command('doctor')
@@ -111,8 +114,11 @@ async function findingsOf(flags: Flags, command: Command): Promise<readonly Find
 async function doctor(flags: Flags, command: Command): Promise<void> {
   const findings = await findingsOf(flags, command)
   if (findings.some(one => one.verdict === 'bad')) process.exitCode = exitCodes.no
-  if (flags.json) return findings.forEach(printJson)
+  if (flags.json) return findings.map(one => ({ ...one, severity: SEVERITY[one.verdict] })).forEach(printJson)
   printTable(findings, { '': one => one.verdict, ...fields('about', 'found') })
+  // Scripts match the verdict at the beginning of a line, so the table keeps that word.
+  if (findings.some(one => one.verdict === STORED_NAME.warning))
+    printLine(`('${STORED_NAME.warning}' is a warning)`)
   const advised = findings.filter(one => one.advice !== undefined && one.verdict !== 'good')
   if (advised.length === 0) return
   printLine('')

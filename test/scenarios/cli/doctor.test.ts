@@ -13,6 +13,8 @@ import { until } from '../../support/until.js'
 import { cart, order } from './shop.js'
 import { perdure, shop } from './terminal.js'
 
+const SEVERITIES: Record<string, string> = { good: 'ok', note: 'info', poor: 'warning', bad: 'error' }
+
 function directory(t: TestContext) {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
@@ -27,6 +29,7 @@ function directory(t: TestContext) {
         .trim()
         .split('\n')
         .map(line => JSON.parse(line))
+      for (const { verdict, severity } of findings) assert.equal(severity, SEVERITIES[verdict])
       return { code, ...Object.fromEntries(findings.map(one => [one.about, `${one.verdict}: ${one.found}`])) }
     },
   }

@@ -95,3 +95,12 @@ it('the history view of a journal that is never idle lags by a bounded number of
   shell.close()
   journal.close()
 })
+
+it('the view of actors has has_work beside its former name', async () => {
+  const journal = openForTest(directory.path)
+  await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
+  journal.close()
+  const shell = new Database(join(directory.path, 'journal.db'), { readonly: true })
+  assert.deepEqual(shell.prepare('SELECT has_work, owes FROM actors').all(), [{ has_work: 0, owes: 0 }])
+  shell.close()
+})
