@@ -12,6 +12,7 @@ export const NEW_NAMES = {
   imageEntriesPerActor: 'checkpointEntriesPerActor',
   imageLookMs: 'checkpointCheckMs',
   imagePatience: 'checkpointOverdueFactor',
+  queueBatchMax: 'queueAttemptsPerRequestMax',
   settleSliceEntriesMax: 'materializeSliceEntriesMax',
   unsettledSegmentsMax: 'backlogSegmentsMax',
   unsettledSharedBytesMax: 'backlogSharedBytesMax',

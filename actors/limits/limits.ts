@@ -85,8 +85,8 @@ export const documentedLimits = {
    * have slots of their own.
    */
   queueOffersMax: 100_000,
-  /** Attempts in the response to one poll, and reports in one request. */
-  queueBatchMax: 100,
+  /** Attempts in the response to one poll, and reports in one request. Its former name `queueBatchMax` still works. */
+  queueAttemptsPerRequestMax: 100,
   /** Shortest interval at which the details of an attempt's heartbeats are stored. */
   heartbeatStoreMs: 5_000,
   /** Larger details of heartbeats are stored proportionally less often. */

@@ -26,7 +26,7 @@ import {
 import { EncodedHeaders, HEADER } from '../wire/header.js'
 
 /** Bytes of the commands for one shard that are sent as one message. */
-const COMMAND_BATCH_BYTES_MAX = 64 * 1024
+const COMMAND_GROUP_BYTES_MAX = 64 * 1024
 
 export interface OutgoingCommandsDeps {
   readonly connection: ClusterConnection
@@ -64,13 +64,13 @@ const TYPES_MAX = 1_000
 
 type Send = (message: WireMessage) => Promise<StoreReply>
 
-class OutgoingBatch implements Outgoing {
+class OutgoingGroup implements Outgoing {
   readonly first: EncodedCommand
   readonly items: GroupedCommand[] = []
   readonly listeners: StoreListener[] = []
   bytes = 0
   /** The messages that it must not overtake. */
-  earlier: readonly OutgoingBatch[] | undefined
+  earlier: readonly OutgoingGroup[] | undefined
   /** Kept as it was sent, so that each repetition is identical. */
   #message: WireMessage | undefined
   readonly #send: Send
@@ -79,11 +79,11 @@ class OutgoingBatch implements Outgoing {
   /** Whether it is stored, or refused for good. */
   #isSettled = false
   #retrying = 0
-  readonly #unstored: OutgoingBatch[]
+  readonly #unstored: OutgoingGroup[]
   readonly #clock: Clock
 
   /** @param unstored the list that it is in while it may yet be stored */
-  constructor(first: EncodedCommand, send: Send, unstored: OutgoingBatch[], clock: Clock) {
+  constructor(first: EncodedCommand, send: Send, unstored: OutgoingGroup[], clock: Clock) {
     this.first = first
     this.#send = send
     this.#unstored = unstored
@@ -180,10 +180,10 @@ export class OutgoingCommands {
    * Messages that may yet be stored, oldest first, by type and shard. The map is not cleared after each turn: the tables
    * that a map discards would keep later ones, and the promises in them, alive until the next full collection.
    */
-  readonly #unstored = new Map<string, (OutgoingBatch[] | undefined)[]>()
+  readonly #unstored = new Map<string, (OutgoingGroup[] | undefined)[]>()
   /** Each further message would cost a command that follows another a round trip, so its message may be as large as one command. */
   readonly #followingBytesMax: number
-  #batches = 0
+  #groups = 0
   #turnEnd: Promise<void> | undefined
   /** When the oldest message was sent that no server has stored yet. */
   #sentAt: number | undefined
@@ -191,7 +191,7 @@ export class OutgoingCommands {
   constructor(deps: OutgoingCommandsDeps) {
     this.#deps = deps
     const largest = Math.min(deps.limits.payloadBytesMax, deps.layout.maxPayload / 2)
-    this.#followingBytesMax = Math.max(COMMAND_BATCH_BYTES_MAX, largest)
+    this.#followingBytesMax = Math.max(COMMAND_GROUP_BYTES_MAX, largest)
   }
 
   /** Since when no server has stored anything, by the monotonic clock. */
@@ -202,37 +202,37 @@ export class OutgoingCommands {
   /** The command is sent at the end of this turn. @param follows whether an earlier command to its actor may not be stored yet */
   add(shard: number, encoded: EncodedCommand, listener: StoreListener, follows = false): Outgoing {
     const { clusterParcelCommandsMax } = this.#deps.limits
-    const bytesMax = follows ? this.#followingBytesMax : COMMAND_BATCH_BYTES_MAX
+    const bytesMax = follows ? this.#followingBytesMax : COMMAND_GROUP_BYTES_MAX
     const { target } = encoded.command
     const type = target.slice(0, target.indexOf('/'))
     const item = groupedCommand(rootOf(target), encoded)
     const bytes = itemBytes(item)
     const unstored = this.#unstored.get(type)?.[shard] ?? this.#newList(type, shard)
-    let batch = unstored.at(-1)
+    let group = unstored.at(-1)
     if (
-      batch?.isOpen !== true ||
-      batch.items.length >= clusterParcelCommandsMax ||
-      batch.bytes + bytes > bytesMax
+      group?.isOpen !== true ||
+      group.items.length >= clusterParcelCommandsMax ||
+      group.bytes + bytes > bytesMax
     )
-      batch = this.#openBatch(type, shard, encoded, unstored)
-    if (follows && unstored.length > 1) batch.earlier ??= unstored.slice(0, -1)
-    batch.items.push(item)
-    batch.listeners.push(listener)
-    batch.bytes += bytes
-    return batch
+      group = this.#openGroup(type, shard, encoded, unstored)
+    if (follows && unstored.length > 1) group.earlier ??= unstored.slice(0, -1)
+    group.items.push(item)
+    group.listeners.push(listener)
+    group.bytes += bytes
+    return group
   }
 
-  #newList(type: string, shard: number): OutgoingBatch[] {
+  #newList(type: string, shard: number): OutgoingGroup[] {
     const ofType = this.#unstored.get(type) ?? []
     this.#unstored.set(type, ofType)
     ofType[shard] = []
     return ofType[shard]
   }
 
-  #openBatch(type: string, shard: number, first: EncodedCommand, unstored: OutgoingBatch[]): OutgoingBatch {
-    const batch = new OutgoingBatch(first, this.#send, unstored, this.#deps.clock)
-    batch.flushAfter(this.#endOfTurn(), () => this.#messageOf(type, shard, batch))
-    return batch
+  #openGroup(type: string, shard: number, first: EncodedCommand, unstored: OutgoingGroup[]): OutgoingGroup {
+    const group = new OutgoingGroup(first, this.#send, unstored, this.#deps.clock)
+    group.flushAfter(this.#endOfTurn(), () => this.#messageOf(type, shard, group))
+    return group
   }
 
   /** Resolves in the order in which callers began to wait. */
@@ -249,13 +249,13 @@ export class OutgoingCommands {
     return this.#turnEnd
   }
 
-  #messageOf(type: string, shard: number, { first, items }: OutgoingBatch): WireMessage {
+  #messageOf(type: string, shard: number, { first, items }: OutgoingGroup): WireMessage {
     const { layout, id } = this.#deps
     if (items.length === 1) return singleMessage(first, layout.names)
     const address = commandGroupAddress(type, shard, layout.shards)
     return {
       subject: layout.names.command(address),
-      headers: [[HEADER.messageId, `${address}/${id}.${++this.#batches}`]],
+      headers: [[HEADER.messageId, `${address}/${id}.${++this.#groups}`]],
       body: packCommands(items),
     }
   }

@@ -168,11 +168,11 @@ function histogramsIn(registry: Registry) {
     step: histogram('perdure_step_seconds', 'Time to step the commands of one commit', SECONDS),
     commit: histogram('perdure_commit_seconds', 'Time until a commit was durable', SECONDS),
     commitCommands: histogram(
-      'perdure_batch_commands',
+      'perdure_commit_commands',
       'Commands per commit',
       [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000],
     ),
-    commitBytes: histogram('perdure_batch_bytes', 'Estimated bytes per commit', [1e3, 1e4, 1e5, 1e6, 1e7]),
+    commitBytes: histogram('perdure_commit_bytes', 'Estimated bytes per commit', [1e3, 1e4, 1e5, 1e6, 1e7]),
     timerLate: histogram(
       'perdure_timer_late_seconds',
       'Delay between the due time of a timer and its firing',

@@ -8,6 +8,8 @@ export function checkpointField(value: string | number): Record<string, string |
 const FORMER_PREFIXES = {
   perdure_unmaterialized_: 'perdure_unsettled_',
   perdure_cluster_append: 'perdure_cluster_flight',
+  perdure_commit_bytes: 'perdure_batch_bytes',
+  perdure_commit_commands: 'perdure_batch_commands',
 }
 
 /** Repeats each renamed metric of a scrape under its former name. */

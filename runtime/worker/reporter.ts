@@ -33,7 +33,10 @@ export class Reporter {
     const { clock, limits } = this.#deps
     for (const report of reports) {
       const bytes = encodedLength(report)
-      if (this.#reports.length >= limits.queueBatchMax || this.#bytes + bytes > limits.payloadBytesMax) {
+      if (
+        this.#reports.length >= limits.queueAttemptsPerRequestMax ||
+        this.#bytes + bytes > limits.payloadBytesMax
+      ) {
         if (this.#senders.at(-1) === sender) break
         void this.#flush()
       }

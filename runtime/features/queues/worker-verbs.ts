@@ -52,7 +52,7 @@ export function admitPoll(input: Input<'poll'>, limits: Limits): PollRequest {
     throw invalid('activities', `an array of at most ${NAMES_MAX} names`, activities)
   return {
     queue,
-    max: Math.min(max, limits.queueBatchMax),
+    max: Math.min(max, limits.queueAttemptsPerRequestMax),
     timeoutMs: Math.min(timeoutMs, POLL_MS_MAX),
     leaseMs,
     activities,
@@ -63,13 +63,20 @@ export function admitPoll(input: Input<'poll'>, limits: Limits): PollRequest {
 }
 
 /** Returns the tokens of the reports. @throws PerdureError `InvalidEvent` */
-export function admitReports({ reports }: Input<'report'>, { queueBatchMax }: Limits): InvocationToken[] {
+export function admitReports(
+  { reports }: Input<'report'>,
+  { queueAttemptsPerRequestMax }: Limits,
+): InvocationToken[] {
   if (
     !Array.isArray(reports) ||
-    reports.length > queueBatchMax ||
+    reports.length > queueAttemptsPerRequestMax ||
     reports.some(one => typeof one?.token !== 'string')
   )
-    throw invalid('reports', `an array of at most ${queueBatchMax} objects with a token`, reports)
+    throw invalid(
+      'reports',
+      `an array of at most ${queueAttemptsPerRequestMax} objects with a token`,
+      reports,
+    )
   return reports.map(({ token }) => readAttemptToken(token))
 }
 

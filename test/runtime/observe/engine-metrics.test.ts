@@ -80,8 +80,10 @@ test('a scrape has the right counters, gauges and histograms', async t => {
   assert.equal(scrape.histogram('perdure_commit_seconds').count, commits)
   assert.ok(scrape.histogram('perdure_commit_seconds').sum > 0)
   assert.equal(scrape.histogram('perdure_step_seconds').count, commits)
-  assert.equal(scrape.histogram('perdure_batch_bytes').count, commits)
-  const { sum } = scrape.histogram('perdure_batch_commands')
+  assert.equal(scrape.histogram('perdure_commit_bytes').count, commits)
+  for (const unit of ['bytes', 'commands'])
+    assert.equal(scrape.histogram(`perdure_batch_${unit}`).count, commits, 'under its former name')
+  const { sum } = scrape.histogram('perdure_commit_commands')
   assert.ok(sum >= journal.position && sum <= journal.position + 2, `${sum}`)
 
   assert.deepEqual(scrape.byLabels('perdure_activity_attempts_total', 'type', 'src', 'outcome'), {
