@@ -15,7 +15,7 @@ import { LeaseCell } from './lease-cell.js'
 import { LeaseRenewal, type MemberSession } from './lease-renewal.js'
 import type { MemberInfo } from './member-record.js'
 
-export interface HeartbeatTask {
+export interface HeartbeatJob {
   readonly cluster: ClusterOptions
   readonly bucket: string
   readonly replicas: number
@@ -37,14 +37,14 @@ export type HeartbeatEvent =
   | { readonly kind: 'missed'; readonly message: string }
   | { readonly kind: 'ended' }
 
-const task = workerData as HeartbeatTask
+const job = workerData as HeartbeatJob
 const port = parentPort
 if (port === null) throw new Error('heartbeat-worker must run in a worker thread, started by heartbeat.ts')
 const post = (event: HeartbeatEvent): void => port.postMessage(event)
 
-const { limits } = task
+const { limits } = job
 const everyMs = limits.leaseMs / 3
-let about = task.about
+let about = job.about
 let isEnding = false
 let wake: (() => void) | undefined
 let renewal: LeaseRenewal | undefined
@@ -60,7 +60,7 @@ port.on('message', (operation: HeartbeatOperation) => {
 async function connected(): Promise<ClusterConnection> {
   for (;;) {
     try {
-      return await connectCluster(task.cluster, `${about.id} heartbeat`, limits)
+      return await connectCluster(job.cluster, `${about.id} heartbeat`, limits)
     } catch (error) {
       post({ kind: 'warning', message: messageOf(error) })
       if (isEnding) throw error
@@ -86,8 +86,8 @@ async function beat(connection: ClusterConnection): Promise<boolean> {
   try {
     renewal ??= new LeaseRenewal(
       {
-        kv: await openBucket(connection.nc, task.bucket, task.replicas),
-        cell: new LeaseCell(task.cell),
+        kv: await openBucket(connection.nc, job.bucket, job.replicas),
+        cell: new LeaseCell(job.cell),
         replyTimeoutMs: everyMs,
         onSession: session => post({ kind: 'session', session }),
         onLost: reason => post({ kind: 'lost', reason }),

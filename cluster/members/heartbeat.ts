@@ -7,12 +7,12 @@ import { Worker } from 'node:worker_threads'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { program } from './heartbeat-program.js'
-import type { HeartbeatEvent, HeartbeatOperation, HeartbeatTask } from './heartbeat-worker.js'
+import type { HeartbeatEvent, HeartbeatJob, HeartbeatOperation } from './heartbeat-worker.js'
 import { LeaseCell } from './lease-cell.js'
 import type { MemberSession } from './lease-renewal.js'
 import type { MemberInfo } from './member-record.js'
 
-export interface HeartbeatDeps extends Pick<HeartbeatTask, 'cluster' | 'bucket' | 'replicas'> {
+export interface HeartbeatDeps extends Pick<HeartbeatJob, 'cluster' | 'bucket' | 'replicas'> {
   readonly clock: Clock
   readonly limits: Limits
   /** The lease is lost, and with it every shard owned under it. Called before a new lease can become valid. */
@@ -47,7 +47,7 @@ export class Heartbeat {
 
   start(): void {
     const { cluster, bucket, replicas, limits, clock } = this.#deps
-    const task: HeartbeatTask = {
+    const job: HeartbeatJob = {
       cluster,
       bucket,
       replicas,
@@ -55,7 +55,7 @@ export class Heartbeat {
       cell: this.#cell.buffer,
       about: this.#about,
     }
-    const worker = new Worker(program, { workerData: task, eval: typeof program === 'string' })
+    const worker = new Worker(program, { workerData: job, eval: typeof program === 'string' })
     this.#worker = worker
     worker.on('message', (event: HeartbeatEvent) => this.#receive(event))
     worker.on('error', error => this.#deps.onWarning(`the heartbeat thread failed: ${error.message}`))

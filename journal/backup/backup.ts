@@ -56,14 +56,14 @@ export async function restoreJournal(
 function copy(kind: BackupJob['kind'], from: string, to: string, { signal }: CopyOptions): Promise<BackedUp> {
   return atomicDirectory(to, unfinished => {
     signal?.throwIfAborted()
-    const task: BackupJob = {
+    const job: BackupJob = {
       kind,
       from,
       to: unfinished,
       stepPages: BACKUP_STEP_PAGES,
       syncBytes: BACKUP_SYNC_BYTES,
     }
-    return readByThread(from, inWorker<BackedUp>('copy', task, `a ${kind}`, signal))
+    return readByThread(from, inWorker<BackedUp>('copy', job, `a ${kind}`, signal))
   })
 }
 

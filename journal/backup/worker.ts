@@ -1,10 +1,10 @@
-/** Worker thread for a backup, a restore, a compaction's copy or a user's query: runs one task, posts the result and exits. */
+/** Worker thread for a backup, a restore, a compaction's copy or a user's query: runs one job, posts the result and exits. */
 
 import { getPriority, platform, setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
-import { type CompactTask, makeCopy } from '../compaction/compact-copy.js'
-import { runSql, type SqlTask } from '../sqlite/query/sql-task.js'
-import { taskResultOf } from '../threads/result.js'
+import { type CompactJob, makeCopy } from '../compaction/compact-copy.js'
+import { runSql, type SqlJob } from '../sqlite/query/sql-job.js'
+import { jobResultOf } from '../threads/result.js'
 import type { ThreadData } from '../threads/start-thread.js'
 import { type BackupJob, runBackupJob } from './jobs.js'
 
@@ -19,12 +19,12 @@ try {
   // A sandbox may forbid it.
 }
 
-function run(task: BackupJob | CompactTask | SqlTask): Promise<unknown> {
-  if (task.kind === 'sql') return taskResultOf(task.directory, async () => runSql(task))
+function run(job: BackupJob | CompactJob | SqlJob): Promise<unknown> {
+  if (job.kind === 'sql') return jobResultOf(job.directory, async () => runSql(job))
   // Disk errors are attributed to the target, since only that can run out of space.
-  return taskResultOf(task.to, async () => (task.kind === 'compact' ? makeCopy(task) : runBackupJob(task)))
+  return jobResultOf(job.to, async () => (job.kind === 'compact' ? makeCopy(job) : runBackupJob(job)))
 }
 
-void run((workerData as ThreadData).task as Parameters<typeof run>[0]).then(result =>
+void run((workerData as ThreadData).job as Parameters<typeof run>[0]).then(result =>
   parentPort?.postMessage(result),
 )

@@ -1,5 +1,5 @@
 /**
- * Packs and unpacks checkpoints in a worker thread, so that they block no commit or step. Tasks run concurrently.
+ * Packs and unpacks checkpoints in a worker thread, so that they block no commit or step. Jobs run concurrently.
  * The thread stays alive until `stopIfIdle` is called, because shards tend to be processed one after another.
  */
 
@@ -7,18 +7,18 @@ import type { Worker } from 'node:worker_threads'
 import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import { required } from '../../actors/util/invariant.js'
 import { readByThread } from '../threads/reading-threads.js'
-import { errorOf, type TaskResult } from '../threads/result.js'
+import { errorOf, type JobResult } from '../threads/result.js'
 import { startThread } from '../threads/start-thread.js'
-import type { MakeTask } from './make-checkpoint.js'
-import type { OpenTask } from './open-checkpoint.js'
+import type { MakeJob } from './make-checkpoint.js'
+import type { OpenJob } from './open-checkpoint.js'
 
-export type CheckpointTask = { readonly number: number } & (MakeTask | OpenTask)
-export type CheckpointResult = TaskResult<CheckpointMetadata | undefined> & { readonly number: number }
+export type CheckpointJob = { readonly number: number } & (MakeJob | OpenJob)
+export type CheckpointResult = JobResult<CheckpointMetadata | undefined> & { readonly number: number }
 
 export class CheckpointFiles {
   #worker: Worker | undefined
   #numbers = 0
-  readonly #waiting = new Map<number, (result: TaskResult<CheckpointMetadata | undefined>) => void>()
+  readonly #waiting = new Map<number, (result: JobResult<CheckpointMetadata | undefined>) => void>()
 
   /**
    * Packs a shard's state as of its last commit into a file. The journal may be in use meanwhile.
@@ -39,19 +39,19 @@ export class CheckpointFiles {
     await this.#do({ kind: 'open', file, to: directory, metadata }, 'loading a checkpoint')
   }
 
-  /** Terminates the thread if it is idle. The next task starts a new one. */
+  /** Terminates the thread if it is idle. The next job starts a new one. */
   stopIfIdle(): void {
     if (this.#waiting.size > 0) return
     void this.#worker?.terminate()
     this.#worker = undefined
   }
 
-  /** Aborts running tasks. Resolves when all file access has stopped. */
+  /** Aborts running jobs. Resolves when all file access has stopped. */
   async close(): Promise<void> {
     await this.#worker?.terminate()
   }
 
-  #do(task: MakeTask | OpenTask, what: string): Promise<CheckpointMetadata | undefined> {
+  #do(job: MakeJob | OpenJob, what: string): Promise<CheckpointMetadata | undefined> {
     this.#worker ??= this.#start()
     const worker = this.#worker
     worker.ref()
@@ -60,13 +60,13 @@ export class CheckpointFiles {
       this.#waiting.set(number, result =>
         'done' in result ? resolve(result.done) : reject(errorOf(result.failure, what)),
       )
-      const request: CheckpointTask = { number, ...task }
+      const request: CheckpointJob = { number, ...job }
       worker.postMessage(request)
     })
   }
 
   #start(): Worker {
-    const worker = startThread({ job: 'checkpoint' })
+    const worker = startThread({ role: 'checkpoint' })
     worker.on('message', ({ number, ...result }: CheckpointResult) => {
       const settle = this.#waiting.get(number)
       this.#waiting.delete(number)

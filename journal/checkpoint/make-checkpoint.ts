@@ -20,7 +20,7 @@ import { migrate } from '../sqlite/tables/migrate.js'
 import { schemaVersion } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 
-export interface MakeTask {
+export interface MakeJob {
   readonly kind: 'make'
   /** The journal's directory. */
   readonly from: string
@@ -64,7 +64,7 @@ const LEVEL = 1
 
 type JournalSummary = Omit<CheckpointMetadata, 'bytes' | 'journalBytes' | 'journalSha256'>
 
-export async function makeCheckpoint({ from, file }: MakeTask): Promise<CheckpointMetadata> {
+export async function makeCheckpoint({ from, file }: MakeJob): Promise<CheckpointMetadata> {
   const copy = unpackedName(file)
   removeDatabase(copy)
   try {

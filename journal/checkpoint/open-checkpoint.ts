@@ -22,7 +22,7 @@ import { migrate } from '../sqlite/tables/migrate.js'
 import { schemaVersion } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 
-export interface OpenTask {
+export interface OpenJob {
   readonly kind: 'open'
   /** The compressed checkpoint. */
   readonly file: string
@@ -32,7 +32,7 @@ export interface OpenTask {
 }
 
 /** @throws SetupError `JournalCorrupt`, `JournalTooNew`, `JournalFull`. */
-export async function openCheckpoint({ file, to, metadata }: OpenTask): Promise<void> {
+export async function openCheckpoint({ file, to, metadata }: OpenJob): Promise<void> {
   const files = journalFiles(to)
   assertReadable(metadata.schema, files)
   await unpack(file, files, metadata)

@@ -25,12 +25,12 @@ const WAL_CHECKPOINTS = 3
 const PASSES = 6
 const PASSES_WITH_WAL_CHECKPOINT = 4
 
-export interface CompactTask {
+export interface CompactJob {
   readonly kind: 'compact'
-  /** Directories. Removing `to` cancels the task. */
+  /** Directories. Removing `to` cancels the job. */
   readonly from: string
   readonly to: string
-  /** Descriptor of the journal's file. The task cannot open its own: closing that would drop SQLite's locks. */
+  /** Descriptor of the journal's file. The job cannot open its own: closing that would drop SQLite's locks. */
   readonly descriptor: number
   readonly synced: SyncedBytes
   /** Number of the commit up to which all removals are applied to rows and segments. */
@@ -39,7 +39,7 @@ export interface CompactTask {
 }
 
 /** Makes the copy, or continues it, until it is less than one round behind. Runs in a thread of its own. */
-export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: CompactTask): Promise<void> {
+export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: CompactJob): Promise<void> {
   const files = journalFiles(to)
   const source = connect(journalFiles(from).journal, { readOnly: true, durability: 'normal' })
   let db: Connection | undefined

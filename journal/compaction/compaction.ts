@@ -18,7 +18,7 @@ import { compactionBytes, type FileSpace, megabytes } from '../files/file-space.
 import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { readingThreads } from '../threads/reading-threads.js'
 import { inWorker } from '../threads/start-thread.js'
-import { type CompactTask, inUse } from './compact-copy.js'
+import { type CompactJob, inUse } from './compact-copy.js'
 import { releaseFile, syncWhileWriting } from './paced-io.js'
 
 const PREFIX = 'compacting-'
@@ -208,7 +208,7 @@ export class Compaction {
     this.#descriptor ??= openSync(files.journal, 'r+')
     const descriptor = this.#descriptor
     const to = mkdtempSync(join(files.directory, PREFIX))
-    const task: Omit<CompactTask, 'synced'> = {
+    const job: Omit<CompactJob, 'synced'> = {
       kind: 'compact',
       from: files.directory,
       to,
@@ -220,7 +220,7 @@ export class Compaction {
     try {
       do {
         await Promise.allSettled(readingThreads(files.directory))
-        await copyInThread(task)
+        await copyInThread(job)
         this.#assertRunning()
       } while (readingThreads(files.directory).length > 0)
       // Windows replaces no file that is open, and closing one drops no locks there.
@@ -256,11 +256,11 @@ export class Compaction {
 }
 
 /** The thread writes two files: the copy, and the journal in WAL checkpoints. */
-async function copyInThread(task: Omit<CompactTask, 'synced'>): Promise<void> {
-  const copy = openSync(journalFiles(task.to).journal, 'a')
+async function copyInThread(job: Omit<CompactJob, 'synced'>): Promise<void> {
+  const copy = openSync(journalFiles(job.to).journal, 'a')
   try {
     await syncWhileWriting(copy, synced =>
-      syncWhileWriting(task.descriptor, () => inWorker('copy', { ...task, synced }, 'a compaction')),
+      syncWhileWriting(job.descriptor, () => inWorker('copy', { ...job, synced }, 'a compaction')),
     )
   } finally {
     closeSync(copy)

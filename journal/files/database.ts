@@ -155,16 +155,16 @@ export function checkpointWal(db: Connection, mode: 'TRUNCATE' | 'RESTART' = 'TR
   }
 }
 
-/** The tables of a database. @throws if one is not `listed`, so that a `task` cannot silently lose its data. */
+/** The tables of a database. @throws if one is not `listed`, so that a `action` cannot silently lose its data. */
 export function listedTables(
   db: Connection,
   database: string,
   listed: readonly string[],
-  task: string,
+  action: string,
 ): string[] {
   const tables = db.values<string>(`SELECT name FROM ${database}.sqlite_schema WHERE type = 'table'`)
   const unknown = tables.filter(name => !listed.includes(name) && !name.startsWith('sqlite_'))
-  if (unknown.length > 0) throw new Error(`cannot ${task}: unknown tables: ${unknown.join(', ')}`)
+  if (unknown.length > 0) throw new Error(`cannot ${action}: unknown tables: ${unknown.join(', ')}`)
   return tables
 }
 

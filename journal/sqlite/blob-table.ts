@@ -13,7 +13,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { Connection } from '../files/database.js'
 import type { MemTables } from './memtable/memtables.js'
 import { IN_FAMILY } from './tables/actor-table.js'
-import type { BlobTask } from './writer/blob-rows.js'
+import type { BlobJob } from './writer/blob-rows.js'
 
 const CHUNK_BYTES = 1024 * 1024
 const CANDIDATES_AT_ONCE = 256
@@ -24,7 +24,7 @@ export interface BlobTableDeps {
   /** Runs a query on the journal's current file. */
   read<Result>(query: (readers: Readers) => Result): Result
   /** Absent: the journal is read-only. */
-  readonly write: ((task: BlobTask) => Promise<unknown>) | undefined
+  readonly write: ((job: BlobJob) => Promise<unknown>) | undefined
   /** The encoded pending commands. */
   pending(): Uint8Array | undefined
   /** Absent: blobs that are written without a pin do not expire while the journal is open. */

@@ -21,7 +21,7 @@ import type { Damage } from './tables/actor-table.js'
 import { migrate, settleSchema } from './tables/migrate.js'
 import { SegmentTable } from './tables/segment-table.js'
 import { CopyWriter } from './writer/copy-writer.js'
-import type { JournalLimits, JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
+import type { JournalLimits, JournalWriter, MaintenanceJob, Report } from './writer/journal-writer.js'
 import { type JournalThread, ThreadWriter } from './writer/thread-writer.js'
 import { Writer, type WriterDeps } from './writer/writer.js'
 
@@ -201,17 +201,17 @@ class DirectWriter extends Writer implements JournalWriter {
     })
   }
 
-  override run(task: MaintenanceTask): number {
-    return translating(this.#journal, () => super.run(task))
+  override run(job: MaintenanceJob): number {
+    return translating(this.#journal, () => super.run(job))
   }
 
-  async runAsync(task: MaintenanceTask): Promise<void> {
-    this.run(task)
+  async runAsync(job: MaintenanceJob): Promise<void> {
+    this.run(job)
   }
 
-  runLater(task: MaintenanceTask): void {
+  runLater(job: MaintenanceJob): void {
     try {
-      this.run(task)
+      this.run(job)
     } catch (error) {
       if (!isJournalFull(error)) throw error
     }

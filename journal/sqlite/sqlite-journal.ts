@@ -75,9 +75,9 @@ import {
   readMetadata,
   readRemovalMark,
 } from './tables/facts.js'
-import type { BlobTask } from './writer/blob-rows.js'
+import type { BlobJob } from './writer/blob-rows.js'
 import { CopyWriter } from './writer/copy-writer.js'
-import type { JournalLimits, JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
+import type { JournalLimits, JournalWriter, MaintenanceJob, Report } from './writer/journal-writer.js'
 
 /** The resources of an open journal. */
 export interface OpenedFiles {
@@ -147,7 +147,7 @@ export class SqliteJournal implements Journal {
     this.#copy = this.#writing instanceof CopyWriter ? this.#writing : undefined
     this.blobs = new BlobTable({
       read: query => this.#read(() => query(this.#readers)),
-      write: this.#writing && (task => this.#writeBlob(task)),
+      write: this.#writing && (job => this.#writeBlob(job)),
       pending: () => this.#pendingBytes(),
       clock: opened.clock,
       unusedMs: limits.blobUnusedMs,
@@ -592,21 +592,21 @@ export class SqliteJournal implements Journal {
     this.#copy?.lag.reject(error)
   }
 
-  #run(task: MaintenanceTask): number {
+  #run(job: MaintenanceJob): number {
     const writing = this.#writer()
     if (this.#failure !== undefined) throw this.#failure
     try {
-      return writing.run(task)
+      return writing.run(job)
     } finally {
       this.#readers.due.reset()
     }
   }
 
-  async #writeBlob(task: BlobTask): Promise<void> {
+  async #writeBlob(job: BlobJob): Promise<void> {
     try {
-      await this.#writer().runAsync({ kind: 'blob', task })
+      await this.#writer().runAsync({ kind: 'blob', job })
     } catch (error) {
-      throw isJournalFull(error) ? new JournalFullError(`blob ${task.hash}`, error.message) : error
+      throw isJournalFull(error) ? new JournalFullError(`blob ${job.hash}`, error.message) : error
     }
   }
 

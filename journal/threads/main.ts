@@ -1,16 +1,16 @@
-/** Entry point of all journal threads: loads the module for the thread's job. */
+/** Entry point of all journal threads: loads the module for the thread's role. */
 import { workerData } from 'node:worker_threads'
-import type { CopierTask } from '../sqlite/writer/wal-copier.js'
+import type { CopierJob } from '../sqlite/writer/wal-copier.js'
 import { loadSqlite } from './sqlite-loading.js'
 import type { ThreadData } from './start-thread.js'
 
-const { job, task, loading } = workerData as ThreadData
+const { role, job, loading } = workerData as ThreadData
 
-const jobs = {
+const roles = {
   write: () => import('../sqlite/writer/thread.js'),
-  wal: async () => (await import('../sqlite/writer/wal-copier.js')).copyWhenAsked(task as CopierTask),
+  wal: async () => (await import('../sqlite/writer/wal-copier.js')).copyWhenAsked(job as CopierJob),
   checkpoint: () => import('../checkpoint/worker.js'),
   copy: () => import('../backup/worker.js'),
 }
 
-if (loadSqlite(loading)) void jobs[job]()
+if (loadSqlite(loading)) void roles[role]()

@@ -10,7 +10,7 @@ export interface Failure {
   readonly stack?: string | undefined
 }
 
-export type TaskResult<Done> = { readonly done: Done } | { readonly failure: Failure }
+export type JobResult<Done> = { readonly done: Done } | { readonly failure: Failure }
 
 /** @param file the file to which disk errors are attributed. */
 export function failureOf(thrown: unknown, file: string): Failure {
@@ -19,16 +19,16 @@ export function failureOf(thrown: unknown, file: string): Failure {
   return error instanceof Error ? { message: error.message, stack: error.stack } : { message: String(error) }
 }
 
-/** @param task names what has failed, in the message of an error that is no `SetupError`. */
-export function errorOf({ code, details, message, stack }: Failure, task?: string): Error {
+/** @param job names what has failed, in the message of an error that is no `SetupError`. */
+export function errorOf({ code, details, message, stack }: Failure, job?: string): Error {
   if (code !== undefined) return new SetupError(code, message, details)
-  if (task !== undefined) return new Error(`${task} failed: ${stack ?? message}`)
+  if (job !== undefined) return new Error(`${job} failed: ${stack ?? message}`)
   const error = new Error(message)
   if (stack !== undefined) error.stack = stack
   return error
 }
 
-export async function taskResultOf<Done>(file: string, work: () => Promise<Done>): Promise<TaskResult<Done>> {
+export async function jobResultOf<Done>(file: string, work: () => Promise<Done>): Promise<JobResult<Done>> {
   try {
     return { done: await work() }
   } catch (error) {

@@ -18,7 +18,7 @@ export function loadSqlite(state: Int32Array): boolean {
   try {
     openDatabase(':memory:', {}).close()
   } catch {
-    // The job gets the same error, and reports it.
+    // The thread gets the same error, and reports it.
   }
   Atomics.store(state, 0, SETTLED)
   Atomics.notify(state, 0)

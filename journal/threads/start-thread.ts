@@ -1,4 +1,4 @@
-/** Starts journal threads, whether the package is installed, bundled or run under Yarn PnP, and runs tasks in them. */
+/** Starts journal threads, whether the package is installed, bundled or run under Yarn PnP, and runs jobs in them. */
 
 import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
@@ -6,14 +6,14 @@ import { SetupError } from '../../actors/errors/errors.js'
 import { here } from '../../actors/util/here.js'
 import { IF_BUNDLED } from '../files/database.js'
 import { program } from './program.js'
-import { errorOf, type TaskResult } from './result.js'
+import { errorOf, type JobResult } from './result.js'
 import { loadingState, settleLoading } from './sqlite-loading.js'
 
 /** A thread's `workerData`. */
 export interface ThreadData {
   /** `write` writes journals, `wal` copies a write-ahead log, `checkpoint` packs and unpacks checkpoints, `copy` copies or queries a journal. */
-  readonly job: 'write' | 'wal' | 'checkpoint' | 'copy'
-  readonly task?: unknown
+  readonly role: 'write' | 'wal' | 'checkpoint' | 'copy'
+  readonly job?: unknown
   readonly loading: Int32Array
 }
 
@@ -66,24 +66,24 @@ function prelude(): string {
 }
 
 /**
- * Runs one task in a new worker thread.
- * @param job a job that posts exactly one result.
- * @param what names the task in error messages.
- * @throws the task's `SetupError`, or the signal's reason. The thread has stopped writing by then.
+ * Runs one job in a new worker thread.
+ * @param role one whose thread posts exactly one result.
+ * @param what names the job in error messages.
+ * @throws the job's `SetupError`, or the signal's reason. The thread has stopped writing by then.
  */
 export async function inWorker<Done>(
-  job: ThreadData['job'],
-  task: unknown,
+  role: ThreadData['role'],
+  job: unknown,
   what: string,
   signal?: AbortSignal,
 ): Promise<Done> {
-  const worker = startThread({ job, task })
+  const worker = startThread({ role, job })
   let stop = () => {}
   try {
     return await new Promise<Done>((resolve, reject) => {
       stop = () => reject(signal?.reason)
       signal?.addEventListener('abort', stop)
-      worker.once('message', (result: TaskResult<Done>) =>
+      worker.once('message', (result: JobResult<Done>) =>
         'done' in result ? resolve(result.done) : reject(errorOf(result.failure, what)),
       )
       worker.once('error', reject)

@@ -4,7 +4,7 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import { journalFiles } from '../../files/directory.js'
 import { readByThread } from '../../threads/reading-threads.js'
 import { inWorker } from '../../threads/start-thread.js'
-import type { SqlResult, SqlTask } from './sql-task.js'
+import type { SqlJob, SqlResult } from './sql-job.js'
 
 /**
  * The rows of one `SELECT` on the views `history` and `actors` of a data directory, whether a runtime runs on it or not. Unlike another SQLite
@@ -19,8 +19,8 @@ export async function queryJournal<Row = Record<string, unknown>>(
 ): Promise<Row[]> {
   if (!existsSync(journalFiles(path).journal))
     throw new SetupError('JournalMissing', `there is no journal in ${path} to read`, { directory: path })
-  const task: SqlTask = { kind: 'sql', directory: path, sql, parameters }
-  const result = await readByThread(path, inWorker<SqlResult>('copy', task, 'a query'))
+  const job: SqlJob = { kind: 'sql', directory: path, sql, parameters }
+  const result = await readByThread(path, inWorker<SqlResult>('copy', job, 'a query'))
   if ('refused' in result) throw new TypeError(`queryJournal: ${result.refused}`)
   return result.rows as Row[]
 }

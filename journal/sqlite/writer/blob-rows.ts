@@ -10,7 +10,7 @@ import { blobReferencesIn } from '../memtable/blob-references.js'
 import type { MemTable } from '../memtable/memtable.js'
 import { IN_FAMILY } from '../tables/actor-table.js'
 
-export type BlobTask =
+export type BlobJob =
   | { readonly op: 'chunk'; readonly hash: string; readonly number: number; readonly bytes: Uint8Array }
   /** Before the first chunk without a size; after the last with it. */
   | { readonly op: 'put'; readonly hash: string; readonly size: number | null; readonly expiresAt: number }
@@ -18,16 +18,16 @@ export type BlobTask =
   | { readonly op: 'keep'; readonly hash: string }
   | { readonly op: 'delete'; readonly hash: string }
 
-const TASK_SQL: Readonly<Record<BlobTask['op'], string>> = {
+const JOB_SQL: Readonly<Record<BlobJob['op'], string>> = {
   chunk: 'INSERT OR REPLACE INTO blob_chunk (hash, number, bytes) VALUES (@hash, @number, @bytes)',
   put: 'INSERT OR REPLACE INTO blob (hash, size, expires_at) VALUES (@hash, @size, @expiresAt)',
   keep: 'UPDATE blob SET expires_at = NULL WHERE hash = @hash AND EXISTS (SELECT 1 FROM blob_hold WHERE hash = @hash)',
   delete: 'DELETE FROM blob WHERE hash = @hash',
 }
 
-export function runBlobTask(db: Connection, task: BlobTask): number {
-  if (task.op === 'delete') db.run('DELETE FROM blob_chunk WHERE hash = ?', task.hash)
-  return db.run(TASK_SQL[task.op], task).changes
+export function runBlobJob(db: Connection, job: BlobJob): number {
+  if (job.op === 'delete') db.run('DELETE FROM blob_chunk WHERE hash = ?', job.hash)
+  return db.run(JOB_SQL[job.op], job).changes
 }
 
 /** Call before the memtable's dead letters are deleted, which releases their references. */

@@ -16,7 +16,7 @@ import { endOf } from '../memtable/load.js'
 import { clearErasureMark, writeMetadata } from '../tables/facts.js'
 import { RecordPatches, SegmentTable } from '../tables/segment-table.js'
 import type { JournalLimits, Report } from './journal-writer.js'
-import { type CopierTask, WalCopier } from './wal-copier.js'
+import { type CopierJob, WalCopier } from './wal-copier.js'
 import { WriteAheadLog } from './write-ahead-log.js'
 
 export interface CommitStoreDeps {
@@ -29,7 +29,7 @@ export interface CommitStoreDeps {
   /** Absent for a file that no other program knows of. */
   readonly guard?: FileGuard
   /** Starts a thread that copies the WAL. Default: WAL checkpoints do all the work. */
-  readonly startCopier?: (task: CopierTask) => void
+  readonly startCopier?: (job: CopierJob) => void
 }
 
 /** Runs `work` in a transaction. */

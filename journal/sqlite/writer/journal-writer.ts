@@ -13,8 +13,8 @@ import type { PackedSegment } from '../../segment/segment.js'
 import type { Failure } from '../../threads/result.js'
 import type { Damage } from '../tables/actor-table.js'
 import type { FingerprintRow } from '../tables/facts.js'
-import type { BlobTask } from './blob-rows.js'
-import type { CopierTask } from './wal-copier.js'
+import type { BlobJob } from './blob-rows.js'
+import type { CopierJob } from './wal-copier.js'
 
 export type JournalLimits = Pick<
   Limits,
@@ -56,11 +56,11 @@ export type Report =
   | { readonly kind: 'failed'; readonly error: unknown }
 
 /** Work besides commits. */
-export type MaintenanceTask =
-  /** Only writes the buffered commits, as happens before every task. */
+export type MaintenanceJob =
+  /** Only writes the buffered commits, as happens before every job. */
   | { readonly kind: 'catch-up' }
   | { readonly kind: 'attributes'; readonly page: AttributeIndexPage }
-  | { readonly kind: 'blob'; readonly task: BlobTask }
+  | { readonly kind: 'blob'; readonly job: BlobJob }
   /** Compacts the file in place. The result is 0 when a reader kept the write-ahead log from being emptied. */
   | { readonly kind: 'vacuum'; readonly upTo: number }
   | ({ readonly kind: 'fingerprint' } & FingerprintRow)
@@ -74,12 +74,12 @@ export interface JournalWriter {
   commit(segments: readonly PackedSegment[], metadata: JournalMetadata | undefined): void
   /** Materializes all commits when the writer has time. No commit may be pending. */
   materialize(): void
-  /** Runs a task synchronously and returns the number of affected items. */
-  run(task: MaintenanceTask): number
-  /** Runs a task after all earlier requests, without blocking. */
-  runAsync(task: MaintenanceTask): Promise<void>
-  /** Runs a task soon, without reporting its result. */
-  runLater(task: MaintenanceTask): void
+  /** Runs a job synchronously and returns the number of affected items. */
+  run(job: MaintenanceJob): number
+  /** Runs a job after all earlier requests, without blocking. */
+  runAsync(job: MaintenanceJob): Promise<void>
+  /** Runs a job soon, without reporting its result. */
+  runLater(job: MaintenanceJob): void
   /**
    * Once the commits up to `upTo` are materialized, applies their removals to segments and reports `cleaned`. From then
    * until `endCompaction`, segments stay as they were committed.
@@ -144,14 +144,14 @@ export type WriterRequest =
   /** Retries the commits that did not fit on the disk. */
   | { readonly kind: 'retry' }
   | { readonly kind: 'materialize' }
-  | { readonly kind: 'run' | 'run-later' | 'run-async'; readonly task: MaintenanceTask }
+  | { readonly kind: 'run' | 'run-later' | 'run-async'; readonly job: MaintenanceJob }
   | { readonly kind: 'begin-compaction'; readonly upTo: number }
   | { readonly kind: 'end-compaction' | 'disconnect' | 'connect' | 'close' }
 
 export type Message =
   | Exclude<Report, { error: unknown }>
   | { readonly kind: 'refused' | 'failed' | 'stalled'; readonly failure: Failure }
-  | { readonly kind: 'start-copier'; readonly task: CopierTask }
+  | { readonly kind: 'start-copier'; readonly job: CopierJob }
   /** The end of the oldest `run-async`. */
   | { readonly kind: 'done'; readonly failure?: Failure }
   | { readonly kind: 'reply'; readonly value: number }

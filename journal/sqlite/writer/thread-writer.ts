@@ -2,7 +2,7 @@
  * The main thread's side of the writer thread (thread.ts): sends it requests and passes on its reports. Only calls that
  * return a result block, with a timeout.
  *
- * Invariants: the thread keeps the process alive exactly while a commit, task or compaction is pending. If it exits,
+ * Invariants: the thread keeps the process alive exactly while a commit, job or compaction is pending. If it exits,
  * each of its journals gets the report `failed`, and nothing more is written.
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
@@ -14,14 +14,14 @@ import { startThread } from '../../threads/start-thread.js'
 import type {
   CommitMode,
   JournalWriter,
-  MaintenanceTask,
+  MaintenanceJob,
   Message,
   Report,
   SentSegment,
   ThreadSetup,
   WriterRequest,
 } from './journal-writer.js'
-import type { CopierTask } from './wal-copier.js'
+import type { CopierJob } from './wal-copier.js'
 
 /** Timeout for the writer thread when pruning, erasing and closing. */
 const REPLY_MS_MAX = 120_000
@@ -37,7 +37,7 @@ export class ThreadWriter implements JournalWriter {
   /** Number of the last commit that was accepted for writing, until it is written or refused. */
   #pending: number | undefined
   /** Callers of `runAsync`, oldest first. */
-  readonly #tasks: { resolve(): void; reject(error: Error): void }[] = []
+  readonly #jobs: { resolve(): void; reject(error: Error): void }[] = []
   #isCompacting = false
   #keepsAlive = false
   /** `unresponsive`: the thread has timed out, and may still be writing. */
@@ -73,21 +73,21 @@ export class ThreadWriter implements JournalWriter {
     this.send({ kind: 'materialize' })
   }
 
-  run(task: MaintenanceTask): number {
-    return this.call({ kind: 'run', task })
+  run(job: MaintenanceJob): number {
+    return this.call({ kind: 'run', job })
   }
 
-  runAsync(task: MaintenanceTask): Promise<void> {
+  runAsync(job: MaintenanceJob): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#assertWorking()
-      this.send({ kind: 'run-async', task })
-      this.#tasks.push({ resolve, reject })
+      this.send({ kind: 'run-async', job })
+      this.#jobs.push({ resolve, reject })
       this.#updateKeepAlive()
     })
   }
 
-  runLater(task: MaintenanceTask): void {
-    this.send({ kind: 'run-later', task })
+  runLater(job: MaintenanceJob): void {
+    this.send({ kind: 'run-later', job })
   }
 
   beginCompaction(upTo: number): void {
@@ -194,11 +194,11 @@ export class ThreadWriter implements JournalWriter {
         this.#reply = message
         return
       case 'start-copier':
-        return startCopier(message.task)
+        return startCopier(message.job)
       case 'done': {
-        const task = this.#tasks.shift()
+        const job = this.#jobs.shift()
         this.#updateKeepAlive()
-        return message.failure === undefined ? task?.resolve() : task?.reject(errorOf(message.failure))
+        return message.failure === undefined ? job?.resolve() : job?.reject(errorOf(message.failure))
       }
       case 'failed':
         return this.#fail(errorOf(message.failure))
@@ -226,7 +226,7 @@ export class ThreadWriter implements JournalWriter {
     // Reports sent before the failure are still valid.
     this.#drain()
     this.failure = error
-    for (const { reject } of this.#tasks.splice(0)) reject(error)
+    for (const { reject } of this.#jobs.splice(0)) reject(error)
     this.#endPending()
     this.#notify({ kind: 'failed', error })
   }
@@ -242,8 +242,7 @@ export class ThreadWriter implements JournalWriter {
 
   #updateKeepAlive(): void {
     const isBusy =
-      this.#state !== 'closed' &&
-      (this.#pending !== undefined || this.#tasks.length > 0 || this.#isCompacting)
+      this.#state !== 'closed' && (this.#pending !== undefined || this.#jobs.length > 0 || this.#isCompacting)
     if (isBusy === this.#keepsAlive) return
     this.#keepsAlive = isBusy
     if (isBusy) this.#port.ref()
@@ -253,9 +252,9 @@ export class ThreadWriter implements JournalWriter {
 }
 
 /** If the thread cannot start, the writer goes on copying the log itself. */
-function startCopier(task: CopierTask): void {
+function startCopier(job: CopierJob): void {
   try {
-    startThread({ job: 'wal', task })
+    startThread({ role: 'wal', job })
       .on('error', () => {})
       .unref()
   } catch {}
@@ -289,7 +288,7 @@ class RunningThread {
   hasEnded = false
   /** Undefined while it has no journals. */
   user: JournalThread | undefined
-  readonly #worker = startThread({ job: 'write' })
+  readonly #worker = startThread({ role: 'write' })
   /** For each open journal, a function that gets the reason when the thread exits. */
   readonly #journals = new Set<(reason: string) => void>()
   #opened = 0

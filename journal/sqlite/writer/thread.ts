@@ -12,14 +12,14 @@ import { failureOf } from '../../threads/result.js'
 import type {
   CommitMode,
   CommitRequest,
-  MaintenanceTask,
+  MaintenanceJob,
   Message,
   Report,
   ThreadSetup,
   WriterRequest,
 } from './journal-writer.js'
 import { Pauses, QUIET_MS } from './pacing.js'
-import type { CopierTask } from './wal-copier.js'
+import type { CopierJob } from './wal-copier.js'
 import { Writer } from './writer.js'
 
 /**
@@ -74,8 +74,8 @@ class WrittenJournal {
 
   #newWriter(): Writer {
     const { files, durability, limits, requests } = this.#setup
-    const startCopier = (task: CopierTask) =>
-      this.#port.postMessage({ kind: 'start-copier', task } satisfies Message)
+    const startCopier = (job: CopierJob) =>
+      this.#port.postMessage({ kind: 'start-copier', job } satisfies Message)
     return new Writer({
       ...files,
       db: this.#db,
@@ -128,11 +128,11 @@ class WrittenJournal {
         return this.#db.open ? this.#writer.materialize() : undefined
       case 'run':
         this.#retry()
-        return this.#reply(() => this.#writer.run(request.task))
+        return this.#reply(() => this.#writer.run(request.job))
       case 'run-later':
-        return void this.#orStall(() => this.#writer.run(request.task))
+        return void this.#orStall(() => this.#writer.run(request.job))
       case 'run-async':
-        return this.#runAsync(request.task)
+        return this.#runAsync(request.job)
       case 'begin-compaction':
         return this.#writer.beginCompaction(request.upTo)
       case 'end-compaction':
@@ -169,10 +169,10 @@ class WrittenJournal {
     if (this.#waiting.length > 0) this.#commit('copy')
   }
 
-  #runAsync(task: MaintenanceTask): void {
+  #runAsync(job: MaintenanceJob): void {
     let done: Message = { kind: 'done' }
     try {
-      this.#writer.run(task)
+      this.#writer.run(job)
     } catch (error) {
       done = { kind: 'done', failure: failureOf(error, this.#setup.files.journal) }
     }

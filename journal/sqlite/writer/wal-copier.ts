@@ -19,33 +19,33 @@ const COPY_MS_MAX = 60_000
  */
 const PASSES = 4
 
-export interface CopierTask {
+export interface CopierJob {
   readonly journal: string
   readonly state: Int32Array
 }
 
 /** The writer's side. */
 export class WalCopier {
-  readonly #task: CopierTask
-  readonly #start: (task: CopierTask) => void
+  readonly #job: CopierJob
+  readonly #start: (job: CopierJob) => void
   #checkpointedAt = Number.NEGATIVE_INFINITY
 
   /** @param start runs `copyWhenAsked` in a new thread. */
-  constructor(journal: string, start: (task: CopierTask) => void) {
-    this.#task = { journal, state: new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)) }
+  constructor(journal: string, start: (job: CopierJob) => void) {
+    this.#job = { journal, state: new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)) }
     this.#start = start
   }
 
   /** For a log that is long. Returns whether the thread is copying it, so that the WAL checkpoint should wait. */
   copies(): boolean {
-    const { state } = this.#task
+    const { state } = this.#job
     const before = Atomics.compareExchange(state, 0, READY, COPYING)
     if (before === READY) Atomics.notify(state, 0)
     if (before === READY || before === COPYING) return true
     const now = performance.now()
     if (before === ABSENT && now - this.#checkpointedAt < BUSY_MS) {
       Atomics.store(state, 0, STARTING)
-      this.#start(this.#task)
+      this.#start(this.#job)
     }
     this.#checkpointedAt = now
     return false
@@ -53,7 +53,7 @@ export class WalCopier {
 
   /** Waits until the thread has closed its connection. @throws if the disk has failed: the log must then be kept. */
   finish(): void {
-    const { state, journal } = this.#task
+    const { state, journal } = this.#job
     Atomics.wait(state, 0, COPYING, COPY_MS_MAX)
     this.forget()
     if (Atomics.load(state, 0) === FAILED)
@@ -62,13 +62,13 @@ export class WalCopier {
 
   /** The log that was copied is gone, so the next long one needs a new copy. */
   forget(): void {
-    const { state } = this.#task
+    const { state } = this.#job
     if (Atomics.compareExchange(state, 0, COPIED, READY) === COPIED) Atomics.notify(state, 0)
   }
 
   /** Ends the thread. */
   stop(): void {
-    const { state } = this.#task
+    const { state } = this.#job
     Atomics.wait(state, 0, COPYING, COPY_MS_MAX)
     Atomics.store(state, 0, ABSENT)
     Atomics.notify(state, 0)
@@ -76,7 +76,7 @@ export class WalCopier {
 }
 
 /** The thread's program. */
-export function copyWhenAsked({ journal, state }: CopierTask): void {
+export function copyWhenAsked({ journal, state }: CopierJob): void {
   Atomics.compareExchange(state, 0, STARTING, READY)
   for (let now = Atomics.load(state, 0); now !== ABSENT && now !== FAILED; now = Atomics.load(state, 0)) {
     if (now === COPYING) {

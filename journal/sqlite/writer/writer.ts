@@ -14,9 +14,9 @@ import { megabytes, spaceNeeded } from '../../files/file-space.js'
 import type { PackedSegment, Segment } from '../../segment/segment.js'
 import { writeFingerprint } from '../tables/facts.js'
 import { Backlog } from './backlog.js'
-import { runBlobTask } from './blob-rows.js'
+import { runBlobJob } from './blob-rows.js'
 import { CommitStore, type CommitStoreDeps } from './commit-store.js'
-import type { MaintenanceTask } from './journal-writer.js'
+import type { MaintenanceJob } from './journal-writer.js'
 import { Backfill } from './legacy-backfill.js'
 import { backfillAttributes, Materializer } from './materializer.js'
 import { type Demand, Pacing } from './pacing.js'
@@ -125,24 +125,24 @@ export class Writer {
   }
 
   /** Returns the number of affected items. */
-  run(task: MaintenanceTask): number {
+  run(job: MaintenanceJob): number {
     const { db } = this.#deps
     const store = this.#store
-    switch (task.kind) {
+    switch (job.kind) {
       case 'catch-up':
         return store.synced(() => 0)
       case 'fingerprint':
-        return store.synced(() => writeFingerprint(db, task))
+        return store.synced(() => writeFingerprint(db, job))
       case 'attributes':
-        return store.unsynced(() => backfillAttributes(db, task.page))
+        return store.unsynced(() => backfillAttributes(db, job.page))
       case 'blob': {
         // A blob is synced with the commit that names it.
-        const count = store.unsynced(() => runBlobTask(db, task.task))
+        const count = store.unsynced(() => runBlobJob(db, job.job))
         this.#restartLongWal()
         return count
       }
       case 'vacuum':
-        return store.vacuum(task.upTo) ? 1 : 0
+        return store.vacuum(job.upTo) ? 1 : 0
     }
   }
 

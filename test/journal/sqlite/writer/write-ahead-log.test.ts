@@ -66,7 +66,7 @@ test('a long log that another connection has checkpointed is not freed by the ne
 test('another thread copies a log that is often long, and ends with the writer', async t => {
   const { db, write } = opened(t)
   const exits: Promise<unknown>[] = []
-  const copier = new WalCopier(db.name, task => exits.push(once(startThread({ job: 'wal', task }), 'exit')))
+  const copier = new WalCopier(db.name, job => exits.push(once(startThread({ role: 'wal', job }), 'exit')))
   const wal = new WriteAheadLog(db, db.name, { walBytesMax: MB, walPauseBytesMax: 0 }, copier)
   const uncopied = () => {
     const [, frames, copied] = db.prepare('PRAGMA wal_checkpoint(NOOP)').raw().get() as number[]

@@ -2,7 +2,7 @@
 import { connect } from '../../files/database.js'
 import { journalFiles } from '../../files/directory.js'
 
-export interface SqlTask {
+export interface SqlJob {
   readonly kind: 'sql'
   readonly directory: string
   readonly sql: string
@@ -11,7 +11,7 @@ export interface SqlTask {
 
 export type SqlResult = { readonly rows: unknown[] } | { readonly refused: string }
 
-export function runSql({ directory, sql, parameters }: SqlTask): SqlResult {
+export function runSql({ directory, sql, parameters }: SqlJob): SqlResult {
   const db = connect(journalFiles(directory).journal, { readOnly: true, durability: 'normal' })
   try {
     const statement = db.prepare(sql)
