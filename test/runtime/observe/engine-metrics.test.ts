@@ -81,8 +81,6 @@ test('a scrape has the right counters, gauges and histograms', async t => {
   assert.ok(scrape.histogram('perdure_commit_seconds').sum > 0)
   assert.equal(scrape.histogram('perdure_step_seconds').count, commits)
   assert.equal(scrape.histogram('perdure_commit_bytes').count, commits)
-  for (const unit of ['bytes', 'commands'])
-    assert.equal(scrape.histogram(`perdure_batch_${unit}`).count, commits, 'under its former name')
   const { sum } = scrape.histogram('perdure_commit_commands')
   assert.ok(sum >= journal.position && sum <= journal.position + 2, `${sum}`)
 
@@ -144,6 +142,8 @@ test('gauges show running and waiting activities, and segments not yet materiali
   assert.equal(scrape.value('perdure_activities_waiting'), 1)
   assert.equal(scrape.value('perdure_unmaterialized_segments'), 2)
   assert.equal(scrape.value('perdure_unsettled_segments'), 2, 'under its former name')
+  for (const unit of ['bytes', 'commands'])
+    assert.deepEqual(scrape.histogram(`perdure_batch_${unit}`), scrape.histogram(`perdure_commit_${unit}`))
   assert.ok(scrape.value('perdure_unmaterialized_bytes') > 0)
   const age = async () => new Scrape(await runtime.metrics()).value('perdure_unmaterialized_seconds')
   while ((await age()) === 0) await sleep(1)
