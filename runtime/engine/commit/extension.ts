@@ -1,6 +1,7 @@
 /**
  * How a feature attaches to a shard. `ShardHost` lists the extensions; loop, stepper and dispatcher call them in that
- * order, and know none of them by name. The members are in the order in which a command meets them.
+ * order. The members are in the order in which a command meets them. Only `PoisonDetector` is also known by name: after a kill it chooses
+ * the loop's commands.
  */
 
 import type { PerdureError } from '../../../actors/errors/errors.js'
@@ -22,7 +23,7 @@ export interface Extension {
   hold?(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean
   /** Called for a command with `heldAs`, which is stepped only if an extension returns true. */
   release?(heldAs: string, open: OpenCommit): boolean
-  /** Returns true if it has dealt with the command in place of a step. Called only for operations and commands with a condition. */
+  /** Returns true if it has dealt with the command in place of a step. Called only for operations, and with `onlyIf` or `until`. */
   intercept?(command: Command, delivery: Delivery | undefined, steps: Steps): boolean
   /** A command that the target must get before this one. */
   beforeStep?(command: Command, open: OpenCommit): Command | undefined

@@ -1,6 +1,6 @@
 /**
  * Steps commands into an open commit. `fill` chooses the next command, `take` lets extensions hold it, `#checkAndStep` lets them
- * intercept it, `step` calls the pure `applyCommand`, and `record` adds the result to the commit.
+ * intercept it, `#stepOrReopen` starts its actor if need be, `#apply` calls the pure `applyCommand`, and `record` adds the result to the commit.
  */
 
 import { encodedLength, toTracedError } from '../../../actors/codec/codec.js'
@@ -139,7 +139,7 @@ export class Stepper implements Steps {
     this.record(result, command, delivery, isCreated)
   }
 
-  /** Applies a command. If that needs a start of its actor, the start is added to the commit; the command's own result is not. */
+  /** Applies a command for an extension. If that needs a start of its actor, the start is added to the commit; the command's own result is not. */
   step(command: Command): Application {
     const stepped = this.#stepOrReopen(command, undefined)
     return 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
