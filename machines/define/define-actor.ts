@@ -434,7 +434,7 @@ export function createDefinition(
     versioned: definition.version !== undefined,
     fingerprint: hash,
     sources: sourcesFingerprint(structure),
-    sourceProfile: () => sourceProfile(structure),
+    sourceProfile: lazySourceProfile(structure),
     outline: lazyOutline(structure),
     ...executed,
     ...((definition.input ?? schemas?.input) !== undefined && { readsInput: true }),
@@ -483,6 +483,11 @@ export function fingerprint(definition: unknown): string {
 /** Includes the source of functions. Another build of the same code may give another hash. */
 function sourcesFingerprint(definition: unknown): string {
   return digest(structure(definition, new Set(), code => Function.prototype.toString.call(code)))
+}
+
+function lazySourceProfile(definition: unknown): () => string {
+  let profile: string | undefined
+  return () => (profile ??= sourceProfile(definition))
 }
 
 function sourceProfile(definition: unknown): string {
