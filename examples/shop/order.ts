@@ -2,6 +2,7 @@
 import { type ActivityArguments, activity, defineActor, starts } from 'perdure'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
+import { orderV1 } from './order-v1.ts'
 import { OutOfStock } from './services.ts'
 import { shipment } from './shipment.ts'
 
@@ -68,7 +69,8 @@ const machine = setup({
 
 export const order = defineActor({
   machine,
-  version: '1',
+  version: '2',
+  previous: [orderV1],
   input: Purchase.extend({ key: z.string() }),
   events: { PAYMENT: z.object({ cents: z.number().int().positive() }) },
   cancelEvent: { type: 'CANCEL' }, // so that `perdure cancel` releases the stock too

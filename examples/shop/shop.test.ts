@@ -1,9 +1,14 @@
 /** The shop from its web API, with a real database and journal, and a virtual clock. */
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { createRuntime } from 'perdure'
 import { createTestRuntime, explore } from 'perdure/testing'
 import { shopApp } from './app.ts'
 import { actors, order } from './order.ts'
+import { orderV1 } from './order-v1.ts'
 import { Stock } from './services.ts'
 import { shipment } from './shipment.ts'
 
@@ -57,6 +62,19 @@ test('a wrong order is refused with the field that is wrong', async t => {
   const { status, error } = await request('PUT', '/orders/o-1', { ...TEAPOT, quantity: 0 })
   assert.equal(status, 400)
   assert.match(error, /quantity/)
+})
+
+test('an order that version 1 has left unpaid goes on after a deploy', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'shop-'))
+  const services = { stock: new Stock(':memory:'), carrier: { book: async () => 'TRACK-1' } }
+  const before = await createRuntime({ actors: [orderV1, shipment], path, services })
+  await before.actor(orderV1, 'o-1').start({ ...TEAPOT, key: 'o-1' }, { until: 'unpaid' })
+  await before.stop()
+
+  const runtime = await createRuntime({ actors, path, services })
+  t.after(() => runtime.stop().then(() => rmSync(path, { recursive: true })))
+  const { snapshot } = await runtime.actor(order, 'o-1').ask({ type: 'PAYMENT', cents: 4500 })
+  assert.deepEqual([snapshot.version, snapshot.value], ['1', 'shipping'])
 })
 
 for (const customer of ['pays', 'never pays'])
