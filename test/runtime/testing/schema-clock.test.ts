@@ -65,3 +65,28 @@ test("an asynchronous schema gives defaults of the test's time, and a new id eac
   )
   assert.notEqual(notes[0]?.id, notes[1]?.id)
 })
+
+test("a schema has the test's time after an await too, and the code beside it does not", async () => {
+  const { Date: before } = globalThis
+  let goOn = () => {}
+  const paused = new Promise<void>(resolve => (goOn = resolve))
+  const input = z.number().refine(async due => {
+    await paused
+    return due > Date.now() && new Date(due) > new Date()
+  }, 'it is in the past')
+  const meeting = workflow({
+    type: 'meeting',
+    input,
+    *run({ sleep }) {
+      yield* sleep('1d')
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [meeting], now })
+  const started = runtime.actor(meeting, 'a').start(NOON)
+  assert.ok(Date.now() > NOON && new Date() > new Date(NOON))
+  goOn()
+  await started
+  await runtime.advance('13h')
+  await assert.rejects(runtime.actor(meeting, 'b').start(NOON), /in the past/)
+  assert.equal(globalThis.Date, before)
+})
