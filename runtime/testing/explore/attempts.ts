@@ -53,8 +53,16 @@ export class Attempts {
     if (disturbance.kind === 'cancel') return this.#late(source, call, disturbance.actor)
     if (disturbance.kind === 'fail')
       throw Object.assign(new Error(`explore made '${call.activity}' fail`), { code: INJECTED })
-    await this.#call(source, call, { input: copyKnown(call.input) }).catch(() => {})
+    await this.#unheard(source, call)
     return this.#call(source, call)
+  }
+
+  /** Runs the function as if its process died before the result, or the hand-off to `elsewhere`, was stored. */
+  #unheard(source: ActivitySource, call: ActivityCall): Promise<unknown> {
+    return new Promise(end => {
+      const elsewhere = () => new Promise<never>(() => end(undefined))
+      this.#call(source, withOverrides(call, { input: copyKnown(call.input), elsewhere })).then(end, end)
+    })
   }
 
   /** Like a request that is on its way when the cancellation comes, and arrives after everything that does not wait for it. */

@@ -8,9 +8,15 @@ import { quietLogger } from '../../util/default-logger.js'
 import { assertTestOptions } from '../test-runtime.js'
 import { progressOnStderr } from './progress.js'
 import { Run, type RunFailure, type RunOptions } from './run.js'
+import type { Trace } from './trace.js'
 import { type Disturbance, type Exploration, ExploreError, type ExploreOptions } from './types.js'
 
 type Setup = () => Exploration | Promise<Exploration>
+
+interface DisturbedOptions extends RunOptions {
+  readonly label: string
+  readonly usual?: Trace
+}
 
 const EXPLORE_OPTIONS = new OptionNames<ExploreOptions>(
   'explore',
@@ -41,6 +47,7 @@ export async function explore(
   if (usual.points.passed.length === 0)
     throw new ExploreError('there is nothing to explore, since the scenario has started no actor')
   assertSameSteps(usual, await undisturbedRun(setup, timeoutMs, true))
+  assertNoneOnWorkers(usual.points.onWorkers.filter(point => only(point)))
   // An actor that is started again under its key repeats labels.
   const distinct = new Map(usual.points.passed.map(point => [point.label, point]))
   const chosen = [...distinct.values()].filter(point => only(point))
@@ -69,17 +76,15 @@ async function undisturbedRun(setup: Setup, timeoutMs: number | undefined, isSec
     : reportOf(run, 'without any disturbance', failure)
 }
 
-async function disturbedRun(
-  setup: Setup,
-  options: RunOptions & { readonly label: string },
-): Promise<Disturbance> {
+async function disturbedRun(setup: Setup, options: DisturbedOptions): Promise<Disturbance> {
   const { label, usual } = options
   const { run, failure } = await perform(setup, options, usual !== undefined)
   const { reached, passed } = run.points
   if (reached !== undefined) {
-    if (failure === undefined) return reached
+    const found = failure ?? (await newFailedStep(setup, run, options))
+    if (found === undefined) return reached
     const advice = `Repeat this run with the option { only: '${label.replace(/['\\]/g, '\\$&')}' }`
-    throw reportOf(run, reached.description, failure, advice)
+    throw reportOf(run, reached.description, found, advice)
   }
   if (usual !== undefined) {
     const missed = failure ?? { message: `a later run did not reach the point ${label}` }
@@ -89,6 +94,27 @@ async function disturbedRun(
   const labels = passed.map(point => point.label)
   const nearest = nearestFirst(label, labels).slice(0, 3).join(', ') || 'none'
   throw new ExploreError(`the scenario has no point with the label '${label}'; the nearest are: ${nearest}`)
+}
+
+/** A step that throws in this run, and not without a disturbance. */
+async function newFailedStep(
+  setup: Setup,
+  { trace }: Run,
+  { usual, timeoutMs }: DisturbedOptions,
+): Promise<RunFailure | undefined> {
+  if (trace.failedSteps.size === 0) return undefined
+  const { failedSteps } = usual ?? (await perform(setup, { timeoutMs }, true)).run.trace
+  const [, message] = [...trace.failedSteps].find(([step]) => !failedSteps.has(step)) ?? []
+  return message === undefined ? undefined : { message }
+}
+
+function assertNoneOnWorkers(chosen: readonly Disturbance[]): void {
+  const names = [...new Set(chosen.map(({ activity }) => `\`${activity}\``))].join(', ')
+  if (chosen.length > 0)
+    throw new ExploreError(
+      `${names} ran on a worker, where explore can neither repeat an attempt nor make it fail. Leave out the worker and ` +
+        "'elsewhere' of 'queues', so that the runtime runs it; or exclude its 'repeat' and 'fail' with the option 'only'.",
+    )
 }
 
 /** @param isSilent for runs that repeat the log of another, with the failures that they cause themselves */

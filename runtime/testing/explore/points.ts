@@ -9,13 +9,15 @@
 import { type Address, isBuiltIn } from '../../../actors/model/address.js'
 import type { Commit, JournalEntry } from '../../../actors/model/commit.js'
 import type { ActivityCall, ActivityPolicy } from '../../../actors/model/logic.js'
-import { hasTask } from '../../../actors/model/record.js'
+import { hasTask, type Task } from '../../../actors/model/record.js'
 import type { Trace } from './trace.js'
 import type { Disturbance } from './types.js'
 
 export class Points {
   /** Those that the run has passed, and that deserve a run of their own. */
   readonly passed: Disturbance[] = []
+  /** Those that it has passed on workers, whose functions cannot be disturbed from here. */
+  readonly onWorkers: Disturbance[] = []
   /** Set once the run has reached its label. */
   reached: Disturbance | undefined
   readonly #label: string | undefined
@@ -54,7 +56,7 @@ export class Points {
     // One point for each root, unless an attempt is about to begin below it, which has its own.
     const covered = new Set(
       records
-        .filter(({ record }) => hasTask(record.invocations, ({ state }) => /^(ready|started)$/.test(state)))
+        .filter(({ record }) => hasTask(record.invocations, beginsHere))
         .flatMap(({ record }) => this.#trace.rootsAbove(record.address)),
     )
     const waiting = ofUsers.filter(({ address }) => this.#trace.records.get(address)?.status === 'active')
@@ -70,6 +72,30 @@ export class Points {
     const { activity } = call
     const actor = call.actor.id
     const { position } = this.#trace
+    const { number, repeat, fail } = this.#nextAttempt(actor, activity)
+    const points = [
+      ...(policy.once ? [] : [repeat]),
+      ...(call.attempt === 1 && canFail(policy) ? [fail] : []),
+      ...this.#cancellations(actor, `${activity}:${number}`, activity, position).map(one => ({
+        ...one,
+        activity,
+      })),
+    ]
+    return this.#pass(points, points)
+  }
+
+  /** Notes the attempts that workers take. Call it before the trace has the commit. */
+  noteWorkers({ entries }: Commit): void {
+    for (const { address, command } of this.#isClosed ? [] : entries) {
+      if (command.kind !== 'operator' || command.order.type !== 'claim') continue
+      if (command.order.leaseMs === undefined) continue
+      const { repeat, fail } = this.#nextAttempt(address, this.#trace.nameOf(command.order.token))
+      this.onWorkers.push(repeat, fail)
+    }
+  }
+
+  #nextAttempt(actor: Address, activity: string) {
+    const { position } = this.#trace
     const name = `${actor}:${activity}`
     const number = (this.#attempts.get(name) ?? 0) + 1
     this.#attempts.set(name, number)
@@ -77,15 +103,7 @@ export class Points {
       const description = `\`${activity}\` of ${actor} ${what}`
       return { kind, label: `${kind}:${name}:${number}`, description, actor, activity, position }
     }
-    const points = [
-      ...(policy.once ? [] : [point('repeat', 'ran twice')]),
-      ...(call.attempt === 1 && canFail(policy) ? [point('fail', 'failed for good')] : []),
-      ...this.#cancellations(actor, `${activity}:${number}`, activity, position).map(one => ({
-        ...one,
-        activity,
-      })),
-    ]
-    return this.#pass(points, points)
+    return { number, repeat: point('repeat', 'ran twice'), fail: point('fail', 'failed for good') }
   }
 
   #cancellations(address: Address, at: string, step: string, position: number): Disturbance[] {
@@ -103,6 +121,10 @@ export class Points {
     for (const point of distinct) this.passed.push(point)
     return this.reached
   }
+}
+
+function beginsHere({ state, lease }: Task): boolean {
+  return (state === 'ready' || state === 'started') && lease === undefined
 }
 
 function canFail({ attempts, overallMs, nonRetryable, nonRetryableClasses = [] }: ActivityPolicy): boolean {

@@ -25,7 +25,7 @@ export interface RunOptions {
   /** Absent: the run is not disturbed. */
   readonly label?: string
   /** Of the undisturbed run, if there was one. */
-  readonly usual?: Pick<Trace, 'commits' | 'failedSteps'>
+  readonly usual?: Pick<Trace, 'commits'>
   readonly timeoutMs: number | undefined
 }
 
@@ -116,9 +116,7 @@ export class Run {
     } catch (cause) {
       return { message: toErrorValue(cause).message, cause }
     }
-    const [failed] = this.trace.failedSteps
-    const isNew = disturbance !== undefined && (this.#options.usual?.failedSteps.length ?? 0) === 0
-    return failed !== undefined && isNew ? { message: failed } : undefined
+    return undefined
   }
 
   /** A crash or a repetition must not show, except that a crash fails an activity that has no attempt left. */
@@ -168,6 +166,7 @@ export class Run {
     const crash = this.points.crashAt(commit)
     if (crash === 'before') return this.#crash(undefined)
     await journal.append(commit)
+    this.points.noteWorkers(commit)
     this.trace.committed(commit)
     this.#checkLength()
     if (crash === 'after') return this.#crash(commit)

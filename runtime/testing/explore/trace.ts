@@ -15,8 +15,8 @@ export class Trace {
   readonly records = new Map<Address, ActorRecord>()
   /** One line for each entry, without values, which may differ between runs. */
   readonly steps: string[] = []
-  /** The steps in which user code has thrown, so that their commands were not applied. */
-  readonly failedSteps: string[] = []
+  /** The steps in which user code has thrown, so that their commands were not applied, each with its line in a report. */
+  readonly failedSteps = new Map<string, string>()
   /** How many attempts have failed with no retry to follow, apart from those that used up their attempts by throwing. */
   finalFailures = 0
   commits = 0
@@ -36,7 +36,7 @@ export class Trace {
       this.steps.push(step)
       this.note(line)
       this.position = entry.position
-      if (entry.outcome === 'failed') this.failedSteps.push(line)
+      if (entry.outcome === 'failed') this.failedSteps.set(step, line)
       if (command.kind === 'result' && command.outcome.status === 'error' && !command.outcome.retry)
         this.finalFailures++
     }
@@ -54,7 +54,7 @@ export class Trace {
         return `a timer of ${address} fired`
       case 'result': {
         const what = { done: 'the result', error: 'an error', snapshot: 'a state' }[command.outcome.status]
-        return `${address} got ${what} of \`${this.#nameOf(command.token)}\``
+        return `${address} got ${what} of \`${this.nameOf(command.token)}\``
       }
       case 'operator':
         return command.order.type === 'spawn'
@@ -63,7 +63,7 @@ export class Trace {
     }
   }
 
-  #nameOf(token: InvocationToken): string {
+  nameOf(token: InvocationToken): string {
     const record = this.records.get(token.actor)
     const called = record && (invocationIn(record.invocations, token) ?? itemIn(record.children, token.id))
     return called?.src ?? token.id

@@ -222,6 +222,88 @@ test('finds code that does not replay, even if the check does not look', async (
   assert.match(firstLine(error)!, /^a crash .*: job\/j got the result of `step`, and threw .*input/)
 })
 
+test('a step that always throws hides no other, and fails no run that a label repeats', async () => {
+  const refuse = () => assert.fail('refused')
+  const machine = setup({}).createMachine({ id: 'gate', on: { OPEN: { guard: refuse } } })
+  const gate = defineActor({ machine })
+  const withGate = (isReplayable: boolean) => (): Exploration => {
+    let outside = 0
+    const job = workflow({
+      type: 'job',
+      actors: { step: activity(async (_: { input: number }) => {}) },
+      *run({ step }) {
+        yield* step(isReplayable ? 0 : outside++)
+      },
+    })
+    return {
+      actors: [gate, job],
+      logger,
+      async scenario(runtime) {
+        await runtime.actor(gate, 'g').start(undefined)
+        await assert.rejects(runtime.actor(gate, 'g').send({ type: 'OPEN' }))
+        await runtime.actor(job, 'j').start()
+      },
+      check: () => true,
+    }
+  }
+  const error = await failureOf(explore(withGate(false), of('crash')))
+  assert.match(firstLine(error)!, /job\/j got the result of `step`, and threw/)
+  assert.equal((await explore(withGate(true), { only: error.disturbance!.label })).length, 1)
+})
+
+test('repeats an attempt that hands its completion to someone else', async () => {
+  const error = await failureOf(
+    explore(() => {
+      let tickets = 0
+      const step = activity(async ({ elsewhere }): Promise<void> => {
+        tickets++
+        await elsewhere()
+      })
+      const { actors } = oneStep(step, {})
+      return {
+        actors,
+        scenario: runtime => runtime.actor(actors[0] as never, 'j').start(undefined as never),
+        check: () => tickets === 1,
+      }
+    }, of('repeat')),
+  )
+  assert.equal(firstLine(error), '`step` of job/j ran twice: the check returned false')
+})
+
+test('refuses to pass over an attempt on a worker, unless it is told to', async () => {
+  const step = activity(async (): Promise<void> => {}, { queue: 'mail' })
+  const job = workflow({
+    type: 'job',
+    actors: { step },
+    *run({ step }) {
+      yield* step()
+    },
+  })
+  const onWorker = (): Exploration => {
+    return {
+      actors: [job],
+      queues: 'elsewhere',
+      logger,
+      check: () => true,
+      async scenario(runtime) {
+        const handle = runtime.actor(job, 'j')
+        await handle.start()
+        const poll = new Request('http://localhost/queues/mail/poll', {
+          method: 'POST',
+          headers: { 'content-type': 'application/json' },
+          body: JSON.stringify({ activities: ['step'], leaseMs: 15_000, timeoutMs: 0 }),
+        })
+        await runtime.advance(0)
+        if ((await handle.getSnapshot())?.status === 'active') await runtime.fetch(poll)
+      },
+    }
+  }
+  assert.match((await failureOf(explore(onWorker, quiet))).message, /^`step` ran on a worker, where explore/)
+  assert.deepEqual(labelsOf(await explore(onWorker, of('cancel'))), ['cancel:job/j:1', 'cancel:job/j:2'])
+  const local = await explore(() => oneStep(step, {}), of('repeat', 'fail'))
+  assert.deepEqual(labelsOf(local), ['repeat:job/j:step:1', 'fail:job/j:step:1'])
+})
+
 test('an activity with `once` is not repeated, and may fail by a crash; one that is retried forever does not fail', async () => {
   const errors = new Set<unknown>()
   const once = await explore(
