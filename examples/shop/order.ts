@@ -40,7 +40,10 @@ const machine = setup({
         src: 'reserve',
         input: ({ context }) => context,
         onDone: { target: 'unpaid', actions: assign({ dueCents: ({ event }) => event.output }) },
-        onError: 'soldOut',
+        onError: [
+          { guard: ({ event }) => (event.error as Error).name === 'OutOfStock', target: 'soldOut' },
+          { target: 'releasing' }, // after a timeout or a crash, the reservation may exist
+        ],
       },
       // The release must wait for the reservation, or it could overtake it.
       on: { CANCEL: { actions: assign({ isWithdrawn: true }) } },

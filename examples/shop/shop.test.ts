@@ -79,29 +79,32 @@ test('an order that version 1 has left unpaid goes on after a deploy', async t =
 
 for (const customer of ['pays', 'never pays'])
   test(`whatever goes wrong when a customer ${customer}, only a paid teapot leaves the stock, in one parcel`, async () => {
-    await explore(() => {
-      const stock = new Stock(':memory:')
-      const parcels = new Set<string>()
-      const book = async (_address: string, key: string) => `TRACK-${parcels.add(key).size}`
-      let isPaid = false
-      return {
-        actors,
-        services: { stock, carrier: { book } },
-        async scenario(runtime) {
-          const handle = runtime.actor(order, 'o-1')
-          await handle.start({ ...TEAPOT, key: 'o-1' }, { until: 'unpaid' })
-          if (customer === 'pays') {
-            isPaid = (await handle.ask({ type: 'PAYMENT', cents: 4500 })).handled
-            await runtime.advance('8d')
-            await runtime.actor(shipment, 'o-1').send({ type: 'DELIVERED' })
-          }
-          await handle.output()
-        },
-        check() {
-          assert.equal(stock.available('teapot'), isPaid ? 0 : 1, 'the stock is wrong')
-          assert.equal(parcels.size, isPaid ? 1 : 0, 'the number of parcels is wrong')
-        },
-        cleanup: () => stock.close(),
-      }
-    })
+    await explore(
+      () => {
+        const stock = new Stock(':memory:')
+        const parcels = new Set<string>()
+        const book = async (_address: string, key: string) => `TRACK-${parcels.add(key).size}`
+        let isPaid = false
+        return {
+          actors,
+          services: { stock, carrier: { book } },
+          async scenario(runtime) {
+            const handle = runtime.actor(order, 'o-1')
+            await handle.start({ ...TEAPOT, key: 'o-1' }, { until: 'unpaid' })
+            if (customer === 'pays') {
+              isPaid = (await handle.ask({ type: 'PAYMENT', cents: 4500 })).handled
+              await runtime.advance('8d')
+              await runtime.actor(shipment, 'o-1').send({ type: 'DELIVERED' })
+            }
+            await handle.output()
+          },
+          check() {
+            assert.equal(stock.available('teapot'), isPaid ? 0 : 1, 'the stock is wrong')
+            assert.equal(parcels.size, isPaid ? 1 : 0, 'the number of parcels is wrong')
+          },
+          cleanup: () => stock.close(),
+        }
+      },
+      { lostReplies: true },
+    )
   })

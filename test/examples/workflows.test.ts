@@ -122,27 +122,31 @@ suite('the example workflows', () => {
   for (const soldOut of ['nothing', 'hotel'])
     test(`saga, with any disturbance when ${soldOut} is sold out`, async () => {
       const parts = ['flight', 'hotel', 'car'] as const
-      await explore(() => {
-        const booked = new Set<string>()
-        return {
-          actors: [trip],
-          logger: { warn() {}, error() {} },
-          activities: {
-            async book({ input }) {
-              if (input === soldOut) throw new Error('sold out')
-              booked.add(input)
+      await explore(
+        () => {
+          const booked = new Set<string>()
+          return {
+            actors: [trip],
+            logger: { warn() {}, error() {} },
+            activities: {
+              async book({ input }) {
+                if (input === soldOut) throw new Error('sold out')
+                booked.add(input)
+              },
+              cancel: async ({ input }) => booked.delete(input),
             },
-            cancel: async ({ input }) => booked.delete(input),
-          },
-          scenario: runtime => runtime.actor(trip, 't').start(parts),
-          async check(runtime) {
-            const { status, output, context } = (await runtime.actor(trip, 't').getSnapshot())!
-            assert.notEqual(status, 'active')
-            const kept = output?.status === 'booked' ? parts : context.stuck.filter(part => part !== soldOut)
-            assert.deepEqual([...booked], kept)
-          },
-        }
-      })
+            scenario: runtime => runtime.actor(trip, 't').start(parts),
+            async check(runtime) {
+              const { status, output, context } = (await runtime.actor(trip, 't').getSnapshot())!
+              assert.notEqual(status, 'active')
+              const kept =
+                output?.status === 'booked' ? parts : context.stuck.filter(part => part !== soldOut)
+              assert.deepEqual([...booked], kept)
+            },
+          }
+        },
+        { lostReplies: true },
+      )
     })
 
   test('polling', async () => {

@@ -5,7 +5,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { ActivityCall, ActivityPolicy, ActivitySource } from '../../../actors/model/logic.js'
 import { realTime } from '../virtual-clock.js'
 import { withOverrides } from '../with-overrides.js'
-import type { Points } from './points.js'
+import { isLostReply, type Points } from './points.js'
 import { briefly, type Trace } from './trace.js'
 
 const INJECTED = 'ExploreFailure'
@@ -51,9 +51,9 @@ export class Attempts {
     if (disturbance === undefined) return this.#call(source, call)
     trace.note(`→ ${disturbance.description}`)
     if (disturbance.kind === 'cancel') return this.#late(source, call, disturbance.actor)
+    if (disturbance.kind === 'repeat' || isLostReply(disturbance)) await this.#unheard(source, call)
     if (disturbance.kind === 'fail')
       throw Object.assign(new Error(`explore made '${call.activity}' fail`), { code: INJECTED })
-    await this.#unheard(source, call)
     return this.#call(source, call)
   }
 

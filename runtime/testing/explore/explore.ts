@@ -6,6 +6,7 @@ import { OptionNames } from '../../../actors/options/option-names.js'
 import { nearestFirst } from '../../../actors/util/similar-names.js'
 import { quietLogger } from '../../util/default-logger.js'
 import { assertTestOptions } from '../test-runtime.js'
+import { isLostReply } from './points.js'
 import { progressOnStderr } from './progress.js'
 import { Run, type RunFailure, type RunOptions } from './run.js'
 import type { Trace } from './trace.js'
@@ -20,7 +21,7 @@ interface DisturbedOptions extends RunOptions {
 
 const EXPLORE_OPTIONS = new OptionNames<ExploreOptions>(
   'explore',
-  { only: true, onProgress: true, timeoutMs: true },
+  { only: true, lostReplies: true, onProgress: true, timeoutMs: true },
   { others: 'refuse' },
 )
 
@@ -40,7 +41,7 @@ export async function explore(
   options: ExploreOptions = {},
 ): Promise<readonly Disturbance[]> {
   const timeoutMs = assertOptions(setup, options)
-  const { only = () => true, onProgress = progressOnStderr() } = options
+  const { only = () => true, lostReplies = false, onProgress = progressOnStderr() } = options
   if (typeof only === 'string') return [await disturbedRun(setup, { label: only, timeoutMs })]
 
   const usual = await undisturbedRun(setup, timeoutMs, false)
@@ -49,7 +50,8 @@ export async function explore(
   assertSameSteps(usual, await undisturbedRun(setup, timeoutMs, true))
   assertNoneOnWorkers(usual.points.onWorkers.filter(point => only(point)))
   // An actor that is started again under its key repeats labels.
-  const distinct = new Map(usual.points.passed.map(point => [point.label, point]))
+  const points = usual.points.passed.filter(point => lostReplies || !isLostReply(point))
+  const distinct = new Map(points.map(point => [point.label, point]))
   const chosen = [...distinct.values()].filter(point => only(point))
   if (chosen.length === 0)
     throw new ExploreError(
@@ -156,7 +158,8 @@ function assertOptions(setup: unknown, options: ExploreOptions): number | undefi
   if (typeof setup !== 'function')
     refuseOption('setup', 'a function that returns { actors, scenario, check } for each run', typeof setup)
   EXPLORE_OPTIONS.assertForSetup(options)
-  const { only, onProgress, timeoutMs } = options
+  const { only, lostReplies = false, onProgress, timeoutMs } = options
+  if (typeof lostReplies !== 'boolean') refuseOption('lostReplies', 'true or false', lostReplies)
   if (!['undefined', 'string', 'function'].includes(typeof only))
     refuseOption('only', 'a label or a function', only)
   if (!['undefined', 'function'].includes(typeof onProgress))

@@ -13,6 +13,12 @@ import { hasTask, type Task } from '../../../actors/model/record.js'
 import type { Trace } from './trace.js'
 import type { Disturbance } from './types.js'
 
+const LOST_REPLY = 'lost-reply'
+
+export function isLostReply({ label }: Disturbance): boolean {
+  return label.startsWith(LOST_REPLY)
+}
+
 export class Points {
   /** Those that the run has passed, and that deserve a run of their own. */
   readonly passed: Disturbance[] = []
@@ -72,10 +78,11 @@ export class Points {
     const { activity } = call
     const actor = call.actor.id
     const { position } = this.#trace
-    const { number, repeat, fail } = this.#nextAttempt(actor, activity)
+    const { number, repeat, fail, lostReply } = this.#nextAttempt(actor, activity)
     const points = [
       ...(policy.once ? [] : [repeat]),
       ...(call.attempt === 1 && canFail(policy) ? [fail] : []),
+      ...(call.attempt === 1 && canRunOut(policy) ? [lostReply] : []),
       ...this.#cancellations(actor, `${activity}:${number}`, activity, position).map(one => ({
         ...one,
         activity,
@@ -99,11 +106,16 @@ export class Points {
     const name = `${actor}:${activity}`
     const number = (this.#attempts.get(name) ?? 0) + 1
     this.#attempts.set(name, number)
-    const point = (kind: 'repeat' | 'fail', what: string): Disturbance => {
+    const point = (kind: 'repeat' | 'fail', what: string, prefix: string = kind): Disturbance => {
       const description = `\`${activity}\` of ${actor} ${what}`
-      return { kind, label: `${kind}:${name}:${number}`, description, actor, activity, position }
+      return { kind, label: `${prefix}:${name}:${number}`, description, actor, activity, position }
     }
-    return { number, repeat: point('repeat', 'ran twice'), fail: point('fail', 'failed for good') }
+    return {
+      number,
+      repeat: point('repeat', 'ran twice'),
+      fail: point('fail', 'failed for good'),
+      lostReply: point('fail', 'took effect, but failed for good', LOST_REPLY),
+    }
   }
 
   #cancellations(address: Address, at: string, step: string, position: number): Disturbance[] {
@@ -127,10 +139,13 @@ function beginsHere({ state, lease }: Task): boolean {
   return (state === 'ready' || state === 'started') && lease === undefined
 }
 
-function canFail({ attempts, overallMs, nonRetryable, nonRetryableClasses = [] }: ActivityPolicy): boolean {
-  return (
-    Number.isFinite(Math.min(attempts, overallMs)) || nonRetryable.length + nonRetryableClasses.length > 0
-  )
+function canRunOut({ attempts, overallMs, once }: ActivityPolicy): boolean {
+  return once || Number.isFinite(Math.min(attempts, overallMs))
+}
+
+function canFail(policy: ActivityPolicy): boolean {
+  const { nonRetryable, nonRetryableClasses = [] } = policy
+  return canRunOut(policy) || nonRetryable.length + nonRetryableClasses.length > 0
 }
 
 /** `unpaid`, `open.paying`, or `charge, receive`. */

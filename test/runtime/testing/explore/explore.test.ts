@@ -304,6 +304,20 @@ test('refuses to pass over an attempt on a worker, unless it is told to', async 
   assert.deepEqual(labelsOf(local), ['repeat:job/j:step:1', 'fail:job/j:step:1'])
 })
 
+test('with lostReplies, finds a failed step whose effect nothing undoes', async () => {
+  const holding = (): Exploration => {
+    let isHeld = false
+    const hold = activity(async (): Promise<void> => {
+      isHeld = true
+    })
+    return oneStep(hold, { check: (_, { error }) => isHeld === (error === undefined) })
+  }
+  const error = await failureOf(explore(holding, { ...of('fail'), lostReplies: true }))
+  assert.equal(firstLine(error), '`step` of job/j took effect, but failed for good: the check returned false')
+  const repeated = await failureOf(explore(holding, { only: error.disturbance!.label }))
+  assert.equal(repeated.message, error.message)
+})
+
 test('an activity with `once` is not repeated, and may fail by a crash; one that is retried forever does not fail', async () => {
   const errors = new Set<unknown>()
   const once = await explore(
