@@ -4,6 +4,7 @@
 
 import './common/xstate-version.js'
 
+export { withDateAt } from './common/async-date.js'
 export type {
   ActorDefinition,
   AnyDefinition,

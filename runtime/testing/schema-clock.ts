@@ -1,9 +1,8 @@
 /** Gives schemas the test's time when they check a value before it is accepted. In a step they have it anyway. */
 
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { runDeterministically, seedWithActor } from '../../machines/index.js'
+import { runDeterministically, seedWithActor, withDateAt } from '../../machines/index.js'
 
 export class SchemaClock {
   readonly #clock: Clock
@@ -37,42 +36,7 @@ export class SchemaClock {
 
   #run<Result>(check: () => Result): Result {
     const seed = seedWithActor(++this.#checks, 'schema')
-    const context = { at: this.#clock.now(), seed }
-    const result = checkedAt.run(context.at, () => runDeterministically(context, check))
-    if (result instanceof Promise) keepDateUntil(result)
-    else if (pending === 0) checkedAt.disable()
-    return result
-  }
-}
-
-/** The time of the check that the running code belongs to. */
-const checkedAt = new AsyncLocalStorage<number>()
-let pending = 0
-let restoreDate = () => {}
-
-/** A window ends at the first `await`. So while checks are pending, `Date` gives each its time, and other code the time it had. */
-function keepDateUntil(checked: Promise<unknown>): void {
-  if (pending++ === 0) restoreDate = replaceDate()
-  const end = () => {
-    if (--pending > 0) return
-    restoreDate()
-    checkedAt.disable()
-  }
-  checked.then(end, end)
-}
-
-function replaceDate(): () => void {
-  const outer = globalThis.Date
-  const now = () => checkedAt.getStore() ?? outer.now()
-  const replacement: DateConstructor = new Proxy(outer, {
-    apply: () => new outer(now()).toString(),
-    construct: (_, parts, target) =>
-      Reflect.construct(outer, parts.length === 0 ? [now()] : parts, target === replacement ? outer : target),
-    get: (_, key) => (key === 'now' ? now : Reflect.get(outer, key)),
-  })
-  globalThis.Date = replacement
-  // Fake timers may have been installed or removed meanwhile.
-  return () => {
-    if (globalThis.Date === replacement) globalThis.Date = outer
+    const at = this.#clock.now()
+    return withDateAt(at, () => runDeterministically({ at, seed }, check))
   }
 }

@@ -1,0 +1,40 @@
+/** Gives an asynchronous task a fixed `Date`, for tests. A deterministic window ends at the first `await`. */
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+
+/** The time of the task that the running code belongs to. It is disabled between tasks, since it slows down all promises. */
+const taskTime = new AsyncLocalStorage<number>()
+let pending = 0
+let restoreDate = () => {}
+
+/** If `task` returns a promise, its continuations see `at` until that settles. Other code keeps the time it had. */
+export function withDateAt<Result>(at: number, task: () => Result): Result {
+  const result = taskTime.run(at, task)
+  if (result instanceof Promise) {
+    if (pending++ === 0) restoreDate = replaceDate()
+    result.then(endTask, endTask)
+  } else if (pending === 0) taskTime.disable()
+  return result
+}
+
+function endTask(): void {
+  if (--pending > 0) return
+  restoreDate()
+  taskTime.disable()
+}
+
+function replaceDate(): () => void {
+  const outer = globalThis.Date
+  const now = () => taskTime.getStore() ?? outer.now()
+  const replacement: DateConstructor = new Proxy(outer, {
+    apply: () => new outer(now()).toString(),
+    construct: (_, parts, target) =>
+      Reflect.construct(outer, parts.length === 0 ? [now()] : parts, target === replacement ? outer : target),
+    get: (_, key) => (key === 'now' ? now : Reflect.get(outer, key)),
+  })
+  globalThis.Date = replacement
+  // Fake timers may have been installed or removed meanwhile.
+  return () => {
+    if (globalThis.Date === replacement) globalThis.Date = outer
+  }
+}
