@@ -26,7 +26,7 @@ export const documentedLimits = {
   blobUnusedMs: 900_000,
   /** Encoded bytes of an actor's state, without the recorded steps of a workflow. */
   stateBytesMax: 1024 * 1024,
-  /** Encoded bytes of an actor's record: its state and recorded steps, with everything in its timers and invocations. The cleanup of a workflow may use a quarter more. */
+  /** Encoded bytes of an actor's record: its state and recorded steps, with everything in its timers and invocations. The cleanup of a workflow may use half as much again. */
   recordBytesMax: 4 * 1024 * 1024,
   /** Timers of one actor at a time. A workflow sets the earliest of its own. */
   actorTimersMax: 1_000,

@@ -183,7 +183,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     return callIn(data, id)
   }
 
+  /** Each step of a full record asks for this, and recording the repetitions would use up the space of the clean-up. */
   overflow(state: WorkflowState, error: ErrorValue, context: StepContext): Step<WorkflowState> {
+    const body = this.#takeBody(state, context)
+    State.keep(state, body)
+    if (!body.scheduler.isRunning) return { state, effects: [], handled: true, isUntouched: true }
     return locatingForgotten(() => this.#proceed(state, context, { type: 'overflow', error }))
   }
 

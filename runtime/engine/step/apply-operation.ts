@@ -24,11 +24,12 @@ import { fork, reset, upgrade } from './apply-revision.js'
 import * as attempts from './attempt-operations.js'
 import { NotStarted, newChild } from './create-actor.js'
 import { type Draft, sendOperation } from './draft.js'
+import { isStillFull } from './full-record.js'
 import type { Revised, Revision } from './restored-work.js'
 
 interface Rules<Of = Operation> {
   /** Whether it would change an active actor. If not, or if the actor has ended, it is dropped and leaves no entry. Default: it would. */
-  readonly affects?: (record: ActorRecord, operation: Of) => boolean
+  readonly affects?: (record: ActorRecord, operation: Of, deps: StepDeps) => boolean
   /** Its step. If it throws, the step fails and the command becomes a dead letter. */
   readonly apply?: (draft: Draft, operation: Of) => void
   /**
@@ -83,7 +84,7 @@ const RULES: { readonly [Type in Operation['type']]: Rules<OperationOf<Type>> } 
 
   spawn: { apply: spawn },
   stop: { inQuarantine: 'applied', affects: isStoppedBy, apply: stop },
-  overflow: { apply: overflow },
+  overflow: { affects: isStillFull, apply: overflow },
   watch: { needsNoLetter: true, isBookkeeping: true, inQuarantine: 'applied', apply: watch },
 
   attempt: { ...OF_ATTEMPT, inQuarantine: 'dropped', affects: attempts.canBegin, apply: attempts.begin },
@@ -141,7 +142,9 @@ export function operationSubject(
 ): ActorInstance | Application {
   if (operation.type === 'spawn') return newChild(before, target, operation, deps)
   if (before?.record.status === 'active')
-    return rulesOf(operation).affects?.(before.record, operation) === false ? { kind: 'dropped' } : before
+    return rulesOf(operation).affects?.(before.record, operation, deps) === false
+      ? { kind: 'dropped' }
+      : before
   if (operation.type === 'watch')
     return { kind: 'refused', error: new NotStartedError(target), needsNoLetter: true }
   return before === undefined && isExternalOperation(operation) ? new NotStarted(target) : { kind: 'dropped' }

@@ -1,6 +1,7 @@
 /**
  * A workflow whose record outgrows `recordBytesMax`. The step that does so is kept, since its result may be needed to undo it, and
- * the operation `overflow` then stops the workflow as a cancellation does. Its clean-up may use a reserve above the limit.
+ * the operation `overflow` then stops the workflow as a cancellation does. Commands that are queued before that operation may use a
+ * reserve above the limit, and the clean-up has a second one.
  *
  * A replay has no limits. It needs no decision of the step, since the operation has an entry of its own.
  */
@@ -9,6 +10,9 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { lengthMaxOf } from '../../../actors/codec/split-bytes.js'
 import type { Command } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import { recordBytesOf } from './actor-instance.js'
+import type { StepDeps } from './application.js'
 import { type Draft, log, RESERVE_BYTES_MIN, sendOperation } from './draft.js'
 
 const RESERVE_SHARE = 0.25
@@ -25,9 +29,15 @@ export function checkRecordSize(draft: Draft, command: Command): void {
     log(draft, { level: 'warn', fields: { bytes, bytesMax }, message: HALF_FULL, isOnce: true })
   if (draft.fits()) return
   if (!mayUseReserve(draft, command) || !draft.mayUse(FORMAT_OF.endings)) return draft.assertFits()
-  draft.assertFits(Math.max(RESERVE_BYTES_MIN, bytesMax * RESERVE_SHARE))
+  const reserves = draft.code === 'running' ? 1 : 2
+  draft.assertFits(reserves * Math.max(RESERVE_BYTES_MIN, bytesMax * RESERVE_SHARE))
   if (draft.code === 'running')
     sendOperation(draft, record.address, { type: 'overflow', error: toErrorValue(draft.tooLarge()) })
+}
+
+/** For the operation `overflow`: a `continueAsNew` or a reset may have come before it. */
+export function isStillFull(record: ActorRecord, _: unknown, { isReplay, limits }: StepDeps): boolean {
+  return isReplay === true || recordBytesOf(record) > limits.recordBytesMax
 }
 
 /** An event for the mailbox is refused instead, and the code gets an error for results of an `each` that do not fit. */

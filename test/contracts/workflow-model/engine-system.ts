@@ -10,7 +10,7 @@ import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import { type ActorRecord, taskAt } from '../../../actors/model/record.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { callsIn, readWorkflowState } from '../../../machines/workflow/stored-workflow.js'
-import { type ActorInstance, revive } from '../../../runtime/engine/step/actor-instance.js'
+import { type ActorInstance, recordBytesOf, revive } from '../../../runtime/engine/step/actor-instance.js'
 import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { timerCommand } from '../../../runtime/engine/step/timer-command.js'
@@ -133,7 +133,8 @@ export class EngineSystem implements System {
 
   /** An active actor that waits for its operation `overflow`; -1 if there is none. */
   get full(): number {
-    return [...this.#active].findIndex(address => this.#overflows.has(address))
+    const isFull = (actor: number) => recordBytesOf(this.#record(actor)) > this.#limits.recordBytesMax
+    return [...this.#active].findIndex((address, actor) => this.#overflows.has(address) && isFull(actor))
   }
 
   overflow(actor: number): void {

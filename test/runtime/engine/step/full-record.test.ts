@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, workflow } from '../../../../runtime/index.js'
+import { activity, ref, workflow } from '../../../../runtime/index.js'
 import {
   assertRefolds,
   deadLetters,
@@ -118,4 +118,46 @@ test('a clean-up that uses up the reserve ends in the same error', async t => {
   const { rt, failure } = await filled(t, 'endless clean-up')
   await failure()
   assertRefolds(rt)
+})
+
+/** Another actor sends that many events in one step, so all of them are queued before the operation that stops the workflow. */
+async function flooded(t: TestContext, events: number, page: string, restartsAfter = Number.POSITIVE_INFINITY) {
+  let unlocks = 0
+  const collector = workflow({
+    type: 'collector',
+    types: { events: {} as { type: 'PAGE'; page: string } },
+    actors: { load: activity(async () => PAGE), unlock: activity(async () => void unlocks++) },
+    *run({ load, unlock, receive, continueAsNew }) {
+      try {
+        for (let pages = 0; pages < restartsAfter; pages++) yield* receive('PAGE')
+        yield* continueAsNew(undefined)
+      } finally {
+        yield* load()
+        yield* unlock()
+      }
+    },
+  })
+  const source = workflow({
+    type: 'source',
+    *run({ sendTo, sleep }) {
+      for (let sent = 0; sent < events; sent++) sendTo(ref('collector', 'c'), { type: 'PAGE', page })
+      yield* sleep(1)
+    },
+  })
+  const rt = await engineFixture([collector, source], { recordBytesMax: LIMIT })
+  t.after(() => rt.stop())
+  const handle = rt.actor(collector, 'c')
+  await handle.start()
+  await rt.actor(source, 's').start()
+  await rt.advance(1_000)
+  assertRefolds(rt)
+  return [(await handle.getSnapshot())?.status, unlocks]
+}
+
+test('events that are queued when the record fills leave the clean-up its reserve', async t => {
+  assert.deepEqual(await flooded(t, 200, 'x'.repeat(120)), ['error', 1])
+})
+
+test('a workflow that has continued as new since its record filled is not stopped', async t => {
+  assert.deepEqual(await flooded(t, 8, PAGE, 8), ['active', 0])
 })
