@@ -40,7 +40,8 @@ export class FailedTasks {
     for (const [number, { task }] of this.#open) {
       const isCalled = mayFailOwner(task) && this.#waits.hasCallOf(task.types)
       if (isCalled || this.#callsOf(task).length > 0) return number
-      if (!task.isUnseen) this.#open.delete(number)
+      const mayGetCaller = task.types.size > 0 || this.#waits.isUnanswered(task.begunFor)
+      if (!task.isUnseen || !mayGetCaller) this.#open.delete(number)
     }
     return undefined
   }
