@@ -190,6 +190,10 @@ class LegacyScheduler extends Scheduler {
     return isFromRules6(this.recorder) ? super.pendingStop(branch) : undefined
   }
 
+  protected override warnOfDropped(branch: Branch): void {
+    if (isFromRules6(this.recorder)) super.warnOfDropped(branch)
+  }
+
   protected override unwinding(steps: Step<unknown>, failure: Settled | undefined): Unwinding {
     return new LegacyUnwinding(steps, failure, this.recorder)
   }

@@ -39,6 +39,11 @@ const TURNS_MAX = 100_000
 const UNAWAITED_FAILURE =
   'a task of begin failed: its error is thrown where the task is awaited, or else when the code that began it ends'
 const REPLACED_ERROR = 'a stop has replaced the error that the code threw after a shield or a finally block'
+const DROPPED_RESULT =
+  'a stop has dropped the result of a shield: to get it, write yield* shield(…) in your own generator function, not as a step of all, race or begin'
+const NO_SOURCE = "a stop has dropped the result of a shield, since Perdure cannot read the function's source"
+const RAN_TO_END =
+  'stopped code has run to its end after a shield, so its finally blocks ran as after a success, and its result is dropped: to undo its work, put a step such as sleep(0) after the shield'
 
 interface Restart {
   readonly input: unknown
@@ -195,6 +200,7 @@ export class Scheduler {
       const isMistake = kind === undefined || kind === 'mistake'
       return isMistake || stop.admitsStep() ? progress : this.#unwind(branch, stop.failure)
     }
+    if (progress.ok && !stop.replacesError) this.#warn(RAN_TO_END)
     if (progress.ok) return stop.failure ?? ENDED
     if (!stop.replacesError) return progress
     this.recorder.log({
@@ -295,12 +301,21 @@ export class Scheduler {
   #endStoppedShield(branch: Branch, result: Settled, claims: readonly Claim[]): void {
     const stop = result.ok && branch.state === STOPPING ? this.pendingStop(branch) : undefined
     if (stop === undefined) {
+      if (result.ok && result.value !== undefined && branch.state === STOPPING) this.warnOfDropped(branch)
       this.#waits.release(claims)
       return this.endJoin(branch, 'stop', NO_CLAIMS, result.ok ? undefined : result)
     }
     branch.state = { is: 'finishing', stop }
     branch.cleanUpFailure = undefined
     this.endJoin(branch, result, claims)
+  }
+
+  protected warnOfDropped({ isPlain }: Branch): void {
+    this.#warn(isPlain ? DROPPED_RESULT : NO_SOURCE)
+  }
+
+  #warn(message: string): void {
+    this.recorder.log({ level: 'warn', fields: {}, message, isOnce: true })
   }
 
   protected pendingStop({ steps, cleanUpFailure }: Branch): PendingStop | undefined {

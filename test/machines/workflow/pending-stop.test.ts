@@ -91,3 +91,48 @@ test('a compensation that passes its error on is still stopped, and the finally 
   assert.match(JSON.stringify(run.finish('release.2').logs), /a stop has replaced the error/)
   assert.equal(run.snapshot.status, 'stopped')
 })
+
+test('code that runs to its end after a shield is stopped with a warning, and a step before that end lets it undo its work', () => {
+  for (const hasStep of [false, true]) {
+    const flow = workflow({
+      type: 'flow',
+      actors,
+      *run({ rent, release, shield, sleep }) {
+        let server: string | undefined
+        let isDone = false
+        try {
+          server = yield* shield(rent())
+          if (hasStep) yield* sleep(0)
+          isDone = true
+          return server
+        } finally {
+          if (!isDone && server !== undefined) yield* release(server)
+        }
+      },
+    })
+    const run = new SteppedWorkflow(flow)
+    run.cancel()
+    const { effects, logs = [] } = run.finish('rent', 'vm-7')
+    if (hasStep) {
+      assert.deepEqual(
+        [effects, logs],
+        [[{ type: 'invoke', id: 'release', src: 'release', input: 'vm-7' }], []],
+      )
+      run.finish('release')
+    } else assert.match(JSON.stringify(logs), /has run to its end after a shield/)
+    assert.deepEqual([run.snapshot.status, run.snapshot.output], ['stopped', undefined])
+  }
+})
+
+test('a stop that drops the result of a shield within all logs a warning', () => {
+  const flow = workflow({
+    type: 'flow',
+    actors,
+    *run({ rent, shield, all }) {
+      yield* all([shield(rent())])
+    },
+  })
+  const run = new SteppedWorkflow(flow)
+  run.cancel()
+  assert.match(JSON.stringify(run.finish('rent', 'vm-7').logs), /dropped the result of a shield: to get it/)
+})
