@@ -117,8 +117,8 @@ const otherRules = [
   {
     name: 'no-input-or-output',
     comment: 'actors/ and machines/ do no input or output. Take it as a port.',
-    // Under Bun, the text of a function that is loaded can only be read from its file.
-    from: { path: under('actors|machines'), pathNot: '^machines/workflow/generator-source[.]ts$' },
+    // The text around a call, and under Bun that of any function, can only be read from its file.
+    from: { path: under('actors|machines'), pathNot: '^machines/common/call-sites[.]ts$' },
     to: {
       dependencyTypes: ['core'],
       dependencyTypesNot: ['type-only'],

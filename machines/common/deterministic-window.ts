@@ -23,7 +23,7 @@ import {
   seedAfter,
   seedWithActor,
 } from './random.js'
-import { FilledBuffers } from './random-pools.js'
+import { FilledBuffers, fillsStringPool } from './random-pools.js'
 
 /** Where a window gets its values from; a StepContext has these fields. */
 export interface WindowContext {
@@ -36,6 +36,11 @@ export interface WindowContext {
   readonly rules?: number
 }
 
+interface Lookups {
+  get(key: unknown): unknown
+  has(key: unknown): boolean
+}
+
 const realRandom = Math.random
 const realUuid = crypto.randomUUID
 const realValues = crypto.getRandomValues
@@ -44,6 +49,10 @@ const realNow = performance.now
 const platformCrypto = globalThis.crypto
 const platformPerformance = globalThis.performance
 const datePrototype: { constructor: unknown } = NativeDate.prototype
+const mapPrototype: Lookups = Map.prototype
+const setPrototype: Pick<Lookups, 'has'> = Set.prototype
+const { get: realMapGet, has: realMapHas } = mapPrototype
+const { has: realSetHas } = setPrototype
 let current: WindowContext | undefined
 let bits: RandomBits | undefined
 /** For `node:crypto`, and from format 5 on for `Math.random`. */
@@ -95,6 +104,9 @@ export interface WindowFrame {
   readonly body: object | undefined
   readonly date: DateConstructor
   readonly dateOfDates: unknown
+  readonly mapGet: Lookups['get']
+  readonly mapHas: Lookups['has']
+  readonly setHas: Lookups['has']
   readonly random: () => number
   readonly now: () => number
   readonly uuid: typeof crypto.randomUUID
@@ -112,6 +124,9 @@ export function openWindow(context: WindowContext, address?: string): WindowFram
     body,
     date: globalThis.Date,
     dateOfDates: datePrototype.constructor,
+    mapGet: mapPrototype.get,
+    mapHas: mapPrototype.has,
+    setHas: setPrototype.has,
     random: Math.random,
     now: platformPerformance.now,
     uuid: platformCrypto.randomUUID,
@@ -125,8 +140,12 @@ export function openWindow(context: WindowContext, address?: string): WindowFram
   body = undefined
   globalThis.Date = WindowDate
   const format = FORMAT_OF.dateConstructors
-  if (context.rules === undefined ? mayUse(context, format) : context.rules >= format)
+  if (context.rules === undefined ? mayUse(context, format) : context.rules >= format) {
     datePrototype.constructor = WindowDate
+    mapPrototype.get = mapGet
+    mapPrototype.has = mapHas
+    setPrototype.has = setHas
+  }
   Math.random = random
   holderOf(platformPerformance, 'now').now = elapsed
   holderOf(platformCrypto, 'randomUUID').randomUUID = uuid
@@ -147,6 +166,9 @@ export function closeWindow(frame: WindowFrame, result: unknown): void {
   globalThis.Date = frame.date
   Math.random = frame.random
   datePrototype.constructor = frame.dateOfDates
+  mapPrototype.get = frame.mapGet
+  mapPrototype.has = frame.mapHas
+  setPrototype.has = frame.setHas
   holderOf(platformPerformance, 'now').now = frame.now
   holderOf(platformCrypto, 'randomUUID').randomUUID = frame.uuid
   holderOf(platformCrypto, 'getRandomValues').getRandomValues = frame.values
@@ -223,15 +245,34 @@ function values<View extends ArrayBufferView | null>(view: View): View {
   // First, so that wrong arguments throw as they do elsewhere.
   realValues.call(platformCrypto, view as never)
   const next = nextIdBits()
-  if (next !== undefined && view !== null)
+  if (next !== undefined && view !== null && !fillsStringPool(view, values))
     fill(next, new Uint8Array(view.buffer, view.byteOffset, view.byteLength))
   return view
+}
+
+/**
+ * A table of constructors that was made outside of a step, such as that of the cloner rfdc, has the original `Date` as its key. It must
+ * be found by the constructor of a date, or dates would be taken for plain objects.
+ */
+function mapGet(this: Lookups, key: unknown): unknown {
+  return realMapGet.call(this, key === WindowDate && !realMapHas.call(this, key) ? NativeDate : key)
+}
+
+function mapHas(this: Lookups, key: unknown): boolean {
+  return realMapHas.call(this, key) || (key === WindowDate && realMapHas.call(this, NativeDate))
+}
+
+function setHas(this: Lookups, key: unknown): boolean {
+  return realSetHas.call(this, key) || (key === WindowDate && realSetHas.call(this, NativeDate))
 }
 
 for (const [replacement, { name, length }] of [
   [elapsed, realNow],
   [uuid, realUuid],
   [values, realValues],
+  [mapGet, realMapGet],
+  [mapHas, realMapHas],
+  [setHas, realSetHas],
 ] as const)
   Object.defineProperties(replacement, { name: { value: name }, length: { value: length } })
 

@@ -8,10 +8,12 @@
  */
 import { randomFillSync } from 'node:crypto'
 import { types } from 'node:util'
+import { BoundedMap } from '../../actors/util/bounded-map.js'
+import { callSites, fileText, lineStartsIn, offsetInFile } from './call-sites.js'
 
 /** Larger than keys and ids; the smallest pool of nanoid. */
 const POOL_BYTES_MIN = 128
-/** Buffers of one workflow that are exchanged. Older ones are taken to be its own, since pools are few and filled again and again. */
+/** So many of a workflow's newest buffers are exchanged, and of its largest. Others are taken to be its own: pools are few and large. */
 const BUFFERS_MAX = 16
 
 /** Read before it is wrapped. */
@@ -39,7 +41,7 @@ export class FilledBuffers {
     const filled = list ?? new FilledBuffers()
     const isSame = (one: Uint8Array) =>
       one.buffer === bytes.buffer && one.byteOffset === bytes.byteOffset && one.length <= bytes.length
-    if (filled.#all.length <= BUFFERS_MAX) filled.#all = filled.#all.filter(one => !isSame(one))
+    if (filled.#all.length <= 2 * BUFFERS_MAX) filled.#all = filled.#all.filter(one => !isSame(one))
     filled.#all.push(bytes)
     return filled
   }
@@ -62,7 +64,7 @@ export class FilledBuffers {
   /** At the end of the step. @param body of the workflow that has run, if any */
   refill(result: unknown, body: object | undefined): void {
     const held = viewsIn(result).map(view => [view, view.slice()] as const)
-    const pools = body === undefined ? this.#all : this.#all.slice(-BUFFERS_MAX)
+    const pools = body === undefined ? this.#all : likelyPools(this.#all)
     const changes = pools.flatMap(bytes => {
       if (bytes.length === 0) return []
       const inStep = new Uint8Array(bytes)
@@ -76,6 +78,43 @@ export class FilledBuffers {
     exchanged ??= new WeakMap()
     exchanged.set(body, changes)
   }
+}
+
+/** In the order in which they were filled. */
+function likelyPools(all: readonly Uint8Array[]): readonly Uint8Array[] {
+  const largest = new Set(all.toSorted((one, other) => one.length - other.length).slice(-BUFFERS_MAX))
+  return all.filter((bytes, index) => index >= all.length - BUFFERS_MAX || largest.has(bytes))
+}
+
+/** What follows and precedes the call by which nanoid 6 fills its pool. Both texts outlast a minifier. */
+const AFTER_POOL_FILL = /^(?:(?!Wrong ID size).)*\.toString\(.latin1.\)/s
+const BEFORE_POOL_FILL = 'Wrong ID size'
+const NEAR_CHARACTERS = 1_000
+const poolFills = new BoundedMap<string, boolean>(1_000)
+
+/**
+ * Whether the caller of `callee` makes a string of the bytes at once and hands that out piece by piece, as nanoid does from version 6
+ * on. A string cannot be refilled, so it must never get the bytes of a step. Such a call counts for the warning.
+ */
+export function fillsStringPool(view: unknown, callee: (view: never) => unknown): boolean {
+  if (!Buffer.isBuffer(view) || !callSites(callee, 2).some(isPoolFill)) return false
+  firstStack ??= new Error('a pool was filled here').stack
+  refills++
+  return true
+}
+
+function isPoolFill(site: NodeJS.CallSite): boolean {
+  const file = site.getFileName() ?? ''
+  const key = `${file}:${site.getLineNumber()}:${site.getColumnNumber()}`
+  const known = poolFills.get(key)
+  if (known !== undefined) return known
+  const text = fileText(file)
+  // A bundler's development server evaluates each module under its name.
+  if (text === '') return poolFills.keep(key, /[\\/]nanoid[\\/]/.test(file))
+  const at = offsetInFile(site, lineStartsIn(text))
+  const before = text.slice(Math.max(0, at - NEAR_CHARACTERS), at)
+  const after = text.slice(at, at + NEAR_CHARACTERS)
+  return poolFills.keep(key, before.includes(BEFORE_POOL_FILL) && AFTER_POOL_FILL.test(after))
 }
 
 /** The bytes that can be reached from a value, without calling its getters. */

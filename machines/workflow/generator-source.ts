@@ -5,12 +5,12 @@
  * Only Node's inspector knows the function of a generator object. It is asked within the process, once for each function, and opens no
  * port. Bun has no such inspector, but its positions refer to the file as it was written, so there the file is read.
  */
-import { readFileSync } from 'node:fs'
 import type { Runtime, Session } from 'node:inspector'
 import { createRequire } from 'node:module'
 import { runInThisContext } from 'node:vm'
 import { BoundedMap } from '../../actors/util/bounded-map.js'
 import { here } from '../../actors/util/here.js'
+import { fileText, lineStartsIn, offsetInFile } from '../common/call-sites.js'
 import { WorkflowMistake } from './steps.js'
 import { contains, generatorAround, type TryStatement, tryStatementsIn } from './try-statements.js'
 
@@ -55,11 +55,6 @@ function parsed(text: string): GeneratorSource {
   }
 }
 
-function lineStartsIn(text: string): readonly number[] {
-  const breaks = text.matchAll(/\r\n|[\n\r\u2028\u2029]/g)
-  return [0, ...Array.from(breaks, found => found.index + found[0].length)]
-}
-
 function sourceInFile(site: NodeJS.CallSite & { getScriptId?(): unknown }): GeneratorSource {
   const file = site.getFileName() ?? ''
   const key = `${file}:${site.getScriptId?.()}:${site.getLineNumber()}:${site.getColumnNumber()}`
@@ -67,26 +62,16 @@ function sourceInFile(site: NodeJS.CallSite & { getScriptId?(): unknown }): Gene
   if (known !== undefined) return known
   const text = fileText(file)
   const lineStarts = lineStartsIn(text)
-  const offsetInFile = (at: NodeJS.CallSite) =>
-    (lineStarts[Number(at.getLineNumber()) - 1] ?? text.length) + Number(at.getColumnNumber()) - 1
-  const body = generatorAround(text, offsetInFile(site))
+  const body = generatorAround(text, offsetInFile(site, lineStarts))
   if (body === undefined)
     throw new WorkflowMistake(
       `under Bun, the finally blocks of a stopped workflow need its source, but ${file} is missing or has changed since it was loaded: deploy that file, and restart the process`,
     )
   return sources.keep(key, {
     statements: tryStatementsIn(text.slice(body.start, body.end)),
-    has: at => at.getFileName() === file && contains(body, offsetInFile(at)),
-    offsetOf: at => offsetInFile(at) - body.start,
+    has: at => at.getFileName() === file && contains(body, offsetInFile(at, lineStarts)),
+    offsetOf: at => offsetInFile(at, lineStarts) - body.start,
   })
-}
-
-function fileText(file: string): string {
-  try {
-    return readFileSync(file, 'utf8')
-  } catch {
-    return ''
-  }
 }
 
 const HANDOVER = 'perdure.generator'

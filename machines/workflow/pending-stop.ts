@@ -4,10 +4,12 @@
  * A generator cannot be halted between two steps, so the stop takes effect at the next one, and until then the code's messages,
  * events and replies are dropped. A `finally` block that the code enters on the way is clean-up, and runs with all of those.
  */
+
+import { callSites } from '../common/call-sites.js'
 import { type GeneratorSource, sourceOfGenerator } from './generator-source.js'
 import { type Block, contains } from './try-statements.js'
 import type { Step } from './types.js'
-import { callSites, framesOf, type Settled } from './unwinding.js'
+import { framesOf, type Settled } from './unwinding.js'
 
 /** Where a generator waits. */
 interface Position {

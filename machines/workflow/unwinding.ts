@@ -7,6 +7,7 @@
  * ended by itself, and an error is thrown into it only if its clean-up code handles that error.
  */
 
+import { callSites } from '../common/call-sites.js'
 import { type GeneratorSource, sourceOfGenerator } from './generator-source.js'
 import { COMPILED_GENERATOR, isMadeStep, WorkflowMistake } from './steps.js'
 import { contains, type TryStatement } from './try-statements.js'
@@ -266,19 +267,4 @@ function frameOf(generator: Step<unknown>): Frame | Progress {
 function isCompiledGenerator([caller, resumer]: readonly NodeJS.CallSite[]): boolean {
   if (resumer === undefined || !('getScriptHash' in resumer) || resumer.getLineNumber() === null) return false
   return /^(step|maybeInvokeDelegate)$/.test(caller?.getFunctionName() ?? '')
-}
-
-/** The calls that have led to `callee`, innermost first. */
-export function callSites(callee: (...parameters: never[]) => unknown, limit: number): NodeJS.CallSite[] {
-  const { prepareStackTrace, stackTraceLimit } = Error
-  const holder: { stack?: NodeJS.CallSite[] } = {}
-  try {
-    Error.prepareStackTrace = (_, sites) => sites
-    Error.stackTraceLimit = limit
-    Error.captureStackTrace(holder, callee)
-    return Array.isArray(holder.stack) ? holder.stack : []
-  } finally {
-    Error.prepareStackTrace = prepareStackTrace
-    Error.stackTraceLimit = stackTraceLimit
-  }
 }

@@ -146,6 +146,23 @@ test('the constructor of a date is the global Date, except in steps that ran by 
   assert.deepEqual(runDeterministically({ ...context, formats }, areDates), [false, false, false])
 })
 
+test("a table of constructors is found by a date's constructor, wherever the table was made", () => {
+  const tables = () => ({ map: new Map<unknown, string>([[Date, 'date']]), set: new Set<unknown>([Date]) })
+  const lookUp = ({ map, set }: ReturnType<typeof tables>) =>
+    [new Date(0), {}].map(({ constructor: key }) => [map.get(key), map.has(key), set.has(key)])
+  const methods = () => [Map.prototype.get, Map.prototype.has, Set.prototype.has]
+  const [outside, originals] = [tables(), methods()]
+  const right = [
+    ['date', true, true],
+    [undefined, false, false],
+  ]
+  assert.deepEqual(
+    inside(() => [lookUp(outside), lookUp(tables())]),
+    [right, right],
+  )
+  assert.deepEqual(methods(), originals)
+})
+
 test('the replacements look like the originals, and leave nothing behind', t => {
   Object.assign(Date, { epoch: () => 0 })
   t.after(() => Reflect.deleteProperty(Date, 'epoch'))

@@ -41,6 +41,42 @@ for (const [name, fill] of Object.entries(FILLS))
     assert.notEqual(first?.after, second?.after)
   })
 
+function fillBuffer(buffer: Buffer): void {
+  crypto.getRandomValues(buffer.subarray(0))
+}
+
+function unpooledBytes(size: number): string {
+  if (size < 0) throw new RangeError('Wrong ID size')
+  const buffer = Buffer.alloc(size)
+  fillBuffer(buffer)
+  return buffer.toString('hex')
+}
+
+/** Hands out ids as nanoid 6 does, with the texts by which that is recognized. */
+function libraryWithString(): (size: number) => string {
+  let pool = ''
+  return size => {
+    if (size < 0) throw new RangeError('Wrong ID size')
+    if (pool === '') {
+      const buffer = Buffer.alloc(16 * size)
+      fillBuffer(buffer)
+      pool = buffer.toString('latin1')
+    }
+    const id = pool.slice(0, size)
+    pool = pool.slice(size)
+    return id
+  }
+}
+
+test('a pool that is kept as a string never gets the bytes of a step, while other callers do', () => {
+  const [first, second] = [libraryWithString(), libraryWithString()].map(newId => ({
+    inStep: runDeterministically({ at: 1, seed: 1 }, () => newId(7) && unpooledBytes(64)),
+    after: newId(21),
+  }))
+  assert.equal(first?.inStep, second?.inStep)
+  assert.notEqual(first?.after, second?.after)
+})
+
 test('a service gets other ids from the pool after a workflow was replayed, with one warning', async () => {
   let newId = library(FILLS.getRandomValues!)
   const order = workflow({
@@ -66,6 +102,25 @@ test('a service gets other ids from the pool after a workflow was replayed, with
   await runtime.actor(order, 'o').send({ type: 'GO' })
   tokens.push(newId(), newId())
   assert.equal(new Set([...tokens, await runtime.actor(order, 'o').output()]).size, 5)
+})
+
+test('a pool gets real bytes also if the workflow fills many smaller buffers after it', async () => {
+  const tokenAfterStart = async () => {
+    const newId = library(FILLS.getRandomValues!)
+    const keys = workflow({
+      type: 'keys',
+      version: '1',
+      *run({ sleep }) {
+        const own = [newId(), ...Array.from({ length: 40 }, () => randomBytes(128))]
+        yield* sleep('1h')
+        return own.length
+      },
+    })
+    await using runtime = await createTestRuntime({ actors: [keys], logger: warnings().logger })
+    await runtime.actor(keys, 'k').start()
+    return newId()
+  }
+  assert.notEqual(await tokenAfterStart(), await tokenAfterStart())
 })
 
 test('a workflow that keeps large buffers of its own sees the same bytes in every step and in a replay', async () => {
