@@ -7,7 +7,7 @@
  */
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { type BackgroundTask, RUNNING } from './branch.js'
+import { type BackgroundTask, type Branch, RUNNING } from './branch.js'
 import type { Waits } from './waits.js'
 
 interface FailedTask {
@@ -60,10 +60,16 @@ export class FailedTasks {
     return undefined
   }
 
-  /** Those that it has received, and the one that it was begun for if the code has moved on to the next of its kind. */
-  #callsOf({ calls, begunFor, isUnseen }: BackgroundTask): readonly ActorEvent[] {
-    const hasMovedOn = begunFor && isUnseen && this.#waits.pending.receiverOf(begunFor.type) !== undefined
-    return (hasMovedOn ? [...calls, begunFor] : calls).filter(event => this.#waits.isUnanswered(event))
+  /** Those that it has received, and the one that it was begun for if nothing else is left to reply. */
+  #callsOf({ calls, begunFor, isUnseen, owner }: BackgroundTask): readonly ActorEvent[] {
+    const isLeft = isUnseen && this.#waits.isUnanswered(begunFor) && this.#hasMovedOn(owner, begunFor)
+    return (isLeft ? [...calls, begunFor] : calls).filter(event => this.#waits.isUnanswered(event))
+  }
+
+  /** Whether the code waits for the next call of that type, and no task that it began for this one runs. */
+  #hasMovedOn({ tasks = new Set() }: Branch, call: ActorEvent): boolean {
+    if (this.#waits.pending.receiverOf(call.type) === undefined) return false
+    return ![...tasks].some(({ begunFor, result }) => begunFor === call && result === undefined)
   }
 }
 

@@ -413,7 +413,9 @@ class Actor {
         ({ operation: one }) => one.kind === 'receive' && one.types.includes(begunFor?.type ?? ''),
       )
       const own = task.events.filter(event => this.#calls.get(event) === 'pending')
-      const passed = isUnseen && hasMovedOn && this.#calls.get(begunFor!) === 'pending' ? [begunFor!] : []
+      const isServed = owner.tasks.some(other => other.begunFor === begunFor && other.end === undefined)
+      const passed =
+        isUnseen && hasMovedOn && !isServed && this.#calls.get(begunFor!) === 'pending' ? [begunFor!] : []
       const isCalled =
         passed.length === 0 && this.#free.some(event => isCall(event) && task.types.has(event.type))
       const mayFail = isUnseen && !owner.isStopped && owner.parent?.operation.kind !== 'shield'

@@ -20,12 +20,20 @@ function shop(t: TestContext) {
     type: 'cart',
     types: { events: {} as Add | { type: 'PAY' } },
     actors: { reserve },
-    *run({ reserve, receive, reply, begin, sleep }, tasks: 'one' | 'many' = 'one') {
+    *run({ reserve, receive, reply, begin, sleep }, tasks: 'one' | 'many' | 'pairs' = 'one') {
       function* add(event: Add) {
         yield* reserve(event.sku)
         reply(event, 'added')
       }
       while (tasks === 'many') yield* begin(add(yield* receive('ADD')))
+      while (tasks === 'pairs') {
+        const event = yield* receive('ADD')
+        yield* begin(reserve('gone'))
+        yield* begin(function* () {
+          yield* sleep('1s')
+          if (event.sku !== 'ignored') yield* add(event)
+        })
+      }
       yield* begin(function* () {
         for (;;) yield* add(yield* receive('ADD'))
       })
@@ -79,6 +87,15 @@ test('with a task for each call, only the call of the failed one is rejected', a
   await assert.rejects(add('gone'), { code: 'NotHandled', message: /sold out/ })
   await rt.crash()
   assert.equal(await add('tea'), 'added')
+  assertRefolds(rt)
+})
+
+test('with two tasks for a call, of which one fails, it is rejected only if the other ends without a reply', async t => {
+  const { rt, handle, add } = shop(t)
+  await handle.start('pairs')
+  const answers = Promise.all(['tea', 'ignored'].map(sku => add(sku).catch(error => error.cause.message)))
+  await rt.advance('2s')
+  assert.deepEqual(await answers, ['added', 'sold out'])
   assertRefolds(rt)
 })
 
