@@ -134,8 +134,11 @@ const otherRules = [
   },
   {
     name: 'no-self-import',
-    comment: 'Only examples and the ledger import `perdure`. Elsewhere, import the module by its path.',
-    from: { pathNot: [under('examples|test/examples|test/ledger'), '^test/install-programs'] },
+    comment:
+      'Only programs that stand for a user import `perdure`. Elsewhere, import the module by its path.',
+    from: {
+      pathNot: [under('examples|test/examples|test/ledger|test/support/exported'), '^test/install-programs'],
+    },
     to: { path: SELF },
   },
   {

@@ -67,7 +67,9 @@ const noChat = { getSnapshot: async () => undefined } as never
 const exported: Cases<typeof perdure & typeof testing & typeof agents> = {
   PerdureError: 'no options',
   SetupError: 'no options',
+  ExploreError: 'no options',
   ref: 'no options',
+  queryJournal: 'no options',
   activity: [
     [
       o => activity(async () => {}, o),
@@ -81,6 +83,7 @@ const exported: Cases<typeof perdure & typeof testing & typeof agents> = {
     ],
   ],
   asks: [[o => asks('idle', 'value', o), { timeout: 'timeoutMs' }]],
+  calls: [[o => perdure.calls(echo, o), { timeout: 'timeoutMs' }]],
   each: [[o => each(work, o), { concurency: 'concurrency', limit: 'concurrency' }]],
   starts: [[o => Reflect.apply(starts, undefined, [job, o]), { parentClosePolicy: 'cancel' }]],
   defineClass: [
@@ -132,6 +135,7 @@ const exported: Cases<typeof perdure & typeof testing & typeof agents> = {
       { activity: 'activities', mocks: 'activities' },
     ],
   ],
+  explore: [[o => testing.explore(() => assert.fail('it has run'), o), { timeout: 'timeoutMs' }, 'refused']],
   startNatsServer: [[o => stop(testing.startNatsServer(o)), { storeDirs: 'storeDir' }]],
   agent: [
     [
