@@ -90,6 +90,9 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   #api: Api | undefined
   #shard: Shard
   #stopped: Promise<void> | undefined
+  /** Set when the grace period of a stop begins, if it spares any attempt. */
+  #gracePeriod: Promise<unknown> | undefined
+  #endGracePeriod = () => {}
 
   /** @throws SetupError for definitions or a journal that must be refused. */
   constructor(options: EmbeddedOptions) {
@@ -148,7 +151,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   }
 
   #health(): Health {
-    if (this.#stopped !== undefined) return { unready: 'the runtime is stopping' }
+    if ((this.#stopped ?? this.#gracePeriod) !== undefined) return { unready: 'the runtime is stopping' }
     const why = this.#shard.host.refusal?.message
     if (why !== undefined) return { unhealthy: why }
     const { problem } = this.#storage
@@ -230,11 +233,25 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   async #stop(grace: Grace): Promise<void> {
     const consumers = this.groups.stop()
     if (consumers !== undefined) await consumers
-    const { runner } = this.#shard.host
-    // Commands are still accepted during the grace period: activities may send them, and workers renew their leases.
-    if (runner.stop('the runtime is stopping', grace))
-      await within(this.#options.clock, grace.ms, () => runner.drain())
+    const gracePeriod = this.beginGracePeriod(grace)
+    if (gracePeriod !== undefined) await gracePeriod
     await this.#close(() => this.#shard.host.stop(this.#options.limits.stopMsMax))
+  }
+
+  /**
+   * The first phase of a stop, which a handover ends early. Commands are still accepted: activities may send them, and workers renew
+   * their leases. Undefined if no attempt is waited for.
+   */
+  beginGracePeriod(grace: Grace): Promise<unknown> | undefined {
+    const { runner } = this.#shard.host
+    if (this.#gracePeriod === undefined && runner.stop('the runtime is stopping', grace)) {
+      const ended = new Promise<void>(resolve => {
+        this.#endGracePeriod = resolve
+        void runner.drain().then(resolve)
+      })
+      this.#gracePeriod = within(this.#options.clock, grace.ms, () => ended)
+    }
+    return this.#gracePeriod
   }
 
   /** Stops for another owner of the directory, and leaves the attempts of users running. Resolves with them, if there are any. */
@@ -242,6 +259,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     const { host } = this.#shard
     const detached = this.#stopped === undefined ? this.#detach(deps) : undefined
     if (detached === undefined) return void (await this.stop())
+    this.#endGracePeriod()
     this.#stopped = this.#close(() => host.handOver(deps.limits.stopMsMax, detached))
     await this.#stopped.catch(error =>
       deps.logger.error({ error: toErrorValue(error) }, 'the runtime did not stop cleanly'),

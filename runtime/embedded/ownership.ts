@@ -56,6 +56,7 @@ export interface OwnershipDeps<Owner> {
 interface Resigning extends Pick<Runtime, 'stop'> {
   /** Absent for a member of a cluster, whose attempts end with its session. */
   handOver?(deps: DetachedDeps): Promise<DetachedAttempts | undefined>
+  beginGracePeriod?(grace: Grace): Promise<unknown> | undefined
 }
 
 export class Ownership<Owner extends Resigning> {
@@ -124,14 +125,18 @@ export class Ownership<Owner extends Resigning> {
 
   /**
    * Resolves when `owner` no longer changes. Stopping that runtime is left to the caller. Detached attempts end first, since this process
-   * may have to take the directory back for their results.
+   * may have to take the directory back for their results. Until the grace period is over, the directory can still be taken.
    */
   async stop(grace: Grace): Promise<void> {
+    const { clock } = this.#deps
+    const endsAt = clock.elapsed() + grace.ms
+    if (!this.isHandingOver) await this.owner?.beginGracePeriod?.(grace)
     let released: Promise<void> | undefined
     while (released !== this.#released) {
       released = this.#released
       await released
-      await Promise.all([...this.#detached].map(one => one.stop(grace)))
+      const left = { ...grace, ms: Math.max(0, endsAt - clock.elapsed()) }
+      await Promise.all([...this.#detached].map(one => one.stop(left)))
     }
     this.#isStopped = true
     this.#wakeup.notify()

@@ -23,7 +23,7 @@ import { Ownership, type OwnershipDeps } from './ownership.js'
 /** An embedded runtime, or a member of a cluster. */
 export type Owner = Runtime &
   Pick<LocalClient, 'api' | 'handlerDeps'> &
-  Partial<Pick<EmbeddedRuntime, 'handOver'>>
+  Partial<Pick<EmbeddedRuntime, 'handOver' | 'beginGracePeriod'>>
 
 type OwnTransport = Transport & { close?(): Promise<void> }
 

@@ -86,6 +86,30 @@ test('attempts end in the old process within its grace, once, also across a seco
   assert.deepEqual(locks(), [])
 })
 
+test('an owner that is in the grace period of its stop hands the directory over at once', async t => {
+  const { attempts, start, begin, locks } = directory(t)
+  const [aborted, finish] = [gate(), gate()]
+  const old = await start(
+    'old',
+    async ({ input, signal }) => {
+      if (input === 'plain') await once(signal, 'abort').then(() => aborted.open())
+      else await finish.opened
+      signal.throwIfAborted()
+      return 'old'
+    },
+    { onceGraceMs: 24 * 3600_000 },
+  )
+  await begin(old, ['once', 'plain'])
+  const stopped = old.stop()
+  await aborted.opened
+  const next = await start('next')
+  assert.equal(await endOf(next, 'plain'), 'next')
+  finish.open()
+  await stopped
+  assert.equal(await endOf(next, 'once'), 'old')
+  assert.deepEqual([attempts.slice(2), locks()], [['next plain 1'], []])
+})
+
 test('attempts that the stop of the old process aborts end as at any stop', async t => {
   const { attempts, start, begin } = directory(t)
   const old = await start('old', ({ signal }) => once(signal, 'abort').then(() => signal.throwIfAborted()))
