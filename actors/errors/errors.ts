@@ -534,7 +534,7 @@ export const setupErrorCodes = [
   'JournalFailed',
   /** SQLite's native module was not built when the package was installed. */
   'NativeModuleMissing',
-  /** The version of XState or Node.js, or an option of the process, is one that Perdure does not work with. */
+  /** The version of XState, or an option of the process, is one that Perdure does not work with. */
   'Unsupported',
   /** The inspector's server cannot listen on its port. */
   'PortTaken',

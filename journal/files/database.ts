@@ -253,8 +253,11 @@ export const IF_BUNDLED =
   "If the program is bundled, keep the package out of the bundle and install it beside it. Next.js: set serverExternalPackages: ['perdure', " +
   "'xstate'] in next.config. esbuild: --external:better-sqlite3. webpack: add 'better-sqlite3' to externals"
 
-/** On older Node versions, better-sqlite3 13 and later crashes the process when a database is opened. */
-const NODE_MIN_OF_13 = 22
+/** Without Node-API 10, better-sqlite3 13 and later crashes the process when a database is opened. */
+function runsVersion13(node: string): boolean {
+  const [major = 0, minor = 0] = node.split('.').map(Number)
+  return major > 23 || (major === 23 && minor >= 6) || (major === 22 && minor >= 14)
+}
 
 /**
  * Opens databases with better-sqlite3, whose native module is loaded on first use. An unusable installation is reported
@@ -263,7 +266,7 @@ const NODE_MIN_OF_13 = 22
  */
 export function openDatabase(file: string, options: Database.Options): Connection {
   const { node } = process.versions
-  if (majorOf(node) < NODE_MIN_OF_13) assertCompatible(node, installedVersion())
+  if (!runsVersion13(node)) assertCompatible(node, installedVersion())
   try {
     const db = new Connection(file, options)
     // On macOS a plain fsync leaves the data in the drive's cache, where a power failure loses it. Other systems ignore these.
@@ -286,9 +289,9 @@ export function openDatabase(file: string, options: Database.Options): Connectio
 
 /** @param installed version of better-sqlite3; undefined if unknown. */
 export function assertCompatible(node: string, installed: string | undefined): void {
-  if (installed === undefined || majorOf(installed) < 13 || majorOf(node) >= NODE_MIN_OF_13) return
+  if (installed === undefined || majorOf(installed) < 13 || runsVersion13(node)) return
   throw missing(
-    `better-sqlite3 ${installed} does not run on Node ${node}: use Node ${NODE_MIN_OF_13} or later, or install version 12 ` +
+    `better-sqlite3 ${installed} does not run on Node ${node}: use Node 22.14 or later (23.6 in version 23), or install version 12 ` +
       "of it (npm install better-sqlite3@12; with pnpm 'overrides: { better-sqlite3: ^12.11.1 }' in pnpm-workspace.yaml)",
   )
 }
