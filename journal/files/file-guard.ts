@@ -12,8 +12,8 @@ import { IS_WINDOWS, type JournalFiles } from './directory.js'
 import { holderText } from './lock.js'
 import { inodeOfLog, restoreLog } from './log-links.js'
 
-/** The two copies of the header of SQLite's index of the log (sqlite.org/walformat.html). */
-const INDEX_HEADER_BYTES = 96
+/** SQLite's index of the log begins with two copies of its header (sqlite.org/walformat.html). */
+const INDEX_HEADER_BYTES = 48
 
 const MAY_BE_MISSING = { throwIfNoEntry: false } as const
 
@@ -68,7 +68,8 @@ export class FileGuard {
   invalidateIndex(): void {
     if (IS_WINDOWS) return
     this.#index ??= openSync(`${this.#files.journal}-shm`, 'r+')
-    writeSync(this.#index, Buffer.alloc(INDEX_HEADER_BYTES), 0, INDEX_HEADER_BYTES, 0)
+    // Only the second copy. A transaction that is being written reads the first, and would take committed frames for its own.
+    writeSync(this.#index, Buffer.alloc(INDEX_HEADER_BYTES), 0, INDEX_HEADER_BYTES, INDEX_HEADER_BYTES)
   }
 
   failure(reason: string): SetupError {

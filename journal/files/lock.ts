@@ -124,9 +124,14 @@ function removeLockFile(file: string): void {
 function tryHold(files: JournalFiles): Database.Database | undefined {
   const lock = tryLock(files.lock)
   const pid = lock && readHolder(files.holder)?.pid
-  if (pid === undefined || pid === process.pid || !hasOpen(pid, files.lock)) return lock
+  if (pid === undefined || isThisProcess(pid) || !hasOpen(pid, files.lock)) return lock
   lock?.close()
   return undefined
+}
+
+/** Threads have ids of the same kind. In a restarted container, one of them often gets that of the killed holder. */
+function isThisProcess(pid: number): boolean {
+  return pid === process.pid || unlessFails(() => statSync(`/proc/self/task/${pid}`)) !== undefined
 }
 
 /** False also if that cannot be seen. */

@@ -25,10 +25,12 @@ export function linkLog(journal: string): void {
   if (IS_WINDOWS) return
   try {
     for (const suffix of SUFFIXES) linkSync(journal + suffix, linkOf(journal, suffix))
+    // Some FUSE and network file systems number each name by itself. The log would then seem to be replaced.
+    if (inodeOfLog(journal) === inodeOf(`${journal}-wal`)) return
   } catch {
     // Some file systems have no hard links. A deleted log then ends the writer.
-    unlinkLog(journal)
   }
+  unlinkLog(journal)
 }
 
 export function unlinkLog(journal: string): void {

@@ -1,8 +1,8 @@
 /** A journal whose own process drops its locks by accident, and what other programs then do to its files. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
+import fs, { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { createRequire, syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { suite, type TestContext, test } from 'node:test'
 import { lockedError, queryJournal, type WriterOptions } from '../../../journal/index.js'
@@ -140,6 +140,32 @@ test('a holder that has lost its lock still keeps others out', {
   journal.close()
   assert.equal(lockedError(path), undefined)
   assert.deepEqual(readdirSync(path).sort(), ['high-water', 'hold.db', 'journal.db'])
+})
+
+test('a killed holder whose id now belongs to a thread of this process keeps nobody out', {
+  skip: process.platform !== 'linux',
+}, t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const pid = readdirSync('/proc/self/task')
+    .map(Number)
+    .find(id => id !== process.pid)
+  writeFileSync(join(path, 'holder.json'), JSON.stringify({ pid, host: 'here', since: 1, program: 'killed' }))
+  const journal = openForTest(path)
+  assert.equal(journal.wasKilled, true)
+  journal.close()
+})
+
+test('a journal is written where two names of one file have different inodes', onPosix, async t => {
+  t.mock.method(fs, 'linkSync', fs.copyFileSync)
+  syncBuiltinESMExports()
+  t.after(() => {
+    t.mock.restoreAll()
+    syncBuiltinESMExports()
+  })
+  const { damages, append, afterKill } = await opened(t, {})
+  await append()
+  assert.deepEqual([damages, afterKill()], [[], 2])
 })
 
 suite('after a kill', onPosix, () => {
