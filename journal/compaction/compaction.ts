@@ -16,7 +16,7 @@ import type { AttributeIndexPage, Compacted } from '../../actors/ports/journal.j
 import { IS_WINDOWS, type JournalFiles, journalFiles } from '../files/directory.js'
 import { compactionBytes, type FileSpace, megabytes } from '../files/file-space.js'
 import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
-import { readingThreads } from '../threads/reading-threads.js'
+import { readingThreads, withoutQueries } from '../threads/reading-threads.js'
 import { inWorker } from '../threads/start-thread.js'
 import { type CompactJob, inUse } from './compact-copy.js'
 import { releaseFile, syncWhileWriting } from './paced-io.js'
@@ -193,10 +193,31 @@ export class Compaction {
   async #vacuum(upTo: number): Promise<void> {
     const { writing, files } = this.#deps
     await this.#clean(upTo)
-    while (readingThreads(files.directory).length > 0)
-      await Promise.allSettled(readingThreads(files.directory))
-    this.#assertRunning()
-    if (writing.run({ kind: 'vacuum', upTo }) === 0) throw inUse(files.journal)
+    await this.#afterReaders(
+      async () => {},
+      () => {
+        if (writing.run({ kind: 'vacuum', upTo }) === 0) throw inUse(files.journal)
+      },
+    )
+  }
+
+  /** Calls `finish` right after a `prepare` at whose end no thread reads the journal. Queries wait only from the second try on. */
+  async #afterReaders(prepare: () => Promise<void>, finish: () => void): Promise<void> {
+    const { directory } = this.#deps.files
+    const tryOnce = async () => {
+      await Promise.allSettled(readingThreads(directory))
+      await prepare()
+      this.#assertRunning()
+      if (readingThreads(directory).length > 0) return false
+      finish()
+      return true
+    }
+    if (await tryOnce()) return
+    // A backup may take long.
+    await Promise.allSettled(readingThreads(directory))
+    await withoutQueries(directory, async () => {
+      while (!(await tryOnce()));
+    })
   }
 
   async #copy(upTo: number): Promise<void> {
@@ -218,16 +239,14 @@ export class Compaction {
     }
     const replaced: number[] = []
     try {
-      do {
-        await Promise.allSettled(readingThreads(files.directory))
-        await copyInThread(job)
-        this.#assertRunning()
-      } while (readingThreads(files.directory).length > 0)
-      // Windows replaces no file that is open, and closing one drops no locks there.
-      if (IS_WINDOWS) this.fileClosed()
-      this.#deps.replace(to, replaced)
-      this.fileClosed()
-      for (const page of attributes) writing.runLater({ kind: 'attributes', page })
+      const replace = () => {
+        // Windows replaces no file that is open, and closing one drops no locks there.
+        if (IS_WINDOWS) this.fileClosed()
+        this.#deps.replace(to, replaced)
+        this.fileClosed()
+        for (const page of attributes) writing.runLater({ kind: 'attributes', page })
+      }
+      await this.#afterReaders(() => copyInThread(job), replace)
     } finally {
       for (const file of replaced) await releaseFile(file, () => this.#isStopped)
       await rm(to, { recursive: true, force: true })

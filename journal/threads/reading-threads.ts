@@ -16,3 +16,25 @@ export function readByThread<Result>(directory: string, work: Promise<Result>): 
 export function readingThreads(directory: string): Promise<unknown>[] {
   return [...reading].filter(([, read]) => read === resolve(directory)).map(([work]) => work)
 }
+
+const pauses = new Map<string, Promise<unknown>>()
+
+/** As `readByThread`, for work that is so frequent that it could keep a compaction waiting for good. */
+export async function queryByThread<Result>(
+  directory: string,
+  start: () => Promise<Result>,
+): Promise<Result> {
+  while (pauses.has(resolve(directory))) await pauses.get(resolve(directory))
+  return await readByThread(directory, start())
+}
+
+/** New queries wait until `work` has settled. */
+export async function withoutQueries(directory: string, work: () => Promise<void>): Promise<void> {
+  const done = work()
+  pauses.set(resolve(directory), Promise.allSettled([done]))
+  try {
+    await done
+  } finally {
+    pauses.delete(resolve(directory))
+  }
+}

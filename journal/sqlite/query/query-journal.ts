@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { journalFiles } from '../../files/directory.js'
-import { readByThread } from '../../threads/reading-threads.js'
+import { queryByThread } from '../../threads/reading-threads.js'
 import { inWorker } from '../../threads/start-thread.js'
 import type { SqlJob, SqlResult } from './sql-job.js'
 
@@ -20,7 +20,7 @@ export async function queryJournal<Row = Record<string, unknown>>(
   if (!existsSync(journalFiles(path).journal))
     throw new SetupError('JournalMissing', `there is no journal in ${path} to read`, { directory: path })
   const job: SqlJob = { kind: 'sql', directory: path, sql, parameters }
-  const result = await readByThread(path, inWorker<SqlResult>('copy', job, 'a query'))
+  const result = await queryByThread(path, () => inWorker<SqlResult>('copy', job, 'a query'))
   if ('refused' in result) throw new TypeError(`queryJournal: ${result.refused}`)
   return result.rows as Row[]
 }

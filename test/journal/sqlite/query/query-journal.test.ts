@@ -26,3 +26,27 @@ test('the views of a journal that is open can be queried in its process, and not
   await journal.append(maker.make([{ address: 'order/1' }]))
   assert.equal(journal.verifyChain(), 4)
 })
+
+for (const [how, compactInPlaceBytesMax] of [
+  ['in place', 2 ** 30],
+  ['by copy', 0],
+] as const)
+  test(`queries that overlap do not hold up a compaction ${how}`, async t => {
+    const { path, remove } = temporaryDirectory()
+    const journal = openForTest(path, { ownThread: true, limits: { compactInPlaceBytesMax } })
+    t.after(() => {
+      journal.close()
+      remove()
+    })
+    await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
+    let left = 200
+    const query = async () => {
+      while (left-- > 0) assert.deepEqual(await queryJournal(path, 'SELECT 1 AS one'), [{ one: 1 }])
+    }
+    const queries = Promise.all([query(), query()])
+    await journal.compact()
+    const isInTime = left > 0
+    left = 0
+    await queries
+    assert.ok(isInTime)
+  })
