@@ -26,10 +26,20 @@ const EXTENSION = {
 } as const
 
 const FIXED_EXTENSION_1 = 0xd4
+const FIXED_EXTENSION_2 = 0xd5
 const FIXED_EXTENSION_4 = 0xd6
 /** Once a record is defined, its id replaces one of the integers from here to 127. */
 const FIRST_RECORD = 0x40
+/** The ids from here on may have a second byte, which counts in steps of 32. */
+const FIRST_LONG_RECORD = 0x60
 const NO_BYTES: Uint8Array = new Uint8Array(0)
+
+interface RecordShape {
+  readonly keys: number
+  readonly bytes: number
+  /** The second byte of its id, if it has one. */
+  readonly high: number | undefined
+}
 
 export class ReceivedBytes {
   readonly #levelsMax: number
@@ -37,7 +47,7 @@ export class ReceivedBytes {
   #at = 0
   #referencedBytes = 0
   #keyBytes = 0
-  readonly #records = new Map<number, { readonly keys: number; readonly bytes: number }>()
+  readonly #records = new Map<number, RecordShape>()
   /** The size as a tree of each value that has an id. */
   readonly #sizes = new Map<number, number>()
 
@@ -66,7 +76,7 @@ export class ReceivedBytes {
     if (depth > this.#levelsMax) throw new Error('a value that is nested too deeply')
     const type = this.#number(1)
     if (type < FIRST_RECORD || type >= 0xe0) return
-    if (type < 0x80) return this.#fields(type, depth)
+    if (type < 0x80) return this.#records.size === 0 ? undefined : this.#recordOrInteger(type, depth)
     if (type < 0x90) return this.#values(2 * (type - 0x80), depth)
     if (type < 0xa0) return this.#values(type - 0x90, depth)
     if (type < 0xc0) return this.#skip(type - 0xa0)
@@ -92,7 +102,8 @@ export class ReceivedBytes {
     if (kind === EXTENSION.bigint && length <= BIGINT_BYTES_MAX) return this.#skip(length)
     if (type === FIXED_EXTENSION_4 && kind === EXTENSION.id) return this.#identified(this.#number(4), depth)
     if (type === FIXED_EXTENSION_4 && kind === EXTENSION.reference) return this.#reference(this.#number(4))
-    if (type === FIXED_EXTENSION_1 && kind === EXTENSION.record) return this.#record(this.#number(1), depth)
+    if ((type === FIXED_EXTENSION_1 || type === FIXED_EXTENSION_2) && kind === EXTENSION.record)
+      return this.#record(length, depth)
     const isList = kind === EXTENSION.set || kind === EXTENSION.error || kind === EXTENSION.regexp
     if (type !== FIXED_EXTENSION_1 || !isList)
       throw new Error(`an extension of type ${kind} with ${length} bytes, which is not supported`)
@@ -124,18 +135,27 @@ export class ReceivedBytes {
       throw new Error(`references that stand for more than ${REPEATED_BYTES_MAX} bytes`)
   }
 
-  #record(id: number, depth: number): void {
+  #record(idBytes: number, depth: number): void {
+    const type = FIRST_RECORD | (this.#number(1) & 0x3f)
+    const high = idBytes === 2 ? this.#number(1) : undefined
+    if (high !== undefined && type < FIRST_LONG_RECORD) throw new Error('a record with an invalid id')
     const start = this.#at
     const keys = this.#listLength()
     this.#strings(keys)
-    const type = FIRST_RECORD | (id & 0x3f)
-    this.#records.set(type, { keys, bytes: this.#at - start })
-    this.#fields(type, depth)
+    const record = { keys, bytes: this.#at - start, high }
+    this.#records.set(type + 32 * (high ?? 0), record)
+    this.#fields(record, depth)
   }
 
-  #fields(type: number, depth: number): void {
-    const record = this.#records.size === 0 ? undefined : this.#records.get(type)
-    if (record === undefined) return
+  #recordOrInteger(type: number, depth: number): void {
+    const first = this.#records.get(type)
+    if (first === undefined) return
+    const record = first.high === 0 ? this.#records.get(type + 32 * this.#number(1)) : first
+    if (record === undefined) throw new Error('a record that is not defined')
+    this.#fields(record, depth)
+  }
+
+  #fields(record: RecordShape, depth: number): void {
     this.#keyBytes += record.bytes
     const bytesMax = REPEATED_BYTES_MAX + KEY_BYTES_PER_BYTE * this.#bytes.length
     if (this.#keyBytes > bytesMax) throw new Error(`records whose keys stand for more than ${bytesMax} bytes`)

@@ -60,3 +60,9 @@ test('a few bytes that stand for a huge value are refused', () => {
     assert.throws(() => decodeReceived(bytes), /value of kind/)
   }
 })
+
+test('records with ids of two bytes are read', () => {
+  const shapes = Array.from({ length: 150 }, (_, index) => ({ [`key${index}`]: index, text: 'a' }))
+  const value = [...shapes, ...shapes]
+  assert.deepEqual(decodeReceived(new Packr({ maxOwnStructures: 200 }).pack(value)), value)
+})
