@@ -18,7 +18,7 @@ const CLIENT_VALUE = /token\d*$|signature|authorization|header$|^parameters$/i
 const CLIENT_OBJECT = /^(config|options|raw|agent|client|connection|command|timings)$/i
 /** A field that makes such an object a client's, and one that makes an error a client's. */
 const OF_REQUEST = ['url', 'uri', 'baseURL', 'headers', 'host', 'hostname', 'connectionString', 'args']
-const OF_CLIENT = /headers$|^(requestBodyValues|sql|driverError)$/i
+const OF_CLIENT = /headers$|^(requestBodyValues|sql|driverError|\$metadata)$/i
 
 function isObject(value: unknown): value is object {
   try {

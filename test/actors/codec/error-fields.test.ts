@@ -144,6 +144,14 @@ suite('no secret is stored of an error in the shape of', () => {
       }),
       { $metadata: { httpStatusCode: 403 } },
     ],
+    'AWS, with a response that is not enumerable': [
+      Object.defineProperty(
+        withFields({ $metadata: { httpStatusCode: 400 }, 'Token-0': 'SECRET', SignatureProvided: 'SECRET' }),
+        '$response',
+        { value: request },
+      ),
+      { $metadata: { httpStatusCode: 400 } },
+    ],
     'the AI SDK': [
       withFields({ url, requestBodyValues: request, responseHeaders: headers, maxTokens: 5 }),
       { url: 'https://ann:[redacted]@api.test/v1?page=2&api_key=[redacted]', maxTokens: 5 },
