@@ -15,6 +15,8 @@ export interface Clock {
    * @param fail may get a reason other than that the time has passed
    */
   timeout?(delayMs: number, fail: (reason?: string) => void, isDefault: boolean): () => void
+  /** As `after`, for the poll of a worker, which has a clock of its own: a test's clock also counts real time. Absent: use `after`. */
+  forWorker?(delayMs: number, task: () => void): () => void
   /** Runs `task` once the current turn and its microtasks are done. */
   soon(task: () => void): void
 }

@@ -64,6 +64,19 @@ export class VirtualClock implements Clock {
     }
   }
 
+  /** A worker waits for its poll before it stops, also while this clock stands still. */
+  forWorker(delayMs: number, task: () => void): () => void {
+    const cancel = () => {
+      for (const one of cancels) one()
+    }
+    const once = () => {
+      cancel()
+      task()
+    }
+    const cancels = [this.after(delayMs, once), realTime.after(delayMs, once)]
+    return cancel
+  }
+
   soon(task: () => void): void {
     this.#real.soon(task)
   }

@@ -57,7 +57,8 @@ export class Workers {
         poll.isExpired = true
         if (!poll.isClaiming) poll.end([])
       }
-      const cancel = this.#clock.after(timeoutMs, expire)
+      const ofWorker = request.worker === undefined ? undefined : this.#clock.forWorker?.(timeoutMs, expire)
+      const cancel = ofWorker ?? this.#clock.after(timeoutMs, expire)
       const unlisten = signal && onAbort(signal, expire)
       const end: Poll['end'] = result => {
         cancel()

@@ -120,6 +120,29 @@ test('time stands still while a worker takes and runs an attempt', async t => {
   assert.deepEqual(await runtime.actor(job, 'a').output(), ['done', 'done'])
 })
 
+test('a worker stops while the clock stands still', async t => {
+  const remote = activity(async () => 'done', { queue: 'remote' })
+  const job = workflow({
+    type: 'job',
+    actors: { remote },
+    *run({ remote }) {
+      return yield* remote()
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [job], queues: 'elsewhere', logger })
+  const server = createServer(runtime.handler).listen(0, '127.0.0.1')
+  t.after(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  // Only the end of its open poll can end the stop.
+  const limits = { queueRefreshMs: 50, remoteReplyMsMax: 86_400_000 }
+  const options = { url, queue: 'remote', activities: { remote }, graceMs: '1d', limits, logger } as const
+  const worker = await createWorker(options)
+  await runtime.actor(job, 'a').start()
+  assert.equal(await runtime.actor(job, 'a').output(), 'done')
+  await worker.stop()
+})
+
 const WITH_FAKE_TIMERS = `
   import fakeTimers from '@sinonjs/fake-timers'
   const install = () => fakeTimers.install({ now: 5_000 })
