@@ -36,7 +36,7 @@ export interface LiveDeps extends CommandDeps {
   /** In a cluster: serves `doctor` for all of it. */
   readonly checkCluster?: Api['doctor']
   /** In a cluster: reaches the owners of other shards. */
-  readonly owners?: Pick<Api, 'prepareResume'>
+  readonly owners?: Pick<Api, 'prepareResume' | 'audit'>
   /** Why the runtime accepts no commands, if so. */
   readonly storageProblem?: () => string | undefined
 }

@@ -35,7 +35,7 @@ import { MemberActors } from './member-actors.js'
 export interface ShardEndpointsDeps {
   readonly client: ClusterClient
   /** Of the whole cluster. */
-  readonly api: Pick<Api, 'doctor' | 'restorePoint' | 'prepareResume'>
+  readonly api: Pick<Api, 'doctor' | 'restorePoint' | 'prepareResume' | 'audit'>
   readonly bindings: Bindings
   readonly about: About
   readonly clock: Clock

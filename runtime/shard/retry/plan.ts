@@ -34,13 +34,14 @@ import {
   whyNotUndone,
 } from './failure.js'
 import { undoneSteps } from './undone-steps.js'
-import { resumedInvocation } from './unfinished-tasks.js'
+import { type RepeatedCall, resumedInvocation } from './unfinished-tasks.js'
 
 export interface Plan {
   readonly point: ResumePoint
   /** Actors that it will resume in turn. */
   readonly children: readonly Address[]
   readonly started: readonly Address[]
+  readonly calls: readonly RepeatedCall[]
   /** Types of the events that were published in the steps that it undoes. */
   readonly published: readonly string[]
 }
@@ -64,7 +65,7 @@ export async function planOf(
   const indexes = [stop, failure, hasFailedItems ? steps.length - 1 : -1].filter(index => index !== -1)
   if (indexes.length === 0) {
     if (record.status === 'stopped' && !steps.some(isStopBy(waiter))) throw leave(whyStopped(record))
-    return { point: pointOf(record), children: [], started: [], published: [] }
+    return { point: pointOf(record), children: [], started: [], calls: [], published: [] }
   }
   const index = Math.min(...indexes)
   const undone = await undoneSteps(steps, index, ended, history)
@@ -167,16 +168,18 @@ async function planBefore(
     const { input } = (entry.command.kind === 'operator' ? entry.command.order : entry.command) as {
       input: unknown
     }
-    return { point: { ...pointOf(after!.record), start: { input } }, children: [], started: [] }
+    return { point: { ...pointOf(after!.record), start: { input } }, children: [], started: [], calls: [] }
   }
   const { record, binding, state } = before
   const hasResult = new Set(commands.map(one => (one.kind === 'result' ? one.token.epoch : undefined)))
   const invocations: Invocation[] = []
   const started: Address[] = []
+  const calls: RepeatedCall[] = []
   for (const one of record.invocations) {
     const resumed = hasResult.has(one.epoch) ? undefined : await resumedInvocation(one, undone, now, history)
     invocations.push(resumed?.invocation ?? one)
     for (const address of resumed?.started ?? []) started.push(address)
+    for (const call of resumed?.calls ?? []) calls.push(call)
   }
   const running = itemsOf(record.children)
     .filter(({ epoch }) => !hasResult.has(epoch))
@@ -188,6 +191,7 @@ async function planBefore(
     point: { ...pointOf(record), timers, invocations: plainInvocations(invocations), commands },
     children: children.map(id => childAddress(record.address, id)),
     started,
+    calls,
   }
 }
 

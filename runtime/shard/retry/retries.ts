@@ -18,6 +18,7 @@ import { awaitSchemas } from '../../engine/step/parse-command.js'
 import type { ActorService } from '../../handle/service.js'
 import { type History, NotResumable } from '../replayed-steps.js'
 import { planOf } from './plan.js'
+import type { RepeatedCall } from './unfinished-tasks.js'
 
 export interface RetriesDeps {
   readonly service: Pick<ActorService, 'submit' | 'mintId' | 'clock'>
@@ -25,13 +26,15 @@ export interface RetriesDeps {
   /** The format that all members read. */
   format(): number
   /** Reaches the owner of any actor. */
-  owners(): Pick<Api, 'prepareResume'>
+  owners(): Pick<Api, 'prepareResume' | 'audit'>
 }
 
 /** An actor with those of its children that are resumed, parents first, and the actors that any of them has started. */
 interface Tree {
   readonly actors: { readonly record: ActorRecord; readonly point: ResumePoint }[]
   readonly started: { readonly address: Address; readonly waiter: Waiter }[]
+  /** The earliest to each workflow. */
+  readonly calls: Map<string, RepeatedCall>
   /** Types of the events that any of them has published since the failure. */
   readonly published: Set<string>
 }
@@ -89,8 +92,25 @@ export class Retries {
 
   async #checked(address: Address, waiter: Waiter | undefined): Promise<Tree> {
     const tree = await this.#planned(address, waiter)
+    for (const call of tree.calls.values())
+      if (await this.#isErased(call))
+        throw new NotResumable(
+          address,
+          `it has made a call to a '${call.type}' that was erased since, and would apply it again`,
+        )
     await this.#askOwners(tree, true)
     return tree
+  }
+
+  /** An erasure takes the ids of a workflow's calls with it. Only the audit log knows of it. */
+  async #isErased({ type, key, since }: RepeatedCall): Promise<boolean> {
+    for (let after: string | undefined; ; ) {
+      const page = await this.#deps.owners().audit({ type, key, ...defined({ after }) })
+      if (page.some(({ operation, at }) => operation === 'erase' && at >= since)) return true
+      const last = page.at(-1)
+      if (last === undefined || last.at < since) return false
+      after = last.id
+    }
   }
 
   async #prepare(tree: Tree): Promise<void> {
@@ -131,7 +151,7 @@ export class Retries {
         root,
         false,
       )
-    const tree: Tree = { actors: [], started: [], published: new Set() }
+    const tree: Tree = { actors: [], started: [], calls: new Map(), published: new Set() }
     const toPlan = [{ address: root, waiter: rootWaiter }]
     for (const { address, waiter } of toPlan)
       try {
@@ -141,7 +161,7 @@ export class Retries {
         const why = ended === undefined ? 'it does not exist' : whyNotWaitedFor(ended.record, waiter)
         if (why !== undefined) throw new NotResumable(address, why)
         const { record } = ended!
-        const { point, children, started, published } = await planOf(
+        const { point, children, started, calls, published } = await planOf(
           ended!,
           waiter,
           this.#deps.service.clock.now(),
@@ -150,6 +170,7 @@ export class Retries {
         const self = { address, incarnation: record.incarnation, seq: point.seq }
         tree.actors.push({ record, point })
         for (const type of published) tree.published.add(type)
+        for (const call of calls) keepEarliest(tree.calls, call)
         for (const child of children) toPlan.push({ address: child, waiter: self })
         for (const actor of started) tree.started.push({ address: actor, waiter: self })
       } catch (error) {
@@ -161,6 +182,11 @@ export class Retries {
 }
 
 const PREPARED_AT_ONCE = 50
+
+function keepEarliest(calls: Tree['calls'], call: RepeatedCall): void {
+  const called = `${call.type}/${call.key}`
+  if (call.since <= (calls.get(called) ?? call).since) calls.set(called, call)
+}
 
 function whyNotWaitedFor(
   { status, child, link }: ActorRecord,

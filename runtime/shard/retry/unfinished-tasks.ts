@@ -34,10 +34,18 @@ interface Call {
   readonly key: string
 }
 
+/** A call to a workflow that is sent again, and may have been applied since that time. */
+export interface RepeatedCall {
+  readonly type: string
+  readonly key: string
+  readonly since: number
+}
+
 export interface ResumedInvocation {
   readonly invocation: Invocation
   /** The actors that it has started, which must be prepared too. */
   readonly started: readonly Address[]
+  readonly calls: readonly RepeatedCall[]
 }
 
 /**
@@ -60,6 +68,7 @@ export async function resumedInvocation(
   const results = undone.map(resultIn).filter(result => result?.token.epoch === epoch)
   const last = resultIn(undone[0]!)
   const started: Address[] = []
+  const calls: RepeatedCall[] = []
   const tasks = itemsOf(invocation.tasks).map((task, index): Task => {
     if (task.state === 'done') return task
     if (last?.token.epoch === epoch && last.token.task === index && last.outcome.status === 'done')
@@ -79,11 +88,14 @@ export async function resumedInvocation(
     const address = source.kind === 'start' ? startedAddress(call.task) : undefined
     if (address !== undefined) started.push(address)
     const { input, heartbeat } = call.task
+    const { key } = Object(input)
+    if (mayHaveBegun && isCall(source) && typeof key === 'string')
+      calls.push({ type: source.actorType, key, since: timeOfCall(call.key) })
     const own =
       source.kind === 'activity' || isCall(source) ? { key: call.key, ...defined({ heartbeat }) } : {}
     return { input, attempt: 1, state: 'queued', ...own, ...(address !== undefined && { resumes: true }) }
   })
-  return { invocation: { ...invocation, tasks }, started }
+  return { invocation: { ...invocation, tasks }, started, calls }
 }
 
 /** @param error with which the task has ended, if it has */

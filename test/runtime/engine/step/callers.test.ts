@@ -249,6 +249,26 @@ test('a retry leaves a caller once retention may have deleted the called workflo
   assert.equal(await s.getSnapshot(), undefined)
 })
 
+for (const when of ['is pending', 'is rejected'])
+  test(`a retry leaves a caller if the workflow was erased while its call ${when}, but not before the call`, async t => {
+    const { runtime, order, s, o, go, taken } = shop(t)
+    await s.erase()
+    await runtime.advance(1)
+    await o.start({ count: 1 })
+    await go('reject')
+    await assert.rejects(o.output(), /sold out/)
+    assert.deepEqual(await retryAll(runtime, order), RESUMED)
+    await assert.rejects(o.output(), /sold out/)
+    const second = runtime.actor(order, 'second')
+    await second.start({ count: 2 })
+    if (when === 'is rejected') await go('reject')
+    await s.erase()
+    await assert.rejects(second.output())
+    const { reason, ...counts } = await retryAll(runtime, order)
+    assert.match(reason ?? '', /a call to a 'stock' that was erased since/)
+    assert.deepEqual([counts, await taken()], [{ applied: 0, left: 2 }, undefined])
+  })
+
 test('a repeated call does not reopen the workflow that has replied to it', async t => {
   const outside = new Outside()
   const payment = workflow({
