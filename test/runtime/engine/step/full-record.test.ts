@@ -121,7 +121,12 @@ test('a clean-up that uses up the reserve ends in the same error', async t => {
 })
 
 /** Another actor sends that many events in one step, so all of them are queued before the operation that stops the workflow. */
-async function flooded(t: TestContext, events: number, page: string, restartsAfter = Number.POSITIVE_INFINITY) {
+async function flooded(
+  t: TestContext,
+  events: number,
+  page: string,
+  restartsAfter = Number.POSITIVE_INFINITY,
+) {
   let unlocks = 0
   const collector = workflow({
     type: 'collector',
