@@ -62,6 +62,16 @@ export function addressOf(type: string, key: string): Address {
   return `${checkToken('type', type)}/${checkToken('key', key)}`
 }
 
+/** Whether an actor can have the value as its key. */
+export function isKey(value: unknown): value is string {
+  try {
+    checkToken('key', value as string)
+    return true
+  } catch {
+    return false
+  }
+}
+
 /** The address of the child `id` of the actor at `parent`. */
 export function childAddress(parent: Address, id: string): Address {
   return `${parent}/${checkToken('child id', id)}`

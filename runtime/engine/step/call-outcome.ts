@@ -9,7 +9,7 @@ import {
   type PerdureError,
   type StopReasons,
 } from '../../../actors/errors/errors.js'
-import { errorOf } from '../../../actors/errors/wire-error.js'
+import { errorAsData, errorOf } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorStatus, CallState } from '../../../actors/model/logic.js'
 
@@ -32,7 +32,7 @@ export function outcomeOfCall(
   callee: Callee,
 ): CallOutcome | undefined {
   const { address, status, reasons = {} } = callee
-  const none = (why: string, cause?: ErrorValue) => ({
+  const none = (why: string, cause?: ErrorValue | Error) => ({
     error: new NoReplyError(address, id, why, { status, ...reasons }, cause),
   })
   if (call?.status === 'replied') return { reply: normalize(call.value) }
@@ -46,7 +46,7 @@ export function outcomeOfCall(
     return none(
       `the workflow has ended without replying, with the error ${error.name}: ${error.message}. ` +
         'If it is retried, repeat the call under the same id',
-      error,
+      errorAsData(error),
     )
   }
   if (status !== 'active')

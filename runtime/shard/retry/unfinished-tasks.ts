@@ -1,7 +1,7 @@
 /** Decides how the tasks that were unfinished at a failure begin again: each under its old idempotency key. */
 
 import type { ErrorValue } from '../../../actors/errors/errors.js'
-import type { Address } from '../../../actors/model/address.js'
+import { type Address, isKey } from '../../../actors/model/address.js'
 import { limitsIdsByCount } from '../../../actors/model/command-id.js'
 import type { AskSource, TaskSource } from '../../../actors/model/logic.js'
 import { type ActorRecord, type Invocation, type Task, taskAt } from '../../../actors/model/record.js'
@@ -89,7 +89,7 @@ export async function resumedInvocation(
     if (address !== undefined) started.push(address)
     const { input, heartbeat } = call.task
     const { key } = Object(input)
-    if (mayHaveBegun && isCall(source) && typeof key === 'string')
+    if (mayHaveBegun && isCall(source) && isKey(key))
       calls.push({ type: source.actorType, key, since: timeOfCall(call.key) })
     const own =
       source.kind === 'activity' || isCall(source) ? { key: call.key, ...defined({ heartbeat }) } : {}

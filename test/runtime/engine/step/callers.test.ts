@@ -8,7 +8,14 @@ import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { builtInDefinitions } from '../../../../runtime/features/built-in.js'
-import { calls, defineActor, each, type PerdureError, workflow } from '../../../../runtime/index.js'
+import {
+  calls,
+  defineActor,
+  defineClass,
+  each,
+  type PerdureError,
+  workflow,
+} from '../../../../runtime/index.js'
 import { deadLetters } from '../../../support/engine-fixture.js'
 import { Outside, retryAll, runtimeFor } from '../../../support/retry-fixture.js'
 
@@ -268,6 +275,49 @@ for (const when of ['is pending', 'is rejected'])
     assert.match(reason ?? '', /a call to a 'stock' that was erased since/)
     assert.deepEqual([counts, await taken()], [{ applied: 0, left: 2 }, undefined])
   })
+
+test('a retry resumes a caller although one of its calls had an invalid key', async t => {
+  const { stock } = shop(t)
+  const caller = workflow({
+    type: 'caller',
+    version: '1',
+    actors: { callStock: calls(stock) },
+    *run({ callStock }) {
+      yield* callStock({ key: '', event: { type: 'ECHO', text: 'a' } })
+    },
+  })
+  const runtime = runtimeFor(t, [stock, caller])
+  await runtime.actor(caller, 'c').start()
+  await assert.rejects(runtime.actor(caller, 'c').output(), /bad key/)
+  assert.deepEqual(await retryAll(runtime, caller), RESUMED)
+})
+
+test('a client gets the error that ended the called workflow in its class', async t => {
+  class Declined extends Error {
+    readonly status: number
+    constructor(status: number) {
+      super('declined')
+      this.status = status
+    }
+  }
+  defineClass('Declined', {
+    is: (value: unknown): value is Declined => value instanceof Declined,
+    encode: error => error.status,
+    decode: (status: number) => new Declined(status),
+  })
+  const till = workflow({
+    type: 'till',
+    version: '1',
+    types: { events: {} as { type: 'PAY' } },
+    create: () => undefined,
+    *run({ receive }) {
+      yield* receive('PAY')
+      throw new Declined(402)
+    },
+  })
+  const cause = await causeOf(runtimeFor(t, [till]).actor(till, 't').call({ type: 'PAY' }))
+  assert.equal(cause instanceof Declined && cause.status, 402)
+})
 
 test('a repeated call does not reopen the workflow that has replied to it', async t => {
   const outside = new Outside()
