@@ -90,6 +90,7 @@ const ENDINGS = {
   'task: end of its run': by('task of a run that returns', go),
   'task: cancel': by('task', cancel),
   'task: continueAsNew': by('task of a run that restarts', go),
+  'task: own continueAsNew': by('task that restarts', returns),
   'attempt: result': by('run', returns),
   'attempt: error': by(
     'run',
@@ -150,6 +151,7 @@ const TABLE = `
   task: end of its run         | done    | runs    | NotHandled    | NotHandled      | unreceived       | is aborted                     | ended        | free | none
   task: cancel                 | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | none
   task: continueAsNew          | done    | runs    | NotHandled    | reply           | received         | is aborted                     | ended        | free | none
+  task: own continueAsNew      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none
   attempt: result              | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
   attempt: error               | done    | runs    | reply         | reply           | received         | throws and is retried, returns | ended        | free | attempt
   attempt: time limit          | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | attempt

@@ -25,6 +25,7 @@ export type Shape =
   | 'stopped task'
   | 'task of a run that returns'
   | 'task of a run that restarts'
+  | 'task that restarts'
   | 'loop'
   | 'next run'
 
@@ -88,6 +89,7 @@ export class Subject {
             asked = yield* receive('ASK')
             yield* shape === 'shield' ? shield(work('held')) : work('held')
             if (shape === 'run that waits') yield* receive('GO')
+            if (shape === 'task that restarts') yield* continueAsNew('next run')
           } finally {
             yield* release()
           }
