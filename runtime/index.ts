@@ -9,9 +9,9 @@ export {
   SetupError,
   type SetupErrorCode,
 } from '../actors/errors/errors.js'
+export type { Logger } from '../actors/model/logger.js'
 export type { ActorStatus, Services } from '../actors/model/logic.js'
 export type { Duration } from '../actors/options/duration.js'
-export type { Logger } from '../actors/util/logger.js'
 export { queryJournal } from '../journal/index.js'
 export type {
   ActivityArguments,

@@ -5,10 +5,10 @@
 
 import type { SplitBytes, StateBytes } from '../codec/split-bytes.js'
 import type { ErrorValue, PerdureError, TracedErrorValue } from '../errors/errors.js'
-import type { Logger } from '../util/logger.js'
 import type { ActorIdentity, Address, InstanceId } from './address.js'
 import type { ActorEvent } from './command.js'
 import type { FormatGate } from './formats.js'
+import type { Logger } from './logger.js'
 
 /** What a step reacts to. */
 export type Stimulus =

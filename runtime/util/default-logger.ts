@@ -6,9 +6,10 @@ import { types } from 'node:util'
 import { isMainThread } from 'node:worker_threads'
 import type * as Pino from 'pino'
 import { toReplyJson } from '../../actors/codec/codec.js'
+import { withoutUrlSecrets } from '../../actors/codec/error-fields.js'
+import { loggable } from '../../actors/codec/loggable.js'
+import { childLogger, fieldsOfLine } from '../../actors/model/logger.js'
 import { here } from '../../actors/util/here.js'
-import { childLogger, fieldsOfLine } from '../../actors/util/logger.js'
-import { loggable } from './loggable.js'
 import { SystemClock } from './system-clock.js'
 import { visibleLines } from './visible-text.js'
 
@@ -91,7 +92,7 @@ function formattable(value: unknown): unknown {
 
 function textOf(value: unknown, safe: object): string {
   try {
-    return String(value)
+    return types.isNativeError(value) ? withoutUrlSecrets(String(value)) : String(value)
   } catch {
     return toReplyJson(safe)
   }

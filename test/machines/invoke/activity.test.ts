@@ -7,8 +7,8 @@ import { createActor, fromPromise, fromTransition, setup, toPromise } from 'xsta
 import { SetupError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { Reference } from '../../../actors/model/address.js'
+import { childLogger } from '../../../actors/model/logger.js'
 import type { ActivityCall, ActivitySource, Source } from '../../../actors/model/logic.js'
-import { childLogger } from '../../../actors/util/logger.js'
 import {
   type ActivityOptions,
   activity,

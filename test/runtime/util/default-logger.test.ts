@@ -76,7 +76,8 @@ test('writes any value, and errors without the requests that are attached to the
     log.child({ order: 1 }).child({ failure, ids: new Set([1]) }).info('child')
     log.info('%o, %s and %s', failure, failure, Object.create(null))
     log.info({}, failure)
-    log.info({}, Symbol('message'))`
+    log.info({}, Symbol('message'))
+    log.info('%s in %o', new Error('GET https://a.test/?key=SECRET'), { failure })`
   const missing = `Module.prototype.require = () => { throw new Error('not installed') }`
   for (const { stderr } of await Promise.all([run(program), run(missing + program)])) {
     const [fields, list, error, own, child, formatted, , symbol] = linesOf(stderr)

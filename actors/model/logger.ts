@@ -1,6 +1,8 @@
 /** The logger that activities and workflows get: a child of the application's logger, with pino's methods. */
-import { format, types } from 'node:util'
-import { prototypeHere } from './objects.js'
+import { format, inspect, types } from 'node:util'
+import { withoutUrlSecrets } from '../codec/error-fields.js'
+import { loggable, withLoggableErrors } from '../codec/loggable.js'
+import { prototypeHere } from '../util/objects.js'
 
 interface LogMethod {
   (message: string, ...values: unknown[]): void
@@ -31,11 +33,10 @@ export function childLogger(parent: ParentLogger, fields: Record<string, unknown
   if (typeof child?.info === 'function') return child
   const method =
     (level: Level): LogMethod =>
-    (first: unknown, ...values: unknown[]) => {
-      // Formatting would show all fields of an error, with the request that an HTTP client has attached.
-      const rest = values.map(value => (types.isNativeError(value) ? String(value) : value))
-      if (typeof first !== 'object') return parent[level]?.({ ...fields }, format(first, ...rest))
-      const message = format(...rest) || (types.isNativeError(first) ? first.message : '')
+    (first: unknown, ...rest: unknown[]) => {
+      if (typeof first !== 'object') return parent[level]?.({ ...fields }, messageOf([first, ...rest]))
+      const message =
+        messageOf(rest) || (types.isNativeError(first) ? withoutUrlSecrets(String(first.message)) : '')
       parent[level]?.({ ...fields, ...fieldsOfLine(first) }, message)
     }
   return {
@@ -46,6 +47,19 @@ export function childLogger(parent: ParentLogger, fields: Record<string, unknown
     error: method('error'),
     fatal: method(parent.fatal === undefined ? 'error' : 'fatal'),
     child: more => childLogger(parent, { ...fields, ...more }),
+  }
+}
+
+/** Never throws, since that would fail the step or the attempt that logs. */
+function messageOf(values: readonly unknown[]): string {
+  // Formatting would show all fields of an error, with the request that an HTTP client has attached.
+  const safe = (value: unknown) =>
+    types.isNativeError(value) ? withoutUrlSecrets(String(value)) : withLoggableErrors(value)
+  try {
+    return format(...values.map(safe))
+  } catch {
+    // As for a big integer in `%j`.
+    return format(...values.map(value => (typeof value === 'string' ? value : inspect(loggable(value)))))
   }
 }
 

@@ -5,32 +5,48 @@
  * Invariant: nothing here throws.
  */
 import { inspect, types } from 'node:util'
-import { CLASS_INSTANCE } from '../../actors/codec/error-class.js'
-import { read } from '../../actors/codec/error-fields.js'
-import { classesOf } from '../../actors/codec/error-value.js'
-import { storedError } from '../../actors/errors/wire-error.js'
-import { isError } from '../../actors/util/objects.js'
+import { storedError } from '../errors/wire-error.js'
+import { isError } from '../util/objects.js'
+import { CLASS_INSTANCE } from './error-class.js'
+import { read } from './error-fields.js'
+import { classesOf } from './error-value.js'
 
 const DEPTH_MAX = 32
 const VALUES_MAX = 100_000
 
 export function loggable(value: unknown): unknown {
-  return converted(value, [], { values: VALUES_MAX })
+  return converted(value, [], { valuesLeft: VALUES_MAX, hasError: false })
 }
 
-function converted(value: unknown, parents: readonly object[], left: { values: number }): unknown {
+/** The value itself, unless it holds an error. */
+export function withLoggableErrors(value: unknown): unknown {
+  const search = { valuesLeft: VALUES_MAX, hasError: false }
+  const safe = converted(value, [], search)
+  return search.hasError ? safe : value
+}
+
+interface Search {
+  valuesLeft: number
+  hasError: boolean
+}
+
+function converted(value: unknown, parents: readonly object[], search: Search): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') return inspect(value, { depth: -1 })
   if (typeof value !== 'object' || value === null) return value
   if (parents.includes(value)) return '[Circular]'
-  if (parents.length >= DEPTH_MAX || left.values < 0) return '[left out]'
+  if (parents.length >= DEPTH_MAX || search.valuesLeft < 0) return '[left out]'
   const path = [...parents, value]
   const inner = (part: unknown) => {
-    left.values--
-    return converted(part, path, left)
+    search.valuesLeft--
+    return converted(part, path, search)
   }
   try {
-    if (isError(value)) return inner(errorFields(value))
+    if (isError(value)) {
+      search.hasError = true
+      return inner(errorFields(value))
+    }
     if (Array.isArray(value) || types.isMap(value) || types.isSet(value)) return [...value].map(inner)
+    if (ArrayBuffer.isView(value) && value.byteLength > VALUES_MAX) return '[left out]'
     const toJSON = read(value, 'toJSON')
     if (typeof toJSON === 'function') return inner(toJSON.call(value))
     if (types.isRegExp(value) || types.isPromise(value)) return inspect(value, { depth: 0 })

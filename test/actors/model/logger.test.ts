@@ -1,0 +1,48 @@
+/** The messages that a workflow's log, or an activity's under a logger without children, passes on. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { childLogger, type Logger } from '../../../actors/model/logger.js'
+
+function messageOf(write: (log: Logger) => void): string {
+  let written = ''
+  write(
+    childLogger(
+      {
+        info: (_, message) => {
+          written = message
+        },
+      },
+      {},
+    ),
+  )
+  return written
+}
+
+test('writes a value that its placeholder cannot format', () => {
+  assert.match(
+    messageOf(log => log.info('paid %j', { cents: 5n })),
+    /^paid .*cents: 5n/,
+  )
+})
+
+test('formats values without errors as they are', () => {
+  assert.equal(
+    messageOf(log => log.info('%j %O', { a: 1 }, new Set([1]))),
+    '{"a":1} Set(1) { 1 }',
+  )
+})
+
+test('leaves the credentials of an error out of a message, at any depth', () => {
+  const error = Object.assign(new Error('declined by https://a.test/?key=SECRET'), {
+    config: { headers: { authorization: 'SECRET' } },
+  })
+  for (const message of [
+    messageOf(log => log.info(error)),
+    messageOf(log => log.info('%s', error)),
+    messageOf(log => log.info('failed', { reason: error })),
+    messageOf(log => log.info('%j', [{ reason: error }])),
+  ]) {
+    assert.match(message, /declined/)
+    assert.doesNotMatch(message, /SECRET/)
+  }
+})
