@@ -199,7 +199,7 @@ export class Outside {
       : random.weighted(BEHAVIORS)
     const travelMs = behavior === 'quick' ? 0 : random.between(1, 120)
     const answerMs = behavior === 'late' ? random.between(1_500, 4_000) : travelMs + random.between(0, 120)
-    trace(`world: ${what} ${request.idempotencyKey} attempt ${request.attempt} (${behavior})`)
+    trace(`outside: ${what} ${request.idempotencyKey} attempt ${request.attempt} (${behavior})`)
     return new Promise((resolve, reject) => {
       const answer = (run: () => void) => scheduler.schedule(answerMs, run, caller)
       if (behavior === 'refuse' && what === 'charge' && !this.effects.ledger.has(request.idempotencyKey))

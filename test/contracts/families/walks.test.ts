@@ -12,7 +12,7 @@ test(`${count} machines with children behave as under XState, from seed ${seed}`
   t.diagnostic(`seed ${seed}: ${JSON.stringify(counts)}`)
   assert.deepEqual(differences.slice(0, 2), [])
   assert.ok(
-    counts.births > 5 * count && counts.said > 3 * count,
+    counts.births > 5 * count && counts.messages > 3 * count,
     `they went nowhere: ${JSON.stringify(counts)}`,
   )
 })

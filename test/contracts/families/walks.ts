@@ -27,11 +27,12 @@ export interface Difference {
 /** Differences found, and statistics with which a test can assert that the walks were not trivial. */
 export interface Walked {
   readonly differences: readonly Difference[]
-  /** Children created, and (`said`) their messages to their parents. */
+  /** Children created. */
   readonly births: number
-  readonly said: number
+  /** Messages of children to their parents. */
+  readonly messages: number
   /** Events that were dropped because their target child had stopped. */
-  readonly unheard: number
+  readonly dropped: number
 }
 
 /** A virtual clock for XState that fires timers in order of due time. */
@@ -71,7 +72,7 @@ interface Walk {
 }
 
 /** Starts the machine of a seed under XState itself. */
-function begin(seed: number, counts: { unheard: number }): Walk {
+function begin(seed: number, counts: { dropped: number }): Walk {
   const random = new Random(seed)
   const machine = familyOf(random)
   const clock = new SteadyClock()
@@ -82,7 +83,7 @@ function begin(seed: number, counts: { unheard: number }): Walk {
         type === '@xstate.event' &&
         (actorRef as unknown as { _processingStatus: number })._processingStatus === 2
       )
-        counts.unheard++
+        counts.dropped++
     },
   })
   return { seed, random, machine, clock, actor: actor.start() }
@@ -114,7 +115,7 @@ function seenOf(snapshot: AnyMachineSnapshot, childOf: (id: string) => AnyMachin
 /** Walks the machines of `count` seeds, starting at `from`. */
 export async function walk(from: number, count: number): Promise<Walked> {
   const differences: Difference[] = []
-  const counts = { births: 0, said: 0, unheard: 0 }
+  const counts = { births: 0, messages: 0, dropped: 0 }
   const blocks = new Map<number, number[]>()
   for (let seed = from; seed < from + count; seed++)
     blocks.set(blockOf(seed), [...(blocks.get(blockOf(seed)) ?? []), seed])
@@ -124,7 +125,7 @@ export async function walk(from: number, count: number): Promise<Walked> {
 
 async function walkTogether(
   seeds: readonly number[],
-  counts: { births: number; said: number; unheard: number },
+  counts: { births: number; messages: number; dropped: number },
 ): Promise<readonly Difference[]> {
   const walks = seeds.map(seed => begin(seed, counts))
   const lanes = walks.flatMap(walk =>
@@ -173,7 +174,7 @@ async function walkTogether(
   for (const { actor } of walks) {
     const { births, log } = (actor.getSnapshot() as AnyMachineSnapshot).context
     counts.births += births
-    counts.said += log.length
+    counts.messages += log.length
     actor.stop()
   }
   return [...differences.values()]
