@@ -83,7 +83,26 @@ export function encodeInstance(value: object): OpaqueEntries | undefined {
     nearest = { name, definition }
     if (hasLegacyValues()) break
   }
-  return nearest && opaqueEntries(nearest.name, encoded(nearest.name, nearest.definition, value))
+  if (nearest === undefined) return undefined
+  warnOfSubclass(nearest.name, nearest.definition, value)
+  return opaqueEntries(nearest.name, encoded(nearest.name, nearest.definition, value))
+}
+
+const checkedPrototypes = new WeakSet<object>()
+
+/** Releases store a subclass without a definition as its base class, so it is not refused. */
+function warnOfSubclass(name: string, definition: AnyClass, value: object): void {
+  const prototype: object | null = Object.getPrototypeOf(value)
+  if (prototype === null || checkedPrototypes.has(prototype)) return
+  checkedPrototypes.add(prototype)
+  // Not within a step, which must do the same in every replay.
+  queueMicrotask(() => {
+    const distance = distanceOf(definition, value)
+    if (distance === 0 || distance === Number.POSITIVE_INFINITY) return
+    const subclass = prototype.constructor.name
+    const message = `an instance of ${subclass} is stored as its base class '${name}', without what the subclass adds: call defineClass for it`
+    warnOnce(`subclass ${subclass}`, message, { class: name })
+  })
 }
 
 /** How many base classes lie between the value and what the definition restores. A definition does not name its class, so it is tried. */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { on } from 'node:events'
 import { test } from 'node:test'
 import { Decimal } from 'decimal.js'
 import { assign, setup } from 'xstate'
@@ -147,4 +148,12 @@ test('an instance is stored as the nearest of the classes that match, in whateve
     [Shape, Polygon, Square, Tile].map(Class => JSON.parse(toJson(new Class())).$class),
     ['Shape', 'Polygon', 'Square', 'Square'],
   )
+})
+
+test('a subclass without a definition is stored as its base class, with a warning', async () => {
+  class Euros extends defineMoney('Base') {}
+  const warnings = on(process, 'warning')
+  assert.equal((normalize(new Euros(new Decimal(1))) as Euros).amount.toNumber(), 1)
+  for await (const [{ message }] of warnings)
+    if (/Euros is stored as its base class 'Base'/.test(message)) break
 })
