@@ -84,7 +84,8 @@ export function encodeInstance(value: object): OpaqueEntries | undefined {
     if (hasLegacyValues()) break
   }
   if (nearest === undefined) return undefined
-  warnOfSubclass(nearest.name, nearest.definition, value)
+  // By the legacy rules, a definition for the subclass would not help.
+  if (!hasLegacyValues()) warnOfSubclass(nearest.name, nearest.definition, value)
   return opaqueEntries(nearest.name, encoded(nearest.name, nearest.definition, value))
 }
 
@@ -96,12 +97,12 @@ function warnOfSubclass(name: string, definition: AnyClass, value: object): void
   if (prototype === null || checkedPrototypes.has(prototype)) return
   checkedPrototypes.add(prototype)
   // Not within a step, which must do the same in every replay.
-  queueMicrotask(() => {
+  void Promise.resolve().then(() => {
     const distance = distanceOf(definition, value)
     if (distance === 0 || distance === Number.POSITIVE_INFINITY) return
-    const subclass = prototype.constructor.name
-    const message = `an instance of ${subclass} is stored as its base class '${name}', without what the subclass adds: call defineClass for it`
-    warnOnce(`subclass ${subclass}`, message, { class: name })
+    const subclass = prototype.constructor?.name || 'a subclass'
+    const message = `an instance of ${subclass} is stored as its base class '${name}', and may lose what the subclass adds: call defineClass for it`
+    warnOnce(`subclass ${subclass} of ${name}`, message, { class: name })
   })
 }
 

@@ -157,3 +157,16 @@ test('a subclass without a definition is stored as its base class, with a warnin
   for await (const [{ message }] of warnings)
     if (/Euros is stored as its base class 'Base'/.test(message)) break
 })
+
+test('the warning of a subclass needs no constructor', async () => {
+  const base: object = Object.create(null)
+  defineClass('Bare', {
+    is: value => Object.prototype.isPrototypeOf.call(base, value as object),
+    encode: () => 0,
+    decode: () => Object.create(base),
+  })
+  const warnings = on(process, 'warning')
+  assert.equal(Object.getPrototypeOf(normalize(Object.create(Object.create(base)))), base)
+  for await (const [{ message }] of warnings)
+    if (/a subclass is stored as its base class 'Bare'/.test(message)) break
+})
