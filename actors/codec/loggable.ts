@@ -25,6 +25,16 @@ export function withLoggableErrors(value: unknown): unknown {
   return search.hasError ? safe : value
 }
 
+/** Also an error that only inherits from `Error`, as those of axios do. */
+export function isAnyError(value: unknown): value is Error {
+  try {
+    return typeof value === 'object' && value !== null && isError(value)
+  } catch {
+    // A revoked proxy.
+    return false
+  }
+}
+
 interface Search {
   valuesLeft: number
   hasError: boolean

@@ -1,7 +1,7 @@
 /** The logger that activities and workflows get: a child of the application's logger, with pino's methods. */
-import { format, inspect, types } from 'node:util'
-import { withoutUrlSecrets } from '../codec/error-fields.js'
-import { loggable, withLoggableErrors } from '../codec/loggable.js'
+import { format, inspect } from 'node:util'
+import { read, withoutUrlSecrets } from '../codec/error-fields.js'
+import { isAnyError, loggable, withLoggableErrors } from '../codec/loggable.js'
 import { prototypeHere } from '../util/objects.js'
 
 interface LogMethod {
@@ -36,7 +36,7 @@ export function childLogger(parent: ParentLogger, fields: Record<string, unknown
     (first: unknown, ...rest: unknown[]) => {
       if (typeof first !== 'object') return parent[level]?.({ ...fields }, messageOf([first, ...rest]))
       const message =
-        messageOf(rest) || (types.isNativeError(first) ? withoutUrlSecrets(String(first.message)) : '')
+        messageOf(rest) || (isAnyError(first) ? withoutUrlSecrets(messageOf([read(first, 'message')])) : '')
       parent[level]?.({ ...fields, ...fieldsOfLine(first) }, message)
     }
   return {
@@ -54,7 +54,7 @@ export function childLogger(parent: ParentLogger, fields: Record<string, unknown
 function messageOf(values: readonly unknown[]): string {
   // Formatting would show all fields of an error, with the request that an HTTP client has attached.
   const safe = (value: unknown) =>
-    types.isNativeError(value) ? withoutUrlSecrets(String(value)) : withLoggableErrors(value)
+    isAnyError(value) ? withoutUrlSecrets(String(value)) : withLoggableErrors(value)
   try {
     return format(...values.map(safe))
   } catch {
@@ -65,7 +65,7 @@ function messageOf(values: readonly unknown[]): string {
 
 /** The fields for the first argument of a log method. An error is `err`, and what has no fields of its own, such as a list, is `value`. */
 export function fieldsOfLine(first: object | null): object {
-  if (types.isNativeError(first)) return { err: first }
+  if (isAnyError(first)) return { err: first }
   try {
     const fields = { ...first }
     const isPlain = first === null || prototypeHere(first) === Object.prototype

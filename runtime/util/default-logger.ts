@@ -2,12 +2,11 @@
 
 import { createRequire } from 'node:module'
 import { hostname } from 'node:os'
-import { types } from 'node:util'
 import { isMainThread } from 'node:worker_threads'
 import type * as Pino from 'pino'
 import { toReplyJson } from '../../actors/codec/codec.js'
 import { withoutUrlSecrets } from '../../actors/codec/error-fields.js'
-import { loggable } from '../../actors/codec/loggable.js'
+import { isAnyError, loggable } from '../../actors/codec/loggable.js'
 import { childLogger, fieldsOfLine } from '../../actors/model/logger.js'
 import { here } from '../../actors/util/here.js'
 import { SystemClock } from './system-clock.js'
@@ -79,7 +78,7 @@ function logAnyValue(
   const rest = values.map(formattable)
   if (typeof first !== 'object') return Reflect.apply(method, this, [formattable(first), ...rest])
   const fields = loggable(fieldsOfLine(first)) as { readonly err?: { readonly message?: unknown } }
-  const isUnexplained = rest.length === 0 && types.isNativeError(first)
+  const isUnexplained = rest.length === 0 && isAnyError(first)
   Reflect.apply(method, this, isUnexplained ? [fields, fields.err?.message] : [fields, ...rest])
 }
 
@@ -92,7 +91,7 @@ function formattable(value: unknown): unknown {
 
 function textOf(value: unknown, safe: object): string {
   try {
-    return types.isNativeError(value) ? withoutUrlSecrets(String(value)) : String(value)
+    return isAnyError(value) ? withoutUrlSecrets(String(value)) : String(value)
   } catch {
     return toReplyJson(safe)
   }

@@ -1,7 +1,7 @@
 /** The messages that a workflow's log, or an activity's under a logger without children, passes on. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { childLogger, type Logger } from '../../../actors/model/logger.js'
+import { childLogger, fieldsOfLine, type Logger } from '../../../actors/model/logger.js'
 
 function messageOf(write: (log: Logger) => void): string {
   let written = ''
@@ -45,4 +45,28 @@ test('leaves the credentials of an error out of a message, at any depth', () => 
     assert.match(message, /declined/)
     assert.doesNotMatch(message, /SECRET/)
   }
+})
+
+test('logs an object that only inherits from Error as an error, not as its fields', () => {
+  const error: Error = Object.assign(Object.create(Error.prototype), {
+    message: 'declined',
+    config: { headers: { authorization: 'SECRET' } },
+  })
+  assert.deepEqual(Object.keys(fieldsOfLine(error)), ['err'])
+  assert.equal(
+    messageOf(log => log.info(error)),
+    'declined',
+  )
+  assert.equal(
+    messageOf(log => log.info('%s', error)),
+    'Error: declined',
+  )
+})
+
+test('writes an error whose message cannot become a string', () => {
+  const message = Object.assign(Object.create(null), { reason: 'declined' })
+  assert.match(
+    messageOf(log => log.info(Object.assign(new Error(), { message }))),
+    /declined/,
+  )
 })
