@@ -108,10 +108,9 @@ function ownFields(thrown: object, name: string, budget: Budget, depth: number):
   const isWhole = instance !== undefined && Object.getPrototypeOf(instance) === Object.getPrototypeOf(thrown)
   const original = withoutDefinedClass(thrown)
   const fields = isWhole && original === undefined ? [] : otherFields(original ?? thrown)
-  const status = isWhole ? undefined : responseStatus(thrown)
   return {
     ...(!isNamed && original === undefined && { className: cut(className, budget) }),
-    ...(status !== undefined && { status }),
+    ...(!isWhole && statusesOf(thrown)),
     ...storedFields(thrown, fields, budget, depth),
     ...(instance !== undefined && { [CLASS_INSTANCE]: instance }),
   }
@@ -132,11 +131,13 @@ function otherFields(error: object): [string, unknown][] {
   )
 }
 
-/** Some HTTP clients have the status only in the response, which is not kept. */
-function responseStatus(error: object): number | undefined {
+/** Some HTTP clients have the status only in the response, which is not kept. The errors of Express and Koa inherit it from their class. */
+function statusesOf(error: object): object {
   const response = Object(read(error, 'response'))
-  const status = read(response, 'status') ?? read(response, 'statusCode')
-  return typeof status === 'number' ? status : undefined
+  const inherited = (name: string) => (Object.hasOwn(error, name) ? undefined : read(error, name))
+  const status = inherited('status') ?? read(response, 'status') ?? read(response, 'statusCode')
+  const statuses = Object.entries({ status, statusCode: inherited('statusCode') })
+  return Object.fromEntries(statuses.filter(([, value]) => typeof value === 'number'))
 }
 
 /** A copy of the error by its `defineClass`. Undefined without one, or if that fails. */

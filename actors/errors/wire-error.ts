@@ -140,9 +140,21 @@ export function errorOf(value: TracedErrorValue): Error {
   return withDefinedClass(error)
 }
 
-/** An error where actors get data, as in `onError` and the results of `each`. That is an instance only if `defineClass` names its class. */
+/**
+ * An error where actors get data, as in `onError` and the results of `each`. It, and each error within it, is an instance only if
+ * `defineClass` names its class.
+ */
 export function errorAsData(value: ErrorValue): ErrorValue | Error {
-  return Reflect.get(value, CLASS_INSTANCE) instanceof Error && !hasLegacyValues() ? errorOf(value) : value
+  if (hasLegacyValues() || !holdsInstance(value)) return value
+  if (Reflect.get(value, CLASS_INSTANCE) instanceof Error) return errorOf(value)
+  const { cause, errors } = value
+  return { ...value, ...defined({ cause: cause && errorAsData(cause), errors: errors?.map(errorAsData) }) }
+}
+
+function holdsInstance(value: ErrorValue): boolean {
+  const { cause, errors = [] } = value
+  if (Reflect.get(value, CLASS_INSTANCE) instanceof Error) return true
+  return (cause !== undefined && holdsInstance(cause)) || errors.some(holdsInstance)
 }
 
 /** An error and its causes in one line. */

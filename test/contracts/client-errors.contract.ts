@@ -1,8 +1,8 @@
 /** Client contract: an error keeps its name, its fields and its defined class on its way through actors to a client. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assign, createMachine, emit } from 'xstate'
-import { activity, asks, defineActor, defineClass, starts, workflow } from '../../runtime/index.js'
+import { assign, createMachine, emit, setup } from 'xstate'
+import { activity, asks, calls, defineActor, defineClass, starts, workflow } from '../../runtime/index.js'
 import { until } from '../support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
@@ -69,6 +69,29 @@ const order = workflow({
   },
 })
 
+const tracker = defineActor({
+  type: 'tracker',
+  version: '1',
+  machine: setup({ actors: { track: calls('order') } }).createMachine({
+    context: { isWhole: false },
+    initial: 'tracking',
+    states: {
+      tracking: {
+        invoke: {
+          src: 'track',
+          input: { key: 'o', event: { type: 'TRACK' } },
+          onError: {
+            target: 'done',
+            actions: assign({ isWhole: ({ event }) => assertWhole((event.error as Error).cause) }),
+          },
+        },
+      },
+      done: { type: 'final' },
+    },
+    output: ({ context }) => context.isWhole,
+  }),
+})
+
 export function clientErrorsContract(name: string, open: FixtureMaker): void {
   test(`${name}: an error arrives whole from an activity, a child, a started actor, an ask, a call and a send`, async () => {
     await using fixture = await open([order, parcel, depot])
@@ -82,6 +105,13 @@ export function clientErrorsContract(name: string, open: FixtureMaker): void {
     const history = await (await client.fetch(new Request('http://shop.test/actors/parcel/p/history'))).text()
     assert.match(history, /"name":"AddressUnknown","message":"no street","status":422/)
     assert.doesNotMatch(history, /SECRET/)
+  })
+
+  test(`${name}: a machine gets the rejection of its call as an instance of the defined class`, async () => {
+    await using fixture = await open([order, parcel, depot, tracker])
+    await fixture.client.actor(order, 'o').start()
+    await fixture.client.actor(tracker, 't').start(undefined)
+    assert.equal(await fixture.client.actor(tracker, 't').output(), true)
   })
 
   test(`${name}: on('*') hears events of every type`, async () => {

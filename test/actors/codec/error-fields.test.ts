@@ -10,6 +10,14 @@ import { runs } from '../../support/effort.js'
 
 const withFields = (fields: object, message = 'no') => Object.assign(new Error(message), fields)
 
+test('an error keeps the status that it inherits from its class', () => {
+  class NotFound extends Error {}
+  Object.assign(NotFound.prototype, { status: 404, statusCode: 404 })
+  const stored = toErrorValue(new NotFound('no'))
+  assert.deepEqual(stored, { name: 'NotFound', message: 'no', status: 404, statusCode: 404 })
+  assert.deepEqual(toErrorValue(errorOf(stored)), stored)
+})
+
 test('an error has the name of its class, unless it has another that code may compare', () => {
   class Unnamed extends Error {}
   class Mistyped extends TypeError {}
