@@ -9,12 +9,14 @@ import { isOpaque } from './classes.js'
 
 /** The names are compared without separators. Numbers and booleans are always kept. */
 const CONFIDENTIAL =
-  /headers$|cookie|auth(orization)?(header)?$|password|passwd|passphrase|secret(?!ar)|credential|(api|access|private)key|(access|refresh|id|auth|api|bearer|session|security)token|^(request|response)body|canonicalrequest|stringtosign|^(sql|spawnargs)$/i
+  /headers$|cookie|^(x|o|basic|http|proxy)?auth(orization)?$|auth(orization)?header$|password|passwd|passphrase|secret(?!ar)|credential|(api|access|private)key|(access|refresh|^x?id|auth|api|bearer|session|security)token|^(request|response)body|canonicalrequest|stringtosign|^(sql|spawnargs)$/i
+/** As in `googleIdToken`, but not in `paidToken`. */
+const ID_TOKEN = /(Id|ID|[-_]id)[-_]?[Tt]oken/
 /** Left out if they are objects: a text under such a name is usually the application's own. */
 const EXCHANGE = /^\$?(request|response|req|res|socket)$/i
 
 /** Applications use these names too, so they are left out only of a client's error. */
-const CLIENT_VALUE = /token\d*$|signature|authorization|header$|^parameters$/i
+const CLIENT_VALUE = /token\d*$|signature|auth$|authorization|header$|^parameters$/i
 const CLIENT_OBJECT = /^(config|options|raw|agent|client|connection|command|timings)$/i
 /** A field that makes such an object a client's, and one that makes an error a client's. */
 const OF_REQUEST = ['url', 'uri', 'baseURL', 'headers', 'host', 'hostname', 'connectionString', 'args']
@@ -45,8 +47,8 @@ function isAttached(name: string, value: unknown): boolean {
 export function isWithheld(name: string, value: unknown, isInClient: boolean): boolean {
   if (typeof value === 'number' || typeof value === 'boolean') return false
   const joined = name.replace(/[-_]/g, '')
-  if (CONFIDENTIAL.test(joined) || (isObject(value) && (name === 'config' || EXCHANGE.test(name))))
-    return true
+  if (CONFIDENTIAL.test(joined) || ID_TOKEN.test(name)) return true
+  if (isObject(value) && (name === 'config' || EXCHANGE.test(name))) return true
   return isInClient && (CLIENT_VALUE.test(joined) || (isObject(value) && CLIENT_OBJECT.test(name)))
 }
 

@@ -64,6 +64,9 @@ test("an application's own fields are kept, also under names that clients use", 
     nextPageToken: 'p2',
     signature: '5xTx',
     authorizationId: 'a1',
+    cardAuthorization: 'a2',
+    preAuth: 'a3',
+    paidToken: 'EUR',
     header: 'amount',
     options: { method: 'card', token: 'EUR' },
     client: { id: 'c1' },
@@ -71,7 +74,8 @@ test("an application's own fields are kept, also under names that clients use", 
     parameters: ['min'],
   }
   const bare = { name: 'Error', message: 'no' }
-  assert.deepEqual(toErrorValue(withFields({ ...own, accessToken: 'SECRET' })), { ...bare, ...own })
+  const secrets = { accessToken: 'SECRET', googleIdToken: 'SECRET', id_token: 'SECRET', basicAuth: 'SECRET' }
+  assert.deepEqual(toErrorValue(withFields({ ...own, ...secrets })), { ...bare, ...own })
   for (const attached of [{ headers: {} }, { request: {} }, { config: { url: '/' } }, { sql: 'SELECT 1' }])
     assert.deepEqual(toErrorValue(withFields({ ...own, ...attached, body: { token: 'SECRET' } })), {
       ...bare,
