@@ -156,7 +156,7 @@ export const sabotages: readonly Sabotage[] = [
   {
     name: 'commands of clients that overtake each other',
     in: 'cluster',
-    likelySeed: 23,
+    likelySeed: 44,
     failure: /was given before entry/,
     arrived: (waiting, inbox) => inbox === 'commands' && overtake(waiting),
   },
