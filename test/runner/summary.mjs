@@ -1,6 +1,6 @@
 /**
- * Prints the results of a run: the name of each failure as it happens, then all failures with location and reason, and
- * finally the counts.
+ * Prints the results of a run: the name of each failure as it happens, then the output of the failed files, all failures
+ * with location and reason, and finally the counts. The failures come last, because CI may keep only the end.
  */
 import { openSync, writeSync } from 'node:fs'
 
@@ -9,6 +9,7 @@ const PROGRESS_EVERY_MS = 60_000
 const LOGGED = /^\{"level":/
 /** Lines of output shown for a failed file. */
 const WRITTEN_LINES_MAX = 30
+const LINE_LENGTH_MAX = 300
 /** Lines shown from the start and end of a long failure message. */
 const REASON_LINES = { first: 40, last: 20 }
 
@@ -60,12 +61,16 @@ export class Summary {
     const { passed, failed, skipped, todo } = this.#counts
     if (passed === 0 && failed === 0) this.#fail({ path: ['the run'], why: 'no test passed' })
     this.#printNotRun()
-    for (const failure of this.#failures) console.log(`\n${accountOf(failure)}`)
     for (const source of new Set(this.#failures.map(({ path }) => path[0]))) {
       const lines = this.#written.get(source) ?? []
       if (lines.length > 0)
-        console.log(`\nlast output of ${source}:\n${lines.map(line => `  ${line}`).join('\n')}`)
+        console.log(`\nlast output of ${source}:\n${lines.map(line => `  ${cut(line)}`).join('\n')}`)
     }
+    for (const failure of this.#failures) console.log(`\n${accountOf(failure)}`)
+    if (this.#failures.length > 1)
+      console.log(
+        `\n${this.#failures.map(failure => cut(accountOf(failure).replace(/\s+/g, ' '))).join('\n')}`,
+      )
     const all = passed + this.#counts.failed + skipped + todo
     const outcome =
       this.#counts.failed === 0 ? `${count(passed)} passed` : `${count(this.#counts.failed)} failed`
@@ -132,6 +137,10 @@ function shortened(text) {
   const { first, last } = REASON_LINES
   const left = lines.length - first - last
   return left <= 0 ? text : [...lines.slice(0, first), `… ${left} lines …`, ...lines.slice(-last)].join('\n')
+}
+
+function cut(line) {
+  return line.length > LINE_LENGTH_MAX ? `${line.slice(0, LINE_LENGTH_MAX)}…` : line
 }
 
 function nameOf(path) {
