@@ -5,7 +5,7 @@
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { Effect } from '../../actors/model/logic.js'
-import { Join } from './join.js'
+import { Join, type Kept } from './join.js'
 import type { Claim } from './mailbox.js'
 import type { PendingStop } from './pending-stop.js'
 import type { QueuedTimer } from './step-queue.js'
@@ -61,6 +61,8 @@ export class Branch {
   lastEvent: ActorEvent | undefined = undefined
   /** Whether it is the branch of a `shield`. */
   isShielded = false
+  /** Set if its result comes from a `shield`, so that a stop must not drop it. A stopped branch ends without a result otherwise. */
+  kept: Kept | undefined = undefined
 
   /** The branch begins in its turn. */
   constructor(turns: Turns, steps: Step<unknown>, codeBranch: Branch | undefined, ended: Branch['ended']) {

@@ -1,13 +1,28 @@
 /**
  * An `all`, `allSettled`, `race` or `shield` in progress. It begins its branches in order, as many at once as allowed, and
  * ends when none is running. A `shield` has one branch, which it never stops.
+ *
+ * A stopped join that has the result of a `shield` still ends with a result if it can: a `race` with that one, an `allSettled` with its
+ * stopped steps as rejected, and an `all` if none is missing.
  */
+import { errorOf } from '../../actors/errors/wire-error.js'
 import type { Claim } from './mailbox.js'
 import type { Request } from './steps.js'
 import type { Step } from './types.js'
 import type { Resumption, Settled } from './unwinding.js'
 
 export type JoinRequest = Extract<Request, { kind: 'all' | 'allSettled' | 'race' | 'shield' }>
+
+/** A result that comes from a `shield`. */
+export interface Kept {
+  readonly value: unknown
+}
+
+const STEP_STOPPED = {
+  name: 'Stopped',
+  code: 'Stopped',
+  message: 'the step was stopped, so it has no result',
+}
 
 export interface JoinHost<Branch> {
   /** `ended` is called later, with the events within the branch's result that no code has received. */
@@ -19,15 +34,22 @@ export interface JoinHost<Branch> {
   stop(branch: Branch): void
   /** The results with these events are dropped. */
   release(claims: readonly Claim[]): void
+  /** The result of a `shield` reaches no code. */
+  dropped(): void
   /** @param cleanUpFailure the last error of a branch that was stopped */
   ended(result: Resumption, claims: readonly Claim[], cleanUpFailure: Settled | undefined): void
 }
 
-export class Join<Branch> {
+export class Join<Branch extends { readonly kept: Kept | undefined }> {
   readonly running = new Set<Branch>()
   readonly #request: JoinRequest
   readonly #host: JoinHost<Branch>
+  /** With holes for the steps that have none. */
   readonly #results: unknown[]
+  /** The results that come from shields, by the index of their step, oldest first. */
+  #kept: Map<number, unknown> | undefined
+  /** The steps whose results hold `#claims`. */
+  #claiming: Set<number> | undefined
   #claims: Claim[] = []
   #begun = 0
   #decided: Resumption | undefined
@@ -41,6 +63,10 @@ export class Join<Branch> {
 
   get isShield(): boolean {
     return this.#request.kind === 'shield'
+  }
+
+  get hasShieldResult(): boolean {
+    return this.isShield || this.#kept !== undefined
   }
 
   start(): void {
@@ -59,39 +85,96 @@ export class Join<Branch> {
     const { steps, arePlain } = this.#request
     const branch = this.#host.begin(steps[index]!, arePlain[index]!, (result, claims) => {
       this.running.delete(branch)
+      const kept = result.ok ? branch.kept : undefined
+      if (kept !== undefined) this.#kept = (this.#kept ?? new Map()).set(index, kept.value)
       if (this.#decided === undefined) this.#take(index, result, claims)
       else if (!result.ok) this.#cleanUpFailure = result
+      else if (kept !== undefined && (claims.length === 0 || this.#mayHoldEvents))
+        this.#store(index, { ok: true, value: kept.value }, claims)
       else this.#host.release(claims)
       this.#endIfIdle()
     })
     this.running.add(branch)
   }
 
+  /** Whether a result that comes after the decision can still be passed on. A `race` passes on only the first. */
+  get #mayHoldEvents(): boolean {
+    return this.#decided === 'stop' && (this.#request.kind !== 'race' || this.#firstKept === undefined)
+  }
+
+  get #firstKept(): number | undefined {
+    for (const index of this.#kept?.keys() ?? []) if (index in this.#results) return index
+    return undefined
+  }
+
   #take(index: number, result: Settled, claims: readonly Claim[]): void {
-    const { kind, steps, names } = this.#request
+    const { kind, steps } = this.#request
+    this.#store(index, result, claims)
+    if (kind === 'shield' || (!result.ok && kind !== 'allSettled')) this.#decide(result)
+    else if (kind === 'race') this.#decide(this.#wonBy(index))
+    else if (this.#begun < steps.length) this.#beginNext()
+  }
+
+  #store(index: number, result: Settled, claims: readonly Claim[]): void {
     for (const claim of claims) this.#claims.push(claim)
-    if (kind === 'allSettled')
-      this.#results[index] = result.ok
-        ? { status: 'fulfilled', value: result.value }
-        : { status: 'rejected', reason: result.error }
-    else if (!result.ok || kind === 'shield') return this.#decide(result)
-    else if (kind === 'race')
-      return this.#decide({ ok: true, value: { first: names![index], value: result.value } })
-    else this.#results[index] = result.value
-    if (this.#begun < steps.length) this.#beginNext()
+    if (claims.length > 0) this.#claiming = (this.#claiming ?? new Set<number>()).add(index)
+    if (this.#request.kind === 'allSettled') this.#results[index] = settledOf(result)
+    else if (result.ok) this.#results[index] = result.value
+  }
+
+  #wonBy(index: number): Settled {
+    return { ok: true, value: { first: this.#request.names![index], value: this.#results[index] } }
   }
 
   #decide(result: Resumption): void {
     this.#decided = result
-    if (result === 'stop' || !result.ok) {
-      this.#host.release(this.#claims)
-      this.#claims = []
-    }
+    if (result === 'stop' || !result.ok) this.#releaseClaims()
     for (const branch of this.running) this.#host.stop(branch)
+  }
+
+  /** Other code may receive these events, so the results with them are void. */
+  #releaseClaims(): void {
+    this.#host.release(this.#claims)
+    this.#claims = []
+    for (const index of this.#claiming ?? []) delete this.#results[index]
+    this.#claiming = undefined
   }
 
   #endIfIdle(): void {
     if (this.running.size > 0) return
-    this.#host.ended(this.#decided ?? { ok: true, value: this.#results }, this.#claims, this.#cleanUpFailure)
+    const result = this.#decided ?? { ok: true, value: this.#results }
+    const hasKept = this.#kept !== undefined && this.#decided !== undefined && !this.isShield
+    const ending = hasKept ? this.#withKept(result) : result
+    this.#host.ended(ending, this.#claims, this.#cleanUpFailure)
   }
+
+  /** The result of a join that has ended early, and has results of shields. */
+  #withKept(decided: Resumption): Resumption {
+    const { kind, names } = this.#request
+    const results = this.#results
+    const kept = [...(this.#kept ?? [])]
+    const first = this.#firstKept
+    let result = decided
+    if (decided === 'stop' && first !== undefined) {
+      if (kind === 'race') result = this.#wonBy(first)
+      else if (kind === 'allSettled') result = { ok: true, value: Array.from(results, orStopped) }
+      else if (Object.keys(results).length === results.length) result = { ok: true, value: results }
+    }
+    const passed = result !== 'stop' && result.ok ? (result.value as { first?: string }) : undefined
+    const isPassed = (index: number) =>
+      passed !== undefined && index in results && (kind !== 'race' || passed.first === names![index])
+    if (kept.some(([index, value]) => value !== undefined && !isPassed(index))) this.#host.dropped()
+    if (result === 'stop') this.#releaseClaims()
+    return result
+  }
+}
+
+function settledOf(result: Settled): PromiseSettledResult<unknown> {
+  return result.ok
+    ? { status: 'fulfilled', value: result.value }
+    : { status: 'rejected', reason: result.error }
+}
+
+function orStopped(settled: unknown): unknown {
+  return settled ?? settledOf({ ok: false, error: errorOf(STEP_STOPPED) })
 }

@@ -16,7 +16,6 @@ import { Body, type BodyDefinition, type BodyStart } from './body.js'
 import { ABANDONED, type Branch, RUNNING, type Turn, type Wait, type WaitTimer } from './branch.js'
 import { inputHash } from './input-hash.js'
 import type { Claim } from './mailbox.js'
-import type { PendingStop } from './pending-stop.js'
 import { RecordedInputs } from './recorded-inputs.js'
 import { type Outcome, type Recorded, RULES, type Rules } from './recorded-steps.js'
 import type { Recorder } from './recorder.js'
@@ -186,12 +185,8 @@ class LegacyScheduler extends Scheduler {
     super.endJoin(branch, how, claims, isRules1(this.recorder) ? undefined : failure)
   }
 
-  protected override pendingStop(branch: Branch): PendingStop | undefined {
-    return isFromRules6(this.recorder) ? super.pendingStop(branch) : undefined
-  }
-
-  protected override warnOfDropped(branch: Branch): void {
-    if (isFromRules6(this.recorder)) super.warnOfDropped(branch)
+  protected override get keepsShieldResults(): boolean {
+    return isFromRules6(this.recorder)
   }
 
   protected override unwinding(steps: Step<unknown>, failure: Settled | undefined): Unwinding {

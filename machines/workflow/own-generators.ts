@@ -24,7 +24,8 @@ Reflect.defineProperty(prototype, Symbol.iterator, { value: original, writable: 
 const ofData = new WeakSet<Generator>()
 
 let watcher: GeneratorWatcher | undefined
-let depth = 0
+/** The watched generators that run now, outermost first. */
+const running: Generator[] = []
 
 /** Returns the watcher before, which must be restored in a `finally`. Does nothing more if the prototype is frozen. */
 export function watchGenerators(by: GeneratorWatcher | undefined): GeneratorWatcher | undefined {
@@ -36,24 +37,32 @@ export function watchGenerators(by: GeneratorWatcher | undefined): GeneratorWatc
 }
 
 function iterator(this: Generator): Generator {
-  const isWatched = watcher !== undefined && depth < DEPTH_MAX && this.next === next
+  const isWatched = watcher !== undefined && running.length < DEPTH_MAX && this.next === next
   if (isWatched && Object.isExtensible(this) && !ofData.has(this)) this.next = watchedNext
   return original.call(this)
 }
 
 function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {
   // A loop keeps the function that it has begun with.
-  if (this.next !== watchedNext) return next.call(this, value)
-  const before = watcher?.stepsBegun
-  depth++
+  const by = this.next === watchedNext ? watcher : undefined
+  const before = by?.stepsBegun
+  running.push(this)
   try {
     const result = next.call(this, value)
-    if (result.done !== true && watcher?.stepsBegun === before) unwatch(this)
+    if (result.done !== true && this.next === watchedNext && by?.stepsBegun === before) unwatch(this)
     return result
   } finally {
-    depth--
-    if (watcher?.stepsBegun !== before) watcher?.markOwn(this)
+    running.pop()
+    if (by?.stepsBegun !== before) by?.markOwn(this)
   }
+}
+
+/** The watched generators that run now, each with its place. @param sites the whole stack, outermost first */
+export function runningGenerators(sites: readonly NodeJS.CallSite[]) {
+  const inCode = sites.filter(site => Boolean(site.getLineNumber()) && !site.isNative())
+  const places = inCode.filter((_, index) => inCode[index - 1]?.getFunctionName() === watchedNext.name)
+  if (places.length !== running.length) return []
+  return places.map((site, index) => ({ generator: running[index]!, site }))
 }
 
 function unwatch(generator: Generator): void {

@@ -1,19 +1,25 @@
 /**
  * A stop that lets the code of its branch continue first: to take the result of a `shield`, or to finish a `finally` block.
  *
- * A generator cannot be halted between two steps, so the stop takes effect at the next one, and until then the code's messages,
- * events and replies are dropped. A `finally` block that the code enters on the way is clean-up, and runs with all of those.
+ * The stop takes effect at the next thing that the code would do outside itself: a step, a message, an event or a reply. A generator
+ * can be halted only at a step, so the others throw instead. A `finally` block that the code enters on the way is clean-up, and runs
+ * with all of those.
  */
 
+import { errorOf } from '../../actors/errors/wire-error.js'
 import { callSites } from '../common/call-sites.js'
 import { type GeneratorSource, sourceOfGenerator } from './generator-source.js'
+import { runningGenerators } from './own-generators.js'
 import { type Block, contains } from './try-statements.js'
 import type { Step } from './types.js'
 import { framesOf, type Settled } from './unwinding.js'
 
-/** Where a generator waits. */
+/** A loop that catches the stop would never end. */
+const THROWS_MAX = 100
+
+/** Where a generator waits or runs. */
 interface Position {
-  readonly generator: Step<unknown>
+  readonly generator: object
   readonly site: NodeJS.CallSite
   readonly source: GeneratorSource
   readonly offset: number
@@ -22,8 +28,11 @@ interface Position {
 export class PendingStop {
   /** What the branch ends with, unless its clean-up fails. */
   readonly failure: Settled | undefined
-  /** Whether the stop came in a `catch` or `finally` block. It then replaces the error that the code passes on. */
-  readonly replacesError: boolean
+  /** Whether the stop came in a `catch` or `finally` block, or was thrown at a `catch`. It then replaces the error that the code passes on. */
+  replacesError: boolean
+  /** What was thrown in place of an effect. */
+  thrown: Error | undefined
+  #throws = 0
   readonly #steps: Step<unknown>
   /** Those within `finally` blocks that the stop interrupts. */
   #interrupted: readonly Position[] = []
@@ -39,7 +48,7 @@ export class PendingStop {
     )
   }
 
-  /** For code that waits for a `shield`. Undefined if it must be stopped there, since its source is not known. */
+  /** For code that gets the result of a `shield`. Undefined if it must be stopped there, since its source is not known. */
   static afterShield(steps: Step<unknown>, failure: Settled | undefined): PendingStop | undefined {
     const positions = positionsOf(steps)
     if (positions.length === 0) return undefined
@@ -60,16 +69,34 @@ export class PendingStop {
     return this.#isInCleanUp
   }
 
-  /** Called while the code runs: whether it is in a clean-up. */
-  admitsEffect(): boolean {
-    let depth = 0
-    for (const site of callSites(this.admitsEffect, Number.POSITIVE_INFINITY).reverse()) {
-      const known = this.#positions[depth]
-      if (known === undefined || !known.source.has(site, known.site)) continue
-      if (this.#cleanUpAt({ ...known, offset: known.source.offsetOf(site) }) !== undefined) return true
-      depth++
+  /**
+   * Called by the code before an effect. Returns true in a clean-up, and false if the code has caught the stop too often.
+   * @throws the stop
+   */
+  admitEffect(tool: string): boolean {
+    const positions = this.#runningPositions()
+    if (positions.some(position => this.#cleanUpAt(position) !== undefined)) return true
+    if (this.#throws++ >= THROWS_MAX) return false
+    this.replacesError ||= positions.some(({ source, offset }) =>
+      source.statements.some(one => one.catch !== undefined && contains(one.try, offset)),
+    )
+    const message = `${tool} did nothing, since the code was stopped: only its finally blocks may continue`
+    this.thrown ??= errorOf({ name: 'Stopped', code: 'Stopped', message })
+    throw this.thrown
+  }
+
+  /** Of the generators that waited at the last step, and of those that were called since. */
+  #runningPositions(): readonly Position[] {
+    const sites = callSites(this.admitEffect, Number.POSITIVE_INFINITY).reverse()
+    const called = runningGenerators(sites).flatMap(
+      ({ generator, site }) => positionOf(generator, site) ?? [],
+    )
+    const waited: Position[] = []
+    for (const site of sites) {
+      const known = this.#positions[waited.length]
+      if (known?.source.has(site, known.site)) waited.push({ ...known, offset: known.source.offsetOf(site) })
     }
-    return false
+    return [...waited, ...called]
   }
 
   /** Whether a `catch` block within the clean-up takes the error of its last step. */
@@ -98,11 +125,11 @@ export class PendingStop {
 
 /** Empty unless all of them are known. */
 function positionsOf(steps: Step<unknown>): readonly Position[] {
-  const positions: Position[] = []
-  for (const { generator, site } of framesOf(steps)) {
-    const source = site && sourceOfGenerator(generator, site)
-    if (site === undefined || source === undefined) return []
-    positions.push({ generator, site, source, offset: source.offsetOf(site) })
-  }
-  return positions
+  const positions = framesOf(steps).map(({ generator, site }) => site && positionOf(generator, site))
+  return positions.every(position => position !== undefined) ? positions : []
+}
+
+function positionOf(generator: object, site: NodeJS.CallSite): Position | undefined {
+  const source = sourceOfGenerator(generator, site)
+  return source && { generator, site, source, offset: source.offsetOf(site) }
 }

@@ -24,8 +24,8 @@ export class Recorder {
   /** The id of the first step that a replay has yielded with another input than was recorded, until that is logged. */
   changedStep: string | undefined
 
-  /** Set while the code of a stopped branch runs up to its next step. */
-  pendingStop: { admitsEffect(): boolean } | undefined
+  /** Set while the code of a stopped branch runs up to its next step. It is asked before a message, an event or a reply, and may throw. */
+  admitEffect: ((tool: string) => boolean) | undefined
 
   effects: readonly Effect[] = NONE
   logs: readonly LogLine[] = NONE
@@ -41,14 +41,9 @@ export class Recorder {
     return this.recordedInputs !== undefined
   }
 
-  /** Whether what the running code sends, emits and replies is dropped. */
-  get isMuted(): boolean {
-    return this.pendingStop?.admitsEffect() === false
-  }
-
   /** For a message or an event of the workflow's code. */
-  send(effect: Effect): void {
-    if (!this.isReplay && !this.isMuted) this.effect(effect)
+  send(tool: string, effect: Effect): void {
+    if (this.admitEffect?.(tool) !== false) this.effect(effect)
   }
 
   effect(effect: Effect): void {

@@ -29,7 +29,7 @@ import type { Claim } from './mailbox.js'
 import { watchGenerators } from './own-generators.js'
 import { PendingStop } from './pending-stop.js'
 import type { Recorder } from './recorder.js'
-import { Awaitable, type Request, type StepMaker, WorkflowMistake } from './steps.js'
+import { Awaitable, isMadeStep, type Request, type StepMaker, WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
 import { ENDED, type Progress, type Resumption, resume, type Settled, Unwinding } from './unwinding.js'
 import type { Waits } from './waits.js'
@@ -40,10 +40,12 @@ const UNAWAITED_FAILURE =
   'a task of begin failed: its error is thrown where the task is awaited, or else when the code that began it ends'
 const REPLACED_ERROR = 'a stop has replaced the error that the code threw after a shield or a finally block'
 const DROPPED_RESULT =
-  'a stop has dropped the result of a shield: to get it, write yield* shield(…) in your own generator function, not as a step of all, race or begin'
+  'the result of a shield was dropped, since its all, race or task has ended without it: assign it in a generator function of your own, within that step'
+const DROPPED_EFFECT =
+  'stopped code has caught its stop again and again, so what it sends, emits and replies is dropped: throw errors with the code Stopped again'
 const NO_SOURCE = "a stop has dropped the result of a shield, since Perdure cannot read the function's source"
 const RAN_TO_END =
-  'stopped code has run to its end after a shield, so its finally blocks ran as after a success, and its result is dropped: to undo its work, put a step such as sleep(0) after the shield'
+  'stopped code has run to its end after a shield, so its finally blocks ran as after a success: to undo its work, put a step such as sleep(0) after the shield'
 
 interface Restart {
   readonly input: unknown
@@ -192,16 +194,18 @@ export class Scheduler {
   /** Runs the code of a stopped branch up to its next step, and unwinds it there unless that is one of a clean-up. */
   #finish(branch: Branch, stop: PendingStop, how: Settled): Progress {
     if (!how.ok && !stop.catchesError) return this.#unwind(branch, how)
-    this.recorder.pendingStop = stop
+    this.recorder.admitEffect = tool => this.#admitEffect(stop, tool)
     const progress = resume(branch.steps, how)
-    this.recorder.pendingStop = undefined
+    this.recorder.admitEffect = undefined
     if ('request' in progress) {
       const kind = (progress.request as Request | undefined)?.kind
       const isMistake = kind === undefined || kind === 'mistake'
       return isMistake || stop.admitsStep() ? progress : this.#unwind(branch, stop.failure)
     }
     if (progress.ok && !stop.replacesError) this.#warn(RAN_TO_END)
-    if (progress.ok) return stop.failure ?? ENDED
+    if (progress.ok && stop.thrown === undefined) branch.kept = progress
+    if (progress.ok || (stop.thrown !== undefined && progress.error === stop.thrown))
+      return stop.failure ?? ENDED
     if (!stop.replacesError) return progress
     this.recorder.log({
       level: 'warn',
@@ -209,6 +213,17 @@ export class Scheduler {
       message: REPLACED_ERROR,
     })
     return stop.failure ?? ENDED
+  }
+
+  #admitEffect(stop: PendingStop, tool: string): boolean {
+    try {
+      if (stop.admitEffect(tool)) return true
+    } catch (error) {
+      this.#maker.forgetUntaken()
+      throw error
+    }
+    this.#warn(DROPPED_EFFECT)
+    return false
   }
 
   #unwind(branch: Branch, failure: Settled | undefined): Progress {
@@ -258,6 +273,8 @@ export class Scheduler {
   }
 
   #interrupt(branch: Branch): void {
+    // Other code may receive these events, so a result with them is void.
+    if (branch.claims.length > 0) branch.kept = undefined
     this.#waits.release(branch.claims)
     branch.claims = NO_CLAIMS
     const { waits } = branch
@@ -288,38 +305,44 @@ export class Scheduler {
       },
       stop: other => this.stop(other),
       release: claims => this.#waits.release(claims),
-      ended: (how, claims, cleanUpFailure) =>
-        how !== 'stop' && (branch.state === STOPPING || branch.state === ABANDONED)
-          ? this.#endStoppedShield(branch, how, claims)
-          : this.endJoin(branch, how, claims, cleanUpFailure),
+      dropped: () => this.#warn(DROPPED_RESULT),
+      ended: (how, claims, cleanUpFailure) => {
+        if (how !== 'stop' && (branch.state === STOPPING || branch.state === ABANDONED))
+          return this.#endStoppedJoin(branch, how, claims, cleanUpFailure)
+        if (how !== 'stop' && how.ok && branch.isPlain && join.hasShieldResult && this.keepsShieldResults)
+          branch.kept = cleanUpFailure === undefined ? how : undefined
+        this.endJoin(branch, how, claims, cleanUpFailure)
+      },
     })
     branch.waits = join
     join.start()
   }
 
-  /** The code gets the result before the stop takes effect. An error is one of the clean-up. */
-  #endStoppedShield(branch: Branch, result: Settled, claims: readonly Claim[]): void {
-    const stop = result.ok && branch.state === STOPPING ? this.pendingStop(branch) : undefined
-    if (stop === undefined) {
-      if (result.ok && result.value !== undefined && branch.state === STOPPING) this.warnOfDropped(branch)
-      this.#waits.release(claims)
-      return this.endJoin(branch, 'stop', NO_CLAIMS, result.ok ? undefined : result)
+  /** The code gets the result of a `shield` before the stop takes effect. An error is one of the clean-up. */
+  #endStoppedJoin(branch: Branch, result: Settled, claims: readonly Claim[], failure?: Settled): void {
+    if (result.ok && branch.state === STOPPING && this.keepsShieldResults) {
+      if (branch.isPlain && failure === undefined) {
+        branch.kept = result
+        return this.endJoin(branch, 'stop', claims)
+      }
+      const stop = PendingStop.afterShield(branch.steps, failure ?? branch.cleanUpFailure)
+      if (stop !== undefined) {
+        branch.state = { is: 'finishing', stop }
+        branch.cleanUpFailure = undefined
+        return this.endJoin(branch, result, claims)
+      }
+      if (result.value !== undefined) this.#warn(isMadeStep(branch.steps) ? DROPPED_RESULT : NO_SOURCE)
     }
-    branch.state = { is: 'finishing', stop }
-    branch.cleanUpFailure = undefined
-    this.endJoin(branch, result, claims)
+    this.#waits.release(claims)
+    this.endJoin(branch, 'stop', NO_CLAIMS, result.ok ? failure : result)
   }
 
-  protected warnOfDropped({ isPlain }: Branch): void {
-    this.#warn(isPlain ? DROPPED_RESULT : NO_SOURCE)
+  protected get keepsShieldResults(): boolean {
+    return true
   }
 
   #warn(message: string): void {
     this.recorder.log({ level: 'warn', fields: {}, message, isOnce: true })
-  }
-
-  protected pendingStop({ steps, cleanUpFailure }: Branch): PendingStop | undefined {
-    return PendingStop.afterShield(steps, cleanUpFailure)
   }
 
   /** The error of a clean-up replaces the result of its join. */

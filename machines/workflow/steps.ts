@@ -242,6 +242,11 @@ export class StepMaker implements GeneratorWatcher {
     return this.#untaken.delete(step)
   }
 
+  /** For code that a stop has interrupted between two steps. */
+  forgetUntaken(): void {
+    this.#untaken.clear()
+  }
+
   /**
    * @throws WorkflowMistake naming a step that was created but not awaited. @param cause the error that the body threw
    * after it

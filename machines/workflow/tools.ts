@@ -48,9 +48,13 @@ export function toolsOf(body: Owner, maker: StepMaker, key: string): object {
     context,
     key,
     sendTo: (actor: unknown, event: ActorEvent) =>
-      recorder.send({ type: 'send', ...recipient(actor), event: storable('an event it sends', event) }),
+      recorder.send('sendTo', {
+        type: 'send',
+        ...recipient(actor),
+        event: storable('an event it sends', event),
+      }),
     emit: (event: ActorEvent) =>
-      recorder.send({ type: 'publish', event: storable('an event it emits', event) }),
+      recorder.send('emit', { type: 'publish', event: storable('an event it emits', event) }),
     patched: recorder.patched.bind(recorder),
   })
   // Released workflows may have actors named like the tools that came later, which take precedence.
@@ -93,7 +97,7 @@ function takeCall(tool: string, body: Owner, event: ActorEvent): string | undefi
     throw new WorkflowMistake(
       `${tool}: expected the event object that receive returned, found ${inspect(event, { depth: 0 })}: pass the event itself, not a copy`,
     )
-  if (body.recorder.isMuted) return undefined
+  if (body.recorder.admitEffect?.(tool) === false) return undefined
   const call = received.get(event)
   received.set(event, undefined)
   return body.recorder.isReplay ? undefined : call

@@ -69,13 +69,21 @@ type Call = Extract<Frame, { kind: 'function' }>
 interface Finishing {
   /** The `finally` blocks that are no clean-up, since the stop came within them. */
   interrupted: { call: Call; statement: Try }[]
-  /** The functions that were in progress at the last step. */
-  calls: Call[]
   replacesError: boolean
+  /** Whether the stop was thrown in place of a log or a reply. */
+  isThrown?: boolean
 }
 
 /** How often each of the rarer ways to end was met. */
-export const met = { shieldResults: 0, failedTasks: 0, overflows: 0, rejections: 0, repliesToActors: 0 }
+export const met = {
+  shieldResults: 0,
+  joinedShieldResults: 0,
+  thrownStops: 0,
+  failedTasks: 0,
+  overflows: 0,
+  rejections: 0,
+  repliesToActors: 0,
+}
 
 /** The visible tasks. */
 type Names = Readonly<Record<string, Thread>>
@@ -105,6 +113,10 @@ interface Thread {
   end?: Completion
   isObserved?: boolean
   finishing?: Finishing | undefined
+  /** Its result, if that comes from a shield. */
+  kept?: { value: unknown; events: Event[] } | undefined
+  /** Whether `continueAsNew` has dropped its code. */
+  isDropped?: boolean
   /** Whether its code has run since it was stopped. */
   isUnwinding?: boolean
   /** The task that it is, or belongs to. */
@@ -140,9 +152,12 @@ interface Group {
   failure: string | undefined
   events: Event[]
   isStopped?: boolean
+  /** The results that it can still pass on, oldest first. */
+  results: Map<Thread, Completion>
 }
 
 const ANSWERED = { reply: 'replied', reject: 'unanswered' }
+const THROWN_STOP: Completion = { type: 'throw', error: 'Stopped' }
 const NORMAL: Completion = { type: 'normal', value: undefined }
 
 export class ReferenceSystem implements System {
@@ -482,7 +497,7 @@ class Actor {
       case 'log':
         if (completion.type !== 'normal') return completion
         this.#handOver(thread, completion.events)
-        if (isMuted(thread)) return NORMAL
+        if (stopsAtEffect(thread)) return THROWN_STOP
         if (frame.answer && this.#calls.get(completion.value as Event) === 'pending') {
           if (frame.answer === 'reject') met.rejections++
           this.#calls.set(completion.value as Event, `${ANSWERED[frame.answer]} ${frame.label}`)
@@ -506,7 +521,11 @@ class Actor {
       default: {
         const { statement } = frame
         if (frame.kind === 'try' && completion.type === 'throw' && statement.catch !== undefined) {
-          if (!isMuted(thread)) this.#log(statement.label, completion.error)
+          if (stopsAtEffect(thread)) {
+            thread.stack.push({ kind: 'catch', statement })
+            return THROWN_STOP
+          }
+          this.#log(statement.label, completion.error)
           return enter(thread, { kind: 'catch', statement }, statement.catch)
         }
         return statement.finally
@@ -569,6 +588,7 @@ class Actor {
     const threads = [...dropped(this.#main, path)]
     for (const one of threads) {
       one.stack = []
+      one.isDropped = true
       one.finishing = undefined
       const isDue = one.resumed?.type === 'stop'
       if (one.isUnwinding && !isDue && !(one.wait && 'isCancelled' in one.wait)) one.failure = undefined
@@ -602,7 +622,7 @@ class Actor {
     if (operation.kind === 'task')
       return this.#awaitTask({ thread, task: namesIn(thread)[operation.name]!, wantsResult: true })
     if ('of' in operation) {
-      const unset = { decision: undefined, failure: undefined }
+      const unset = { decision: undefined, failure: undefined, results: new Map() }
       const group: Group = { ...unset, thread, operation, members: [], ended: new Map(), events: [] }
       thread.wait = group
       for (const one of operation.of.slice(0, operation.concurrency))
@@ -670,6 +690,7 @@ class Actor {
       return wait.operation.kind === 'shield' ? undefined : this.#decide(wait, { type: 'stop' })
     }
     if (resumed?.type === 'normal') this.#free.push(...(resumed.events ?? []))
+    if (thread.kept?.events.length) thread.kept = undefined
     if (resumed?.type === 'throw' && thread.isFailureDue) thread.failure = resumed.error
     this.#taskWaits = this.#taskWaits.filter(other => other !== wait)
     if (wait === undefined || 'task' in wait) return this.#schedule(thread, { type: 'stop' })
@@ -685,14 +706,21 @@ class Actor {
 
   #decide(group: Group, decision: Completion): void {
     group.decision = decision
-    if (decision.type !== 'normal') this.#free.push(...group.events.splice(0))
+    if (decision.type !== 'normal') {
+      this.#free.push(...group.events.splice(0))
+      for (const [member, result] of group.results)
+        if (result.type === 'normal' && result.events?.length) group.results.delete(member)
+    }
     for (const member of group.members) if (!group.ended.has(member)) this.#stop(member)
   }
 
   #codeEnded(thread: Thread, given: Completion): void {
     if (thread.owner !== undefined && given.type === 'normal') this.#handOver(thread, given.events)
     const { finishing } = thread
-    if (finishing && given.type === 'throw' && !finishing.replacesError) thread.failure = given.error
+    if (finishing && given.type === 'throw' && given !== THROWN_STOP && !finishing.replacesError)
+      thread.failure = given.error
+    if (finishing && given.type === 'normal' && !finishing.isThrown)
+      thread.kept = { value: given.value, events: [] }
     const own: Completion = finishing ? { type: 'stop' } : given
     thread.completion = thread.failure === undefined ? own : { type: 'throw', error: thread.failure }
     for (const task of thread.tasks) if (task.end === undefined) this.#stop(task)
@@ -727,8 +755,11 @@ class Actor {
     }
     const { kind, of } = group.operation
     group.ended.set(thread, completion)
+    if (group.decision === undefined && (completion.type !== 'throw' || kind === 'allSettled'))
+      group.results.set(thread, completion)
     if (group.decision !== undefined) {
       if (completion.type === 'throw') group.failure = completion.error
+      else if (thread.kept !== undefined) this.#takeLate(group, thread, thread.kept)
       if (completion.type === 'normal') this.#free.push(...(completion.events ?? []))
     } else if (completion.type === 'throw' && kind !== 'allSettled') this.#decide(group, completion)
     else {
@@ -743,32 +774,44 @@ class Actor {
     if (group.ended.size === group.members.length) this.#endGroup(group)
   }
 
-  /** The code, if there is any, gets the result. An error is one of the clean-up. */
-  #endStoppedShield({ thread, decision, events }: Group): void {
-    if (decision?.type === 'normal' && thread.stack.length > 0) {
-      met.shieldResults++
+  #takeLate(group: Group, member: Thread, { value, events }: NonNullable<Thread['kept']>): void {
+    const hasPlace = group.isStopped && (group.operation.kind !== 'race' || !firstKept(group))
+    if (events.length > 0 && !hasPlace) return void this.#free.push(...events)
+    group.events.push(...events)
+    group.results.set(member, { type: 'normal', value, events })
+  }
+
+  /** The code, or else the group around it, gets the result of a shield. An error is one of the clean-up. */
+  #endStoppedGroup(group: Group): void {
+    const { thread, operation, decision, events, failure } = group
+    const result = operation.kind === 'shield' ? decision : lateResultOf(group)
+    thread.failure = result?.type === 'throw' ? result.error : (failure ?? thread.failure)
+    if (result?.type === 'normal' && thread.stack.length > 0) {
+      met[operation.kind === 'shield' ? 'shieldResults' : 'joinedShieldResults']++
       finish(thread, finallyBlocksOf(thread.stack))
-      return this.#schedule(thread, { ...decision, events })
+      return this.#schedule(thread, { ...result, events })
     }
-    this.#free.push(...events)
-    if (decision?.type === 'throw') thread.failure = decision.error
+    const isPassedOn = thread.parent !== undefined && !thread.isDropped && failure === undefined
+    if (result?.type === 'normal' && isPassedOn) thread.kept = { value: result.value, events }
+    else this.#free.push(...events)
     this.#schedule(thread, { type: 'stop' })
   }
 
   #endGroup(group: Group): void {
     const { thread, operation, members, ended, decision, failure, events } = group
-    if (group.isStopped && operation.kind === 'shield') return this.#endStoppedShield(group)
+    if (group.isStopped) return this.#endStoppedGroup(group)
     if (failure !== undefined) this.#free.push(...events)
-    if (decision?.type === 'stop') {
-      thread.failure = failure ?? thread.failure
-      return this.#schedule(thread, decision)
-    }
     thread.isFailureDue = failure !== undefined
     if (failure !== undefined) return this.#schedule(thread, { type: 'throw', error: failure })
     if (decision?.type === 'throw') return this.#schedule(thread, decision)
     const ends = members.map(member => ended.get(member)!)
     const results = ends.map(operation.kind === 'all' ? valueIn : settledIn)
-    this.#schedule(thread, { type: 'normal', value: decision ? valueIn(decision) : results, events })
+    const value = decision ? valueIn(decision) : results
+    const isShielded =
+      operation.kind === 'shield' || members.some(one => one.kept && ended.get(one)?.type !== 'throw')
+    if (isShielded && thread.parent !== undefined && thread.stack.length === 0)
+      thread.kept = { value, events }
+    this.#schedule(thread, { type: 'normal', value, events })
   }
 
   #end(given: Completion): void {
@@ -802,7 +845,7 @@ function finish(thread: Thread, interrupted: Finishing['interrupted']): void {
   const { stack } = thread
   for (const frame of stack) frame.isStopped = false
   const replacesError = stack.some(({ kind }) => kind === 'catch' || kind === 'finally')
-  thread.finishing = { interrupted, calls: callsIn(stack), replacesError }
+  thread.finishing = { interrupted, replacesError }
   thread.isUnwinding = true
 }
 
@@ -834,9 +877,7 @@ function firstCleanUp({ stack, finishing }: Thread) {
 }
 
 function stopsAtStep(thread: Thread): boolean {
-  if (thread.finishing === undefined) return false
-  thread.finishing.calls = callsIn(thread.stack)
-  return firstCleanUp(thread) === undefined
+  return thread.finishing !== undefined && firstCleanUp(thread) === undefined
 }
 
 function isCaughtInCleanUp(thread: Thread): boolean {
@@ -844,14 +885,33 @@ function isCaughtInCleanUp(thread: Thread): boolean {
   return within.some(frame => frame.kind === 'try' && frame.statement.catch !== undefined)
 }
 
-/** Only the clean-up of a function that was in progress at the last step may log and reply. */
-function isMuted({ stack, finishing }: Thread): boolean {
-  if (finishing === undefined) return false
-  const calls = callsIn(stack)
-  return !finallyBlocksOf(stack).some(({ call, statement }) => {
-    const known = finishing.calls[calls.indexOf(call)]
-    return known?.block === call.block && isCleanUp(finishing, known, statement)
-  })
+/** Only a clean-up may log and reply. */
+function stopsAtEffect(thread: Thread): boolean {
+  const { finishing, stack } = thread
+  if (finishing === undefined || !stopsAtStep(thread)) return false
+  met.thrownStops++
+  finishing.isThrown = true
+  finishing.replacesError ||= stack.some(frame => frame.kind === 'try' && frame.statement.catch !== undefined)
+  return true
+}
+
+function firstKept({ results }: Group): Thread | undefined {
+  return [...results].find(([member, { type }]) => member.kept !== undefined && type !== 'throw')?.[0]
+}
+
+/** What a stopped group ends with, if it has the result of a shield. */
+function lateResultOf(group: Group): Completion | undefined {
+  const { operation, members, results } = group
+  const first = firstKept(group)
+  if (first === undefined) return undefined
+  if (operation.kind === 'race')
+    return {
+      type: 'normal',
+      value: { first: `b${members.indexOf(first)}`, value: valueIn(results.get(first)!) },
+    }
+  if (operation.kind === 'all' && results.size < operation.of.length) return undefined
+  const ends = operation.of.map((_, index) => results.get(members[index]!) ?? THROWN_STOP)
+  return { type: 'normal', value: ends.map(operation.kind === 'all' ? valueIn : settledIn) }
 }
 
 function errorIn({ end }: Thread): string {

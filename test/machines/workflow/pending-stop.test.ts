@@ -1,7 +1,7 @@
 /** The code after a `shield` that a stop has waited for. The workflow model judges the general case. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, ref, type Step, workflow } from '../../../runtime/index.js'
+import { activity, ref, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 const actors = { rent: activity(async () => 'server'), release: activity(async (_: { input: string }) => {}) }
@@ -124,15 +124,117 @@ test('code that runs to its end after a shield is stopped with a warning, and a 
   }
 })
 
-test('a stop that drops the result of a shield within all logs a warning', () => {
+test('the first message after a shield is where the stop takes effect, so the context does not note it as sent', () => {
   const flow = workflow({
     type: 'flow',
     actors,
-    *run({ rent, shield, all }) {
-      yield* all([shield(rent())])
+    types,
+    context: { notes: [] as string[] },
+    *run({ rent, release, shield, sendTo, emit, context }) {
+      function* use(server: string): Step<void> {
+        try {
+          const unused = rent()
+          sendTo(ref('pool', 'p'), { type: 'RENTED' })
+          context.notes.push('sent')
+          yield* unused
+        } catch (error) {
+          context.notes.push((error as { code: string }).code)
+          throw new Error('the pool is away')
+        } finally {
+          emit({ type: 'RELEASED' })
+          yield* release(server)
+        }
+      }
+      yield* use(yield* shield(rent()))
     },
   })
   const run = new SteppedWorkflow(flow)
   run.cancel()
-  assert.match(JSON.stringify(run.finish('rent', 'vm-7').logs), /dropped the result of a shield: to get it/)
+  assert.deepEqual(run.finish('rent', 'vm-7').effects, [
+    RELEASED,
+    { type: 'invoke', id: 'release', src: 'release', input: 'vm-7' },
+  ])
+  run.finish('release')
+  assert.deepEqual([run.snapshot.status, run.snapshot.context], ['stopped', { notes: ['Stopped'] }])
+})
+
+test('a loop that catches every error is stopped all the same, with a warning', () => {
+  const flow = workflow({
+    type: 'flow',
+    actors,
+    types,
+    *run({ rent, shield, emit }) {
+      for (;;)
+        try {
+          emit({ type: 'RENTED' })
+          yield* shield(rent())
+        } catch {}
+    },
+  })
+  const run = new SteppedWorkflow(flow)
+  run.cancel()
+  const { effects, logs } = run.finish('rent', 'vm-7')
+  assert.deepEqual([effects, run.snapshot.status], [[], 'stopped'])
+  assert.match(JSON.stringify(logs), /has caught its stop again and again/)
+})
+
+type Steps = WorkflowSteps<typeof actors>
+
+/** Cancels a workflow during a join, and then finishes the calls of `rent`. Returns what its `finally` block sees. */
+function canceledDuring(join: (steps: Steps) => Step<unknown>, rents: readonly string[], format = 6) {
+  const flow = workflow({
+    type: 'flow',
+    actors,
+    *run(steps) {
+      let result: unknown = 'nothing'
+      try {
+        result = yield* join(steps)
+        yield* steps.sleep('1h')
+      } finally {
+        yield* steps.release(JSON.stringify(result, (_, one) => one?.code ?? one))
+      }
+    },
+  })
+  const run = new SteppedWorkflow(flow, format)
+  run.cancel()
+  const steps = rents.map(id => run.finish(id, `vm of ${id}`))
+  const { input } = steps.at(-1)!.effects.at(-1) as { input: string }
+  run.finish('release')
+  assert.equal(run.snapshot.status, 'stopped')
+  return { seen: JSON.parse(input), logs: steps.flatMap(({ logs = [] }) => logs.map(one => one.message)) }
+}
+
+test('a stopped all, allSettled or race passes on the results of its shields', () => {
+  function* rentOne({ shield, rent }: Steps): Step<string> {
+    return yield* shield(rent())
+  }
+  const both = (steps: Steps) => steps.all([steps.shield(steps.rent()), rentOne(steps)])
+  assert.deepEqual(canceledDuring(both, ['rent.2', 'rent']).seen, ['vm of rent', 'vm of rent.2'])
+  assert.deepEqual(canceledDuring(both, ['rent.2', 'rent'], 5), { seen: 'nothing', logs: [] })
+  assert.deepEqual(
+    canceledDuring(({ allSettled, shield, rent, sleep }) => allSettled([sleep(5), shield(rent())]), ['rent']),
+    {
+      seen: [
+        { status: 'rejected', reason: 'Stopped' },
+        { status: 'fulfilled', value: 'vm of rent' },
+      ],
+      logs: [],
+    },
+  )
+  assert.deepEqual(
+    canceledDuring(
+      ({ race, all, shield, rent, sleep }) => race({ late: sleep(5), rented: all([shield(rent())]) }),
+      ['rent'],
+    ),
+    { seen: { first: 'rented', value: ['vm of rent'] }, logs: [] },
+  )
+})
+
+test('a stopped all that lacks a result passes on none, with a warning', () => {
+  const { seen, logs } = canceledDuring(
+    ({ all, shield, rent, sleep }) => all([shield(rent()), sleep(5)]),
+    ['rent'],
+  )
+  assert.equal(seen, 'nothing')
+  assert.match(logs.join(), /^the result of a shield was dropped/)
 })
