@@ -182,7 +182,7 @@ export class ClusterClient {
           if (isHeld ? options.acceptsHold : !isTransient(outcome.error)) throw outcome.error
           await (isHeld ? this.#nextOwner(command.target, Math.min(waitMs, leftMs)) : this.#pause())
         } else if (outcome !== undefined && 'applied' in outcome)
-          return tries === 0 ? outcome.applied : { ...outcome.applied, duplicate: false }
+          return pending.isOfFirstCopy ? outcome.applied : { ...outcome.applied, duplicate: false }
         waitMs = Math.min(2 * waitMs, limits.clusterAnswerMsMax)
       }
     } finally {

@@ -5,6 +5,8 @@
  * connection is lost; or when a new owner begins that finds this copy already processed: the previous owner's reply has
  * arrived by then, or is lost.
  *
+ * The first copy has a reply subject of its own, since only its reply says whether the id was used before.
+ *
  * One object implements all the listeners, since there is one for each command in progress.
  */
 import type { Clock } from '../../actors/ports/clock.js'
@@ -40,6 +42,11 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   readonly #place: CommandPlace | undefined
   readonly #slot: Slot<OwnershipListener>
   #feed: Feed | undefined
+  /** That of the first copy, once `#feed` is for the later ones. */
+  #firstFeed: Feed | undefined
+  #copies = 0
+  /** Whether the last reply was to the first copy. */
+  isOfFirstCopy = false
   #received: Uint8Array | undefined
   /** Sequence of the copy in the stream once it is stored; `#readTo`: how far the owners before the current one have read. */
   #sequence: number | undefined
@@ -62,11 +69,20 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
     return this.#place?.follows === true
   }
 
-  /** Where the reply to the next copy is to be sent. It stays the same until a reply came, so that none is missed. @throws OverloadedError */
+  /** Where the reply to the next copy is to be sent. Earlier subjects stay open until a reply came, so that none is missed. @throws OverloadedError */
   subject(): string {
     this.#sequence = undefined
-    this.#feed ??= this.#deps.requests.listen(this.#what, this)
+    this.#feed = ++this.#copies === 1 ? this.#deps.requests.listen(this.#what, this) : this.#laterFeed()
     return this.#feed.subject
+  }
+
+  #laterFeed(): Feed {
+    const { requests } = this.#deps
+    const listener = { next: (reply: Uint8Array) => this.#take(reply, false), lost: () => this.lost() }
+    if (this.#feed === undefined) return requests.listen(this.#what, listener)
+    if (this.#copies > 2) return this.#feed
+    this.#firstFeed = this.#feed
+    return requests.listenAlso(this.#what, listener)
   }
 
   /**
@@ -106,24 +122,34 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   }
 
   next(reply: Uint8Array): void {
+    this.#take(reply, true)
+  }
+
+  #take(reply: Uint8Array, isOfFirstCopy: boolean): void {
     this.#received = reply
-    this.#feed?.end()
-    this.#feed = undefined
+    this.isOfFirstCopy = isOfFirstCopy
+    this.#endFeeds()
     this.#finish()
   }
 
   /** Whether the copy is in the stream is not known yet. */
   lost(): void {
-    this.#feed = undefined
+    this.#endFeeds()
     if (this.#isOver) this.#finish()
   }
 
   /** The caller waits no longer. */
   end(): void {
     this.#deps.ownershipNotices.forget(this.#shard, this.#slot)
-    this.#feed?.end()
-    this.#feed = undefined
+    this.#endFeeds()
     this.#finish()
+  }
+
+  #endFeeds(): void {
+    this.#feed?.end()
+    this.#firstFeed?.end()
+    this.#feed = undefined
+    this.#firstFeed = undefined
   }
 
   get #isOver(): boolean {

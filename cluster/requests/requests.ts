@@ -98,6 +98,13 @@ export class Requests {
     return this.#wait(what, timeoutMs, listener)
   }
 
+  /** Like `listen`, for a request that is open already: it does not count twice towards the limit. */
+  listenAlso(what: string, listener: FeedListener): Feed {
+    const feed = this.#open(what, undefined, listener)
+    this.#feeds.add(feed.slot)
+    return feed
+  }
+
   /** @throws UnavailableError when the request cannot be sent. Without a subscriber, or a reply in time, `reply` is rejected. */
   ask(subject: string, what: string, body: Uint8Array, timeoutMs: number): AwaitedReply {
     const expected = this.#expectReply(what, timeoutMs)

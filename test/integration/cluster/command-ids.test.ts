@@ -4,8 +4,10 @@ import { test } from 'node:test'
 import { z } from 'zod'
 import { type Client, connect, defineActor } from '../../../runtime/index.js'
 import { BackupFixture, report } from '../../support/bank.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { testLimits } from '../../support/timeouts.js'
+import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
+import { inspectionLimits, testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
 
 let centsMax = 100
 const purse = defineActor({
@@ -78,4 +80,24 @@ test('ids stay known through a failover, restores between both modes, and a stri
   await fixture.stopAll()
   fixture.verify('last')
   assert.deepEqual(fixture.errors, [])
+})
+
+test('a command that is resent while its shard has no owner is a duplicate only if its id was used before', async t => {
+  centsMax = 100
+  const fixture = await RepairFixture.open(t, [purse])
+  const { url: servers } = fixture.server
+  await pay(await fixture.start('a'), 'ann', 'old')
+  const limits = { ...inspectionLimits, clusterAnswerMs: 10 }
+  await using client = await connect({ actors: [purse], servers, limits })
+  await fixture.stop('a')
+  const { streams } = await managerOf(await connectionTo(t, servers))
+  const stored = async () => (await streams.info('PERDURE_COMMANDS')).state.last_seq
+  const before = await stored()
+  const sent = Promise.all([pay(client, 'ann', 'old'), pay(client, 'bob', 'new')])
+  await until(async () => (await stored()) >= before + 5 || undefined)
+  await fixture.start('a')
+  assert.deepEqual(
+    (await sent).map(one => one.duplicate),
+    [true, false],
+  )
 })
