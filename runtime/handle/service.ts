@@ -52,7 +52,8 @@ export function outlineOf(committed: CommittedState): StateOutline {
 export interface StateListener {
   next(committed: CommittedState): void
   /**
-   * States will be missing. Without an error, the actor was removed before its last states could be delivered, as during a lost connection.
+   * States will be missing. Without an error, the actor was removed before its last states could be delivered, as during a lost connection,
+   * or it does not exist when a remote feed begins.
    * With one, the subscription has failed. Absent: the listener outlasts any outage.
    */
   lost?(error?: PerdureError): void

@@ -259,7 +259,8 @@ class SharedFeed {
     this.#after = view?.seq ?? 0
     const committed = view && this.#deps.stateIn(view)
     if (isFirst) this.#resolveFirst(committed)
-    else
+    // A listener may know of an actor that was removed before the feed began.
+    if (!isFirst || committed === undefined)
       for (const subscriber of [...this.#subscribers]) {
         if (committed !== undefined) this.#deliver(subscriber, committed)
         else {
