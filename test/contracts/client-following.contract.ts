@@ -173,7 +173,8 @@ function namesContract(fixture: FixtureMaker): void {
       assert.equal((error.details as { commandId: string }).commandId, 'birth')
       return true
     })
-    assert.equal((await j.getSnapshot())?.seq, 1)
+    // The timeout may come before the command is applied.
+    assert.equal((await j.waitFor('out')).seq, 1)
   })
 }
 

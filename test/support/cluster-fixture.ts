@@ -7,11 +7,12 @@ import { connect } from '../../runtime/connect.js'
 import { createRuntime } from '../../runtime/index.js'
 import type { FixtureMaker } from '../contracts/client-fixtures.js'
 import { managerOf } from './nats/nats-fixture.js'
-import { testLimits } from './timeouts.js'
+import { inspectionLimits } from './timeouts.js'
 
 /** Few, so that the journals open quickly; more than one, so that messages cross shards. */
 const SHARDS = 3
-const LEAVING = { leaveMsMax: 100 }
+/** Nothing is killed here, so neither a late acknowledgement nor a late heartbeat is a failure. */
+const LIMITS = { ...inspectionLimits, leaseMs: 20_000, leaveMsMax: 100 }
 
 let clusters = 0
 
@@ -32,10 +33,7 @@ async function remove({ servers, name }: { servers: string; name: string }): Pro
 
 export function clusterFixture(servers: () => string): FixtureMaker {
   return async (actors, given = {}, isLeaving = false) => {
-    const timeouts = isLeaving
-      ? { remoteAwayMsMax: 4_000, leaseMs: 1_500 }
-      : { ...testLimits, leaseMs: 6_000 }
-    const limits = { ...LEAVING, ...timeouts, ...given }
+    const limits = { ...LIMITS, ...(isLeaving && { remoteAwayMsMax: 4_000 }), ...given }
     const path = mkdtempSync(join(tmpdir(), 'perdure-member-'))
     const cluster = { servers: servers(), name: `fixture${++clusters}` }
     const start = () =>

@@ -32,7 +32,7 @@ for (const [where, open] of Object.entries(fixtures))
       says('A second attempt ends', halt),
     ])
     const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
-    await using fixture = await open([definition], { leaseMs: 6_000 })
+    await using fixture = await open([definition])
     const chat = fixture.client.actor(definition, 'c')
     await chat.ask({ type: 'MESSAGE', message: 'One' }, { until: 'idle' })
     await chat.send({ type: 'MESSAGE', message: 'Two' })
