@@ -8,6 +8,7 @@ import { activity, type Client, defineActor, workflow } from '../../runtime/inde
 import { alarmMachine } from '../support/engine-alarm.js'
 import { type CounterEvent, counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-fixture.js'
+import { until } from '../support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
 export const counter = defineActor({
@@ -515,12 +516,19 @@ function endsContract(fixture: FixtureMaker): void {
     const isCluster = w.storesCommands === true
     const ending = new AbortController()
     const long = { timeoutMs: 600_000, signal: ending.signal }
+    let tested = 0
+    const never = ({ context }: { context: { n: number } }) => {
+      tested = context.n
+      return false
+    }
     const waits = [
       c.waitFor(() => false, long),
       c.output(long),
-      c.ask(add(1), { until: () => false, ...long }),
+      c.ask(add(1), { until: never, ...long }),
     ].map(wait => assert.rejects(wait, isCluster ? { name: 'AbortError' } : { code: 'Unavailable' }))
-    await c.waitFor(s => s.context.n === 2)
+    // The ask subscribes after its reply. Until that is established, later commands are not sent.
+    await c.send(add(1))
+    await until(() => tested === 3 || undefined)
     await w.stop()
     const commands = [
       () => c.send(add(1)),

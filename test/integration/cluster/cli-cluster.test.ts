@@ -84,6 +84,14 @@ async function shardsOnce(holds: (shard: Record<string, unknown>) => boolean): P
   )
 }
 
+/** Repeats a report until it passes the check, since it rightly names a member whose reply or heartbeat is late on a busy machine. */
+function untilReported(args: readonly string[], check: (printed: Printed) => void): Promise<true> {
+  return until(async () => {
+    check(await perdure(...args))
+    return true
+  })
+}
+
 /** Polls until no shard reports a problem. */
 const settledShards = () => shardsOnce(one => one.problem === undefined)
 
@@ -156,16 +164,17 @@ test('members share the shards, commands find their actors, and a drained member
   assert.equal((await fetch(inspector)).status, 200)
   await untilLevel()
   for (const command of ['members', 'shards', 'doctor'])
-    assertGolden(`cluster/${command}`, shapeOf((await perdure(command)).out))
-  const looked = await perdure('doctor', '--json', '--monitor', server.monitorUrl)
-  assert.equal(looked.code, 0, looked.out)
-  const verdicts = new Map(looked.lines.map(one => [one.about, one]))
-  assert.equal(verdicts.get('digests')?.verdict, 'good', looked.out)
-  const written = looked.lines.find(one => String(one.about).startsWith('writes to the disk of'))
-  assert.deepEqual(
-    [written?.verdict, written?.found],
-    ['poor', 'synced every 120 s, after they are acknowledged'],
-  )
+    await untilReported([command], ({ out }) => assertGolden(`cluster/${command}`, shapeOf(out)))
+  await untilReported(['doctor', '--json', '--monitor', server.monitorUrl], looked => {
+    assert.equal(looked.code, 0, looked.out)
+    const verdicts = new Map(looked.lines.map(one => [one.about, one]))
+    assert.equal(verdicts.get('digests')?.verdict, 'good', looked.out)
+    const written = looked.lines.find(one => String(one.about).startsWith('writes to the disk of'))
+    assert.deepEqual(
+      [written?.verdict, written?.found],
+      ['poor', 'synced every 120 s, after they are acknowledged'],
+    )
+  })
   const drained = await perdure('drain', '--path', 'a2', '--json')
   assert.deepEqual(drained.lines, [{ member: 'a2', drained: true }], drained.err)
   const after = await settledShards()
@@ -195,14 +204,18 @@ async function startConsole(t: TestContext) {
 test('doctor and the console show a healthy cluster, and then that no member runs the shards', async t => {
   const read = await startConsole(t)
   assert.deepEqual((await read('/actors/strict/k-3')).actor.context, { n: 2 })
-  assert.deepEqual((await read('/system')).system.notices, [])
-  const well = await perdure('doctor', '--json')
-  assert.equal(well.code, 0, well.out + well.err)
-  const verdicts = new Map(well.lines.map(one => [one.about, one.verdict]))
-  assert.equal(verdicts.get('shards'), 'good')
-  assert.equal(verdicts.get('journals'), 'good')
-  assert.equal(verdicts.get('copies of the log'), 'poor', 'one server keeps one copy')
-  assert.equal(verdicts.get('clock of member a1'), 'good')
+  await until(async () => {
+    assert.deepEqual((await read('/system')).system.notices, [])
+    return true
+  })
+  await untilReported(['doctor', '--json'], well => {
+    assert.equal(well.code, 0, well.out + well.err)
+    const verdicts = new Map(well.lines.map(one => [one.about, one.verdict]))
+    assert.equal(verdicts.get('shards'), 'good')
+    assert.equal(verdicts.get('journals'), 'good')
+    assert.equal(verdicts.get('copies of the log'), 'poor', 'one server keeps one copy')
+    assert.equal(verdicts.get('clock of member a1'), 'good')
+  })
   for (const member of members) {
     member.kill('SIGTERM')
     await once(member, 'exit')

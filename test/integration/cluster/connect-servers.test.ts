@@ -8,6 +8,8 @@ import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-
 import { parcel, strict } from '../../support/http-fixture.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
 import { runningMember } from '../../support/running-member.js'
+import { testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
 
 let server: NatsServer
 before(async () => {
@@ -19,7 +21,7 @@ test('a client asks, follows and lists actors of all shards, on any member', asy
   const servers = server.url
   for (const member of ['m1', 'm2'])
     await runningMember(t, [parcel, strict], { servers, name: 'two', shards: 8, member })
-  const client = await connect({ actors: [parcel, strict], servers, name: 'two' })
+  const client = await connect({ actors: [parcel, strict], servers, name: 'two', limits: testLimits })
   t.after(() => client[Symbol.asyncDispose]())
   const keys = Array.from({ length: 12 }, (_, n) => `s-${n}`)
   for (const key of keys) await client.actor(strict, key).ask({ type: 'ADD', n: 5 })
@@ -38,6 +40,8 @@ test('a client asks, follows and lists actors of all shards, on any member', asy
   const arrived = await handle.waitFor(snapshot => snapshot.matches('arrived'))
   assert.equal(arrived.context.by, 'bob')
   assert.equal(await handle.select('by'), 'bob')
+  // The servers copy events to their stream after the commit.
+  await until(() => weights[0])
   assert.deepEqual(weights, [3])
   assert.ok(states.includes('"sent"'), states.join())
 })
