@@ -110,13 +110,13 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'sent commands sent twice',
-    likelySeed: 13,
+    likelySeed: 22,
     journal: journal =>
       withOverrides(journal, { pending: () => journal.pending().flatMap(one => [one, one]) }),
   },
   {
     name: 'places of inboxes named a second time, when something is stepped of what was read long before',
-    likelySeed: 5,
+    likelySeed: 9,
     in: 'cluster',
     committing: () => {
       let before: readonly InboxPosition[] = []

@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { bundled } from '../../support/bundled.js'
+import { NEVER_MS } from '../../support/timeouts.js'
 
 const main = bundled(new URL('../../../runtime/cli/main.js', import.meta.url))
 export const shop = bundled(new URL('./shop.js', import.meta.url))
@@ -48,8 +49,8 @@ export class Running {
     this.process = spawn(process.execPath, [main, ...args], {
       env: { ...rest, ...env, ...(path === undefined ? {} : { PERDURE_PATH: path }) },
       stdio: ['ignore', 'pipe', 'pipe'],
-      // Makes a hung command fail its test. Long, because a runtime must last through slow tests on a busy machine.
-      timeout: 300_000,
+      // A runtime must last through all tests of a file, however busy the machine is. The runner notices a hung command earlier.
+      timeout: NEVER_MS,
       killSignal: 'SIGKILL',
       ...(cwd === undefined ? {} : { cwd }),
     })
