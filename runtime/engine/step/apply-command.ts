@@ -36,7 +36,7 @@ import { Draft, seedOf, sendResult } from './draft.js'
 import { digestOf, isSampled } from './entry.js'
 import { failed } from './failed-step.js'
 import { checkRecordSize } from './full-record.js'
-import { hold, isForSuccessor, releaseUndelivered } from './held-commands.js'
+import { holdForSuccessor, isForSuccessor, releaseUndelivered } from './held-commands.js'
 import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withSentHash } from './recent-commands.js'
 import { isTimerSet } from './timer-command.js'
@@ -57,7 +57,7 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
   if (repeated !== undefined && !deps.isReplay && !keptCall(before!, sent.commandId)) return repeated
   if (sent.kind === 'operator' && rulesOf(sent.order).revise) return applyRevision(before, sent, deps)
   if (before?.record.child !== undefined && deps.format >= FORMAT_OF.successors)
-    if (isForSuccessor(before.record, sent)) return hold(before, sent, deps)
+    if (isForSuccessor(before.record, sent)) return holdForSuccessor(before, sent, deps)
   // A repeated call is for the run that has it, and must not reopen the workflow.
   const actor = subject(before, repeated === undefined ? sent : withoutStart(sent), deps)
   if ('kind' in actor) return actor

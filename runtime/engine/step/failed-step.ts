@@ -1,10 +1,9 @@
 /** Records a failed step, and notifies the actors that wait for it. */
 
 import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors.js'
-import type { Command, ResultCommand } from '../../../actors/model/command.js'
+import type { Command, InvocationToken, ResultCommand } from '../../../actors/model/command.js'
 import type { DeadLetter } from '../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import { carried } from '../../../actors/model/trace-context.js'
 import { isWorkflowMistake } from '../../../machines/index.js'
@@ -29,7 +28,7 @@ export function failed(
   // Only the entry holds the stack.
   const { stack: _, ...error } = thrown
   const deadLetter: DeadLetter = { position: deps.position, at, command: withoutStack(command), error }
-  if (actor.isNew) return failedStart(actor.record, command, deadLetter, thrown)
+  if (actor.isNew) return failedStart(command, deadLetter, thrown, actor.record.child?.token)
   // The step may have changed its state in place before it threw, so the state is decoded again.
   const before = revive(actor.record, actor.binding)
   actor.state = before.state
@@ -55,15 +54,16 @@ function withoutStack(command: Command): Command {
  * An actor that could not be created has no entry: only a dead letter, and an error result for the actor that started
  * it.
  */
-function failedStart(
-  { address, child }: ActorRecord,
+export function failedStart(
   command: Command,
   deadLetter: DeadLetter,
   thrown: TracedErrorValue,
+  parent: InvocationToken | undefined,
 ): Application {
+  const address = command.target
   const { error, position } = deadLetter
   const sends: Command[] = []
-  const token = child?.token ?? (command.kind === 'start' ? command.link : undefined)
+  const token = parent ?? (command.kind === 'start' ? command.link : undefined)
   if (token !== undefined)
     sends.push({
       kind: 'result',

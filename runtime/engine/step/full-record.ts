@@ -30,9 +30,20 @@ export function checkRecordSize(draft: Draft, command: Command): void {
   if (draft.fits()) return
   if (!mayUseReserve(draft, command) || !draft.mayUse(FORMAT_OF.endings)) return draft.assertFits()
   const reserves = draft.code === 'running' ? 1 : 2
-  draft.assertFits(reserves * Math.max(RESERVE_BYTES_MIN, bytesMax * RESERVE_SHARE))
+  draft.assertFits(reserves * reserveOf(draft))
   if (draft.code === 'running')
     sendOperation(draft, record.address, { type: 'overflow', error: toErrorValue(draft.tooLarge()) })
+}
+
+/** For a command that a child holds for its successor. It leaves a workflow the reserve of its clean-up. @throws TooLargeError */
+export function checkHeldSize(draft: Draft): void {
+  const hasReserve =
+    !draft.fits() && draft.binding.logic.overflow !== undefined && draft.mayUse(FORMAT_OF.endings)
+  draft.assertFits(hasReserve ? reserveOf(draft) : 0)
+}
+
+function reserveOf({ deps }: Draft): number {
+  return Math.max(RESERVE_BYTES_MIN, deps.limits.recordBytesMax * RESERVE_SHARE)
 }
 
 /** For the operation `overflow`: a `continueAsNew` or a reset may have come before it. */

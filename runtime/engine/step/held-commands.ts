@@ -14,6 +14,7 @@
  * `held`, gives the record.
  */
 
+import { toErrorValue } from '../../../actors/codec/codec.js'
 import { endRequestIn } from '../../../actors/contract/command-verbs.js'
 import { IdConflictError, PerdureError } from '../../../actors/errors/errors.js'
 import { ERASED } from '../../../actors/model/audit.js'
@@ -26,6 +27,8 @@ import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { parkResult } from './apply-result.js'
 import { Draft } from './draft.js'
+import { failedStart } from './failed-step.js'
+import { checkHeldSize } from './full-record.js'
 import { commandHash } from './recent-commands.js'
 
 /** Undefined for a command that the engine or an actor has sent. */
@@ -44,8 +47,21 @@ export function hold(before: ActorInstance, command: Command, deps: StepDeps): A
   draft.addSize(kept)
   // The result is now stored in the record, so the attempt must not run again.
   if (command.kind === 'result') parkResult(draft, command.token)
-  draft.assertFits()
+  if (record.successor === before.record.successor) draft.assertFits()
+  else checkHeldSize(draft)
   return draft.finish(draft.entry(command, 'held'))
+}
+
+/** If there is no room for the next child, its start fails, since its parent waits for it. @throws TooLargeError for a message */
+export function holdForSuccessor(before: ActorInstance, command: Command, deps: StepDeps): Application {
+  try {
+    return hold(before, command, deps)
+  } catch (thrown) {
+    if (command.kind !== 'operator' || command.order.type !== 'spawn') throw thrown
+    const error = toErrorValue(thrown)
+    const deadLetter = { position: deps.position, at: command.at ?? deps.now, command, error }
+    return failedStart(command, deadLetter, error, command.order.token)
+  }
 }
 
 /**

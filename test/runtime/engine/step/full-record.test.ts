@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, ref, workflow } from '../../../../runtime/index.js'
+import { activity, ref, type Step, workflow } from '../../../../runtime/index.js'
 import {
   assertRefolds,
   deadLetters,
@@ -166,3 +166,41 @@ test('events that are queued when the record fills leave the clean-up its reserv
 test('a workflow that has continued as new since its record filled is not stopped', async t => {
   assert.deepEqual(await flooded(t, 8, PAGE, 8), ['active', 0])
 })
+
+for (const [room, length, expected] of [
+  ['in its reserve', 10_000, /^10000$/],
+  ['nowhere', 40_000, /its record has \d+ bytes/],
+] as const)
+  test(`a parent does not wait forever if a child that cleans up has room for its successor ${room}`, async t => {
+    const child = workflow({
+      type: 'part',
+      *run({ sleep }, text: string) {
+        try {
+          if (text.length === 15_000) yield* sleep('1d')
+          return text.length
+        } finally {
+          yield* sleep('1s')
+        }
+      },
+    })
+    const parent = workflow({
+      type: 'whole',
+      actors: { child },
+      *run({ child, race, sleep, continueAsNew }, isFirst: boolean) {
+        function* restart(): Step<void> {
+          yield* sleep(1)
+          yield* continueAsNew(false)
+        }
+        if (isFirst) yield* race({ child: child('x'.repeat(15_000)), restart: restart() })
+        return yield* child('x'.repeat(length))
+      },
+    })
+    const rt = await engineFixture([parent], { recordBytesMax: LIMIT }, listeningLogger())
+    t.after(() => rt.stop())
+    const handle = rt.actor(parent, 'w')
+    await handle.start(true)
+    await rt.advance('1m')
+    assert.notEqual((await handle.getSnapshot())?.status, 'active')
+    assert.match(await handle.output().then(String, ({ message }) => message), expected)
+    assertRefolds(rt)
+  })
