@@ -167,7 +167,10 @@ export class Scheduler {
   }
 
   #takeTurn(branch: Branch, how: Resumption): void {
-    if (!branch.hasHadTurn) this.#maker.start(branch.steps, branch.isPlain)
+    if (!branch.hasHadTurn) {
+      this.#maker.start(branch.steps, branch.isPlain)
+      if (branch.task !== undefined && how !== 'stop' && !isMadeStep(branch.steps)) branch.task.hasCode = true
+    }
     branch.hasHadTurn = true
     const progress = this.#resume(branch, how)
     if ('request' in progress) {

@@ -49,6 +49,7 @@ const returns: Ending['end'] = scene => scene.attempt('returns')
 const throws: Ending['end'] = scene => scene.attempt('throws')
 const go: Ending['end'] = scene => scene.go()
 const cancel: Ending['end'] = ({ handle }) => handle.cancel('a test')
+const answered: Ending['end'] = ({ answers }) => ended(answers)
 const aborted: Ending['end'] = scene => scene.attemptsEnded(1)
 
 const ENDINGS = {
@@ -74,7 +75,7 @@ const ENDINGS = {
     'run',
     inTurn(
       ({ handle }) => handle.reset({ toSeq: 1, reason: 'a test' }),
-      ({ answers }) => ended(answers),
+      answered,
       ({ handle }) => handle.terminate('it waits for a new call'),
     ),
   ),
@@ -85,6 +86,8 @@ const ENDINGS = {
   'branch: failed all': by('all', go),
   'task: result': by('awaited task', returns),
   'task: error': by('task', throws),
+  'task: error before receive': by('task before its receive', inTurn(throws, answered, cancel)),
+  'task: error of a subtask': by('subtask', inTurn(throws, answered, cancel)),
   'task: awaited error': by('awaited task', throws),
   'task: stop': by('stopped task', go),
   'task: end of its run': by('task of a run that returns', go),
@@ -146,6 +149,8 @@ const TABLE = `
   branch: failed all           | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none
   task: result                 | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
   task: error                  | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | activity, actor, task
+  task: error before receive   | error   | runs    | rejected      | rejected        | unreceived       | throws                         | ended        | free | activity, actor, task
+  task: error of a subtask     | error   | runs    | rejected      | rejected        | unreceived       | throws                         | ended        | free | activity, actor, task
   task: awaited error          | done    | runs    | rejected      | reply           | received         | throws                         | ended        | free | activity
   task: stop                   | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none
   task: end of its run         | done    | runs    | NotHandled    | NotHandled      | unreceived       | is aborted                     | ended        | free | none

@@ -21,6 +21,8 @@ export type Shape =
   | 'all'
   | 'branch'
   | 'task'
+  | 'task before its receive'
+  | 'subtask'
   | 'awaited task'
   | 'stopped task'
   | 'task of a run that returns'
@@ -82,11 +84,14 @@ export class Subject {
       types: { events: {} as Incoming },
       actors: this.#actors,
       ...options,
-      *run({ work, release, load, receive, reply, shield, race, all, begin, continueAsNew }, shape: Shape) {
+      *run(
+        { work, release, load, receive, reply, sleep, shield, race, all, begin, continueAsNew },
+        shape: Shape,
+      ) {
         let asked: Incoming | undefined
         function* part(): Step<void> {
           try {
-            asked = yield* receive('ASK')
+            if (shape !== 'task before its receive') asked ??= yield* receive('ASK')
             yield* shape === 'shield' ? shield(work('held')) : work('held')
             if (shape === 'run that waits') yield* receive('GO')
             if (shape === 'task that restarts') yield* continueAsNew('next run')
@@ -108,8 +113,14 @@ export class Subject {
           }
         }
 
+        function* delegate(): Step<void> {
+          asked = yield* receive('ASK')
+          yield* begin(part)
+          yield* sleep('1000d')
+        }
+
         if (shape.includes('task')) {
-          const task = yield* begin(part)
+          const task = yield* begin(shape === 'subtask' ? delegate : part)
           yield* shape === 'awaited task' ? caught(all([task])) : onGo()
           // A reply in the step of the task's failure would still count.
           if (shape === 'awaited task') yield* load()

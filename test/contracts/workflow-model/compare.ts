@@ -106,9 +106,18 @@ function sourcesOf(program: Program): string {
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [seeds = 500, first = 1] = process.argv.slice(2).map(Number)
   const tally = { runs: 0, again: 0, input: 0 }
-  for (let seed = first; seed < first + seeds; seed++) compareSeed(seed, tally)
+  const failed: number[] = []
+  for (let seed = first; seed < first + seeds; seed++)
+    try {
+      compareSeed(seed, tally)
+    } catch (error) {
+      failed.push(seed)
+      console.error(`seed ${seed} has failed:`, error)
+      process.exitCode = 1
+    }
+  const verdict = failed.length === 0 ? 'no difference' : `failed seeds: ${failed.join(', ')}`
   const { runs, again, input } = tally
   console.log(
-    `${seeds} programs, ${runs} runs, ${again} repeated steps, ${input} changed inputs, ${JSON.stringify(met)}: no difference`,
+    `${seeds} programs, ${runs} runs, ${again} repeated steps, ${input} changed inputs, ${JSON.stringify(met)}: ${verdict}`,
   )
 }

@@ -9,7 +9,8 @@ import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import { type ActorRecord, taskAt } from '../../../actors/model/record.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
-import { callsIn, readWorkflowState } from '../../../machines/workflow/stored-workflow.js'
+import { readWorkflowState } from '../../../machines/workflow/stored-workflow.js'
+import type { WorkflowData } from '../../../machines/workflow/workflow-data.js'
 import { type ActorInstance, recordBytesOf, revive } from '../../../runtime/engine/step/actor-instance.js'
 import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
@@ -53,6 +54,7 @@ export class EngineSystem implements System {
   readonly #instances = new Map<string, ActorInstance>()
   /** In the order in which they began. */
   readonly #active = new Set<string>()
+  readonly #views = new Map<string, { record: ActorRecord; view: ActorView }>()
   readonly #pending: Command[] = []
   readonly #log: string[] = []
   /** The numbers of calls by their ids, in the order in which they came. */
@@ -82,15 +84,20 @@ export class EngineSystem implements System {
   }
 
   actors(): ActorView[] {
-    return [...this.#active].map((_, index) => {
-      const record = this.#record(index)
-      return {
+    return Array.from(this.#active, address => {
+      const { record } = this.#instances.get(address)!
+      const known = this.#views.get(address)
+      if (known?.record === record) return known.view
+      const { data } = readWorkflowState(joined(record.state))
+      const view = {
         name: nameOf(record),
         activities: activitiesOf(record).map(one => Object(taskAt(one, 0)!.input).label),
         timers: record.timers.length,
-        events: readWorkflowState(joined(record.state)).data.events.map(({ number }) => number as number),
-        calls: callsOf(record, this.#calls),
+        events: data.events.map(({ number }) => number as number),
+        calls: callsOf(data, this.#calls),
       }
+      this.#views.set(address, { record, view })
+      return view
     })
   }
 
@@ -133,6 +140,7 @@ export class EngineSystem implements System {
 
   /** An active actor that waits for its operation `overflow`; -1 if there is none. */
   get full(): number {
+    if (this.#overflows.size === 0) return -1
     const isFull = (actor: number) => recordBytesOf(this.#record(actor)) > this.#limits.recordBytesMax
     return [...this.#active].findIndex((address, actor) => this.#overflows.has(address) && isFull(actor))
   }
@@ -194,11 +202,12 @@ export class EngineSystem implements System {
     for (const { event } of published) this.#log.push(`${nameOf(record)} ${event.label} ${event.value}`)
     if (record.status === 'active') this.#active.add(target)
     else if (entry.outcome !== 'unhandled') {
-      const { output, error } = readWorkflowState(joined(record.state)).data
+      const { data } = readWorkflowState(joined(record.state))
+      const { output, error } = data
       this.#log.push(
         `${nameOf(record)} ${record.status} ${JSON.stringify(error?.code ?? error?.message ?? output)}`,
       )
-      this.#log.push(`${nameOf(record)} calls ${JSON.stringify(callsOf(record, this.#calls))}`)
+      this.#log.push(`${nameOf(record)} calls ${JSON.stringify(callsOf(data, this.#calls))}`)
       const left = entry.unreceived?.map(({ number }) => number) ?? []
       this.#log.push(`${nameOf(record)} unreceived ${JSON.stringify(left)}`)
       this.#active.delete(target)
@@ -229,11 +238,12 @@ function activitiesOf({ invocations }: ActorRecord) {
   return itemsOf(invocations).filter(({ src }) => src === 'work' || src === 'awaitedWork')
 }
 
-function callsOf({ state }: ActorRecord, numbers: ReadonlyMap<string, number>): string[] {
-  const kept = callsIn(joined(state))
-  return [...numbers].flatMap(([id, number]) => {
-    const call = kept.get(id)
-    const answer = call?.value ?? call?.error?.code ?? call?.error?.message ?? []
-    return call === undefined ? [] : [number, call.status, answer].flat().join(' ')
-  })
+function callsOf({ calls = [] }: WorkflowData, numbers: ReadonlyMap<string, number>): string[] {
+  const lines: string[] = []
+  for (const [id, number] of numbers) {
+    const call = calls.find(one => one.id === id)
+    const answer = call?.value ?? call?.error?.code ?? call?.error?.message
+    if (call !== undefined) lines.push(`${number} ${call.status}${answer === undefined ? '' : ` ${answer}`}`)
+  }
+  return lines
 }
