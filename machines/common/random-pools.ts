@@ -86,9 +86,11 @@ function likelyPools(all: readonly Uint8Array[]): readonly Uint8Array[] {
   return all.filter((bytes, index) => index >= all.length - BUFFERS_MAX || largest.has(bytes))
 }
 
-/** What follows and precedes the call by which nanoid 6 fills its pool. Both texts outlast a minifier. */
-const AFTER_POOL_FILL = /^(?:(?!Wrong ID size).)*\.toString\(.latin1.\)/s
+/** What precedes and follows the call by which nanoid 6 fills its pool. Both texts outlast a minifier. */
 const BEFORE_POOL_FILL = 'Wrong ID size'
+const TO_STRING = /\.toString\(.latin1.\)/
+const AFTER_POOL_FILL = new RegExp(`^(?:(?!${BEFORE_POOL_FILL}).)*${TO_STRING.source}`, 's')
+const FILL = 'getRandomValues'
 const NEAR_CHARACTERS = 1_000
 const poolFills = new BoundedMap<string, boolean>(1_000)
 
@@ -97,24 +99,39 @@ const poolFills = new BoundedMap<string, boolean>(1_000)
  * on. A string cannot be refilled, so it must never get the bytes of a step. Such a call counts for the warning.
  */
 export function fillsStringPool(view: unknown, callee: (view: never) => unknown): boolean {
-  if (!Buffer.isBuffer(view) || !callSites(callee, 2).some(isPoolFill)) return false
+  if (!Buffer.isBuffer(view)) return false
+  const sites = callSites(callee, 2)
+  const key = sites.map(at => `${at.getFileName()}:${at.getLineNumber()}:${at.getColumnNumber()}`).join()
+  if (!(poolFills.get(key) ?? poolFills.keep(key, isPoolFill(sites)))) return false
   firstStack ??= new Error('a pool was filled here').stack
   refills++
   return true
 }
 
-function isPoolFill(site: NodeJS.CallSite): boolean {
-  const file = site.getFileName() ?? ''
-  const key = `${file}:${site.getLineNumber()}:${site.getColumnNumber()}`
-  const known = poolFills.get(key)
-  if (known !== undefined) return known
+/** @param sites the call of `getRandomValues`, and the call of the function that makes it */
+function isPoolFill(sites: readonly NodeJS.CallSite[]): boolean {
+  const [call, outer] = sites
+  if (call === undefined) return false
+  const file = call.getFileName() ?? ''
   const text = fileText(file)
   // A bundler's development server evaluates each module under its name.
-  if (text === '') return poolFills.keep(key, /[\\/]nanoid[\\/]/.test(file))
-  const at = offsetInFile(site, lineStartsIn(text))
-  const before = text.slice(Math.max(0, at - NEAR_CHARACTERS), at)
-  const after = text.slice(at, at + NEAR_CHARACTERS)
-  return poolFills.keep(key, before.includes(BEFORE_POOL_FILL) && AFTER_POOL_FILL.test(after))
+  if (text === '') return /[\\/]nanoid[\\/]/.test(file)
+  const lineStarts = lineStartsIn(text)
+  const around = (site: NodeJS.CallSite, characters: number): [string, string] => {
+    const at = offsetInFile(site, lineStarts)
+    return [text.slice(Math.max(0, at - characters), at), text.slice(at, at + characters)]
+  }
+  // The positions are not those of the file if a loader has transformed it, as tsx does for CommonJS. `random` of nanoid has no pool.
+  if (
+    !around(call, 2 * FILL.length)
+      .join('')
+      .includes(FILL)
+  )
+    return text.includes(BEFORE_POOL_FILL) && TO_STRING.test(text) && outer?.getFunctionName() !== 'random'
+  return sites.some(site => {
+    const [before, after] = around(site, NEAR_CHARACTERS)
+    return site.getFileName() === file && before.includes(BEFORE_POOL_FILL) && AFTER_POOL_FILL.test(after)
+  })
 }
 
 /** The bytes that can be reached from a value, without calling its getters. */

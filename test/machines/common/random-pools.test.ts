@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
 import { randomBytes, randomFillSync } from 'node:crypto'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
+import { runInThisContext } from 'node:vm'
 import { assign, createMachine } from 'xstate'
 import { runDeterministically } from '../../../machines/index.js'
 import { defineActor, workflow } from '../../../runtime/index.js'
@@ -74,6 +78,24 @@ test('a pool that is kept as a string never gets the bytes of a step, while othe
     after: newId(21),
   }))
   assert.equal(first?.inStep, second?.inStep)
+  assert.notEqual(first?.after, second?.after)
+})
+
+test('a pool that is kept as a string is recognized in a file that a loader has transformed', t => {
+  const folder = mkdtempSync(join(tmpdir(), 'perdure-pool-'))
+  t.after(() => rmSync(folder, { recursive: true, force: true }))
+  const filename = join(folder, 'ids.js')
+  const source = `${fillBuffer}
+    ${libraryWithString}
+    function random(size) { const bytes = Buffer.alloc(size); fillBuffer(bytes); return bytes }`
+  writeFileSync(filename, source)
+  const load = () =>
+    runInThisContext(`${'\n'.repeat(99)}${source};[libraryWithString(), random]`, { filename })
+  const [first, second] = [load(), load()].map(([newId, random]) => ({
+    inStep: runDeterministically({ at: 1, seed: 1 }, () => newId(7) && random(64)),
+    after: newId(21),
+  }))
+  assert.deepEqual(first?.inStep, second?.inStep)
   assert.notEqual(first?.after, second?.after)
 })
 
