@@ -155,7 +155,8 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     const { behavior } = this.#to
     // A child's snapshot shows the version of its root.
     const of = parentOf(this.id) === undefined ? behavior : undefined
-    const condition = new Condition(this.id, until, this.#toSnapshot, of)
+    const own = typeof until === 'function' ? inOwnContext(until) : until
+    const condition = new Condition(this.id, own, this.#toSnapshot, of)
     if (typeof until === 'string') assertKnownState(this.id, until, behavior)
     return condition
   }

@@ -118,6 +118,26 @@ test('an activity has the context that the interceptor enters, and no later acti
   ])
 })
 
+test("the condition of a wait runs in the waiting request's context", async t => {
+  const machine = setup({}).createMachine({
+    id: 'door',
+    initial: 'closed',
+    states: { closed: { on: { OPEN: 'open' } }, open: {} },
+  })
+  const door = defineActor({ machine, version: '1' })
+  await using runtime = await createRuntime({ actors: [door], path: directory(t), limits: testLimits })
+  const handle = runtime.actor(door, 'd')
+  await handle.start(undefined)
+  const seen = new Set<string | undefined>()
+  const opened = tenant.run('acme', () =>
+    handle.waitFor(({ value }) => seen.add(tenant.getStore()) && value === 'open'),
+  )
+  await until(() => seen.size > 0 || undefined)
+  await tenant.run('globex', () => handle.send({ type: 'OPEN' }))
+  await opened
+  assert.deepEqual(seen, new Set(['acme']))
+})
+
 test('the context is empty also if Perdure is loaded within a request', async () => {
   const program = `
     import { AsyncLocalStorage } from 'node:async_hooks'
