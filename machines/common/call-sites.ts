@@ -1,8 +1,9 @@
 /** Finds who has called a function, and the text of that place in its file. */
 import { readFileSync } from 'node:fs'
 
-/** The calls that have led to `callee`, innermost first. */
+/** The calls that have led to `callee`, innermost first. Empty if `Error` is frozen: an error would reach the code of a workflow. */
 export function callSites(callee: (...parameters: never[]) => unknown, limit: number): NodeJS.CallSite[] {
+  if (Object.isFrozen(Error)) return []
   const { prepareStackTrace, stackTraceLimit } = Error
   const holder: { stack?: NodeJS.CallSite[] } = {}
   try {

@@ -138,7 +138,23 @@ export function openWindow(context: WindowContext, address?: string): WindowFram
   actor = address
   filled = undefined
   body = undefined
+  try {
+    replaceGlobals(context)
+  } catch (error) {
+    // The host has frozen one of them, and must not be left with a clock that stands still.
+    closeWindow(frame, undefined)
+    throw error
+  }
+  return frame
+}
+
+/** In the order in which `closeWindow` restores them, so that it fails at the same one. */
+function replaceGlobals(context: WindowContext): void {
   globalThis.Date = WindowDate
+  Math.random = random
+  holderOf(platformPerformance, 'now').now = elapsed
+  holderOf(platformCrypto, 'randomUUID').randomUUID = uuid
+  holderOf(platformCrypto, 'getRandomValues').getRandomValues = values
   const format = FORMAT_OF.dateConstructors
   if (context.rules === undefined ? mayUse(context, format) : context.rules >= format) {
     datePrototype.constructor = WindowDate
@@ -146,11 +162,6 @@ export function openWindow(context: WindowContext, address?: string): WindowFram
     mapPrototype.has = mapHas
     setPrototype.has = setHas
   }
-  Math.random = random
-  holderOf(platformPerformance, 'now').now = elapsed
-  holderOf(platformCrypto, 'randomUUID').randomUUID = uuid
-  holderOf(platformCrypto, 'getRandomValues').getRandomValues = values
-  return frame
 }
 
 /** @param result what the step has computed; buffers in it keep their random bytes (random-pools.ts) */
@@ -165,13 +176,13 @@ export function closeWindow(frame: WindowFrame, result: unknown): void {
   actor = frame.actor
   globalThis.Date = frame.date
   Math.random = frame.random
+  holderOf(platformPerformance, 'now').now = frame.now
+  holderOf(platformCrypto, 'randomUUID').randomUUID = frame.uuid
+  holderOf(platformCrypto, 'getRandomValues').getRandomValues = frame.values
   datePrototype.constructor = frame.dateOfDates
   mapPrototype.get = frame.mapGet
   mapPrototype.has = frame.mapHas
   setPrototype.has = frame.setHas
-  holderOf(platformPerformance, 'now').now = frame.now
-  holderOf(platformCrypto, 'randomUUID').randomUUID = frame.uuid
-  holderOf(platformCrypto, 'getRandomValues').getRandomValues = frame.values
   closing?.refill(result, resumed)
 }
 
@@ -276,6 +287,11 @@ for (const [replacement, { name, length }] of [
 ] as const)
   Object.defineProperties(replacement, { name: { value: name }, length: { value: length } })
 
+/** The text of a proxy has no name, and some checks of a type look for it in the text of a value's constructor. */
+function dateText(this: unknown): string {
+  return Function.prototype.toString.call(this === WindowDate ? NativeDate : this)
+}
+
 /** `Date` with the time of the window. Its instances are normal dates, and its other properties are those of the original. */
 const WindowDate: DateConstructor = new Proxy(NativeDate, {
   apply: () => new NativeDate(now()).toString(),
@@ -285,5 +301,5 @@ const WindowDate: DateConstructor = new Proxy(NativeDate, {
       parts.length === 0 ? [now()] : parts,
       target === WindowDate ? NativeDate : target,
     ),
-  get: (_, key) => (key === 'now' ? now : Reflect.get(NativeDate, key)),
+  get: (_, key) => (key === 'now' ? now : key === 'toString' ? dateText : Reflect.get(NativeDate, key)),
 })

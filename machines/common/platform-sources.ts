@@ -131,11 +131,10 @@ function wrapDateTimeFormat(at: StepSources['at']): void {
   function toParts(this: Intl.DateTimeFormat, date = at()): Intl.DateTimeFormatPart[] {
     return formatToParts.call(this, date)
   }
-  Reflect.set(
-    prototype,
-    'formatToParts',
-    Object.defineProperties(toParts, ownProperties(formatToParts as AnyFunction)),
-  )
+  // An assignment would throw under `--frozen-intrinsics`, and fail the import.
+  Reflect.defineProperty(prototype, 'formatToParts', {
+    value: Object.defineProperties(toParts, ownProperties(formatToParts as AnyFunction)),
+  })
   Reflect.defineProperty(prototype, 'format', {
     get() {
       const format = get!.call(this) as AnyFunction

@@ -65,7 +65,7 @@ function sourceInFile(site: NodeJS.CallSite & { getScriptId?(): unknown }): Gene
   const body = generatorAround(text, offsetInFile(site, lineStarts))
   if (body === undefined)
     throw new WorkflowMistake(
-      `under Bun, the finally blocks of a stopped workflow need its source, but ${file} is missing or has changed since it was loaded: deploy that file, and restart the process`,
+      `under Bun, the finally blocks of a stopped workflow need its source, but ${file} is missing, has changed since it was loaded, or was compiled for ES5: deploy that file with its generators, and restart the process`,
     )
   return sources.keep(key, {
     statements: tryStatementsIn(text.slice(body.start, body.end)),

@@ -72,6 +72,34 @@ test("a runtime is refused under Node's permission model", async () => {
   })
 })
 
+test('a runtime is refused where the built-in objects are frozen', async () => {
+  const program = "import('perdure').then(({ createRuntime }) => createRuntime({ actors: [] }))"
+  await assert.rejects(run(process.execPath, ['--frozen-intrinsics', '-e', program], { cwd }), {
+    stderr: /SetupError: .*has frozen Math, Error, .*--frozen-intrinsics.*code: 'Unsupported'/s,
+  })
+})
+
+test('objects that are frozen after the start neither turn a cancellation into an error nor stop the clock', async () => {
+  const program = `
+    import { workflow } from 'perdure'
+    import { createTestRuntime } from 'perdure/testing'
+    const seat = workflow({ type: 'seat', version: '1', *run({ sleep }) { try { yield* sleep('1d') } catch {} } })
+    const runtime = await createTestRuntime({ actors: [seat], logger: { warn() {}, error() {} } })
+    const [first, second] = ['a', 'b'].map(key => runtime.actor(seat, key))
+    const globals = () => [Date, Date.prototype.constructor, Math.random, crypto.randomUUID]
+    const before = globals()
+    await first.start()
+    Object.freeze(Error)
+    await first.cancel('the customer has left')
+    console.log((await first.getSnapshot()).status)
+    Object.freeze(Map.prototype)
+    await second.start().catch(error => console.log(error.message.includes('read only')))
+    console.log(globals().every((one, index) => one === before[index]))
+    await runtime.stop()`
+  const { stdout } = await run(process.execPath, ['--input-type=module', '-e', program], { cwd })
+  assert.equal(stdout, 'stopped\ntrue\ntrue\n')
+})
+
 test('an XState outside of the range is named with the command for the right one, even if it lacks all exports', async () => {
   const other = project('other-xstate', 'xstate')
   const xstate = join(other, 'node_modules/xstate')

@@ -171,7 +171,7 @@ test('the replacements look like the originals, and leave nothing behind', t => 
       ({ name, length }) => [name, length],
     ),
     Reflect.ownKeys(Date),
-    String(Date).includes('[native code]'),
+    [Date, new Date(0).constructor, class Day extends Date {}].map(String),
   ]
   assert.deepEqual(inside(looks), looks())
   assert.equal(Object.hasOwn(performance, 'now'), false)
