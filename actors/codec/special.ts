@@ -7,6 +7,7 @@
 import { UnserialisableError } from '../errors/errors.js'
 import { Reference } from '../model/address.js'
 import { isError, NativeDate, prototypeHere, setOwn } from '../util/objects.js'
+import { stackless } from '../util/stackless.js'
 import { assembleBlob, dismantleBlob } from './blob.js'
 import { decodeInstance, encodeInstance, opaqueFormOf } from './classes.js'
 import { CLASS_INSTANCE, withDefinedClass, withoutDefinedClass } from './error-class.js'
@@ -201,10 +202,11 @@ function isAggregate(error: Error): error is AggregateError {
 function assembleError(parts: ErrorParts): Error {
   const options = 'cause' in parts ? { cause: parts.cause } : undefined
   const Class = Object.hasOwn(errors, parts.name) ? errors[parts.name as keyof typeof errors] : Error
-  const error =
+  const error = stackless(() =>
     'errors' in parts
       ? new AggregateError(parts.errors as unknown[], parts.message, options)
-      : new Class(parts.message, options)
+      : new Class(parts.message, options),
+  )
   const hidden = { writable: true, enumerable: false, configurable: true }
   if (error.name !== parts.name) Object.defineProperty(error, 'name', { value: parts.name, ...hidden })
   // The stack of this function would be misleading and differ between processes.

@@ -7,6 +7,7 @@ import { ownFieldsIn, stackOf } from '../codec/error-value.js'
 import { hasLegacyValues } from '../codec/legacy.js'
 import { defined } from '../util/defined.js'
 import { setOwn } from '../util/objects.js'
+import { stackless } from '../util/stackless.js'
 import {
   type ErrorValue,
   PerdureError,
@@ -126,10 +127,10 @@ const HIDDEN = { writable: true, enumerable: false, configurable: true }
 export function errorOf(value: TracedErrorValue): Error {
   const { name, message, code, details, cause, errors } = value
   const options = cause === undefined ? undefined : { cause: errorOf(cause) }
-  const error =
-    errors === undefined
-      ? new Error(message, options)
-      : new AggregateError(errors.map(errorOf), message, options)
+  const inner = errors?.map(errorOf)
+  const error = stackless(() =>
+    inner === undefined ? new Error(message, options) : new AggregateError(inner, message, options),
+  )
   Object.defineProperty(error, 'name', { value: name, ...HIDDEN })
   // The stack of this function would be misleading.
   Object.defineProperty(error, 'stack', { value: value.stack ?? `${name}: ${message}`, ...HIDDEN })
