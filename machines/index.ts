@@ -4,7 +4,7 @@
 
 import './common/xstate-version.js'
 
-export { withDateAt } from './common/async-date.js'
+export { endDatesOf, withDateAt } from './common/async-date.js'
 export type {
   ActorDefinition,
   AnyDefinition,

@@ -4,21 +4,29 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 
 /** The time of the task that the running code belongs to. It is disabled between tasks, since it slows down all promises. */
 const taskTime = new AsyncLocalStorage<number>()
-let pending = 0
+/** The results of the tasks that have not ended, each with its owner. */
+const pending = new Map<Promise<unknown>, object>()
 let restoreDate = () => {}
 
 /** If `task` returns a promise, its continuations see `at` until that settles. Other code keeps the time it had. */
-export function withDateAt<Result>(at: number, task: () => Result): Result {
+export function withDateAt<Result>(at: number, owner: object, task: () => Result): Result {
   const result = taskTime.run(at, task)
   if (result instanceof Promise) {
-    if (pending++ === 0) restoreDate = replaceDate()
-    result.then(endTask, endTask)
-  } else if (pending === 0) taskTime.disable()
+    if (pending.size === 0) restoreDate = replaceDate()
+    pending.set(result, owner)
+    const end = () => endTask(result)
+    result.then(end, end)
+  } else if (pending.size === 0) taskTime.disable()
   return result
 }
 
-function endTask(): void {
-  if (--pending > 0) return
+/** A task that never settles would otherwise leave `Date` replaced for good. */
+export function endDatesOf(owner: object): void {
+  for (const [result, of] of pending) if (of === owner) endTask(result)
+}
+
+function endTask(result: Promise<unknown>): void {
+  if (!pending.delete(result) || pending.size > 0) return
   restoreDate()
   taskTime.disable()
 }

@@ -2,7 +2,7 @@
 
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { runDeterministically, seedWithActor, withDateAt } from '../../machines/index.js'
+import { endDatesOf, runDeterministically, seedWithActor, withDateAt } from '../../machines/index.js'
 
 export class SchemaClock {
   readonly #clock: Clock
@@ -17,6 +17,11 @@ export class SchemaClock {
   attach<Of extends Definition>(definition: Of): Of {
     const original = definition?.[behavior]
     return original === undefined ? definition : { ...definition, [behavior]: this.#attached(original) }
+  }
+
+  /** Checks that are still running no longer get the test's time. */
+  close(): void {
+    endDatesOf(this)
   }
 
   #attached(original: Behavior): Behavior {
@@ -37,6 +42,6 @@ export class SchemaClock {
   #run<Result>(check: () => Result): Result {
     const seed = seedWithActor(++this.#checks, 'schema')
     const at = this.#clock.now()
-    return withDateAt(at, () => runDeterministically({ at, seed }, check))
+    return withDateAt(at, this, () => runDeterministically({ at, seed }, check))
   }
 }

@@ -147,6 +147,7 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly activityWaitMs: number
   readonly #activityNames: ReadonlySet<string>
   readonly #instruments: Instruments | undefined
+  readonly #schemas: SchemaClock
   readonly #logger: HostLogger
   readonly actor: Runtime['actor']
   readonly list: Runtime['list']
@@ -171,7 +172,7 @@ export class VirtualTimeRuntime implements TestRuntime {
         ? new SkippingClock(startMs, () => this.#untilSkippable(), instruments?.stalledMs)
         : new VirtualClock(startMs, realTime)
     this.activityWaitMs = activityWaitMsOf(options)
-    const schemas = new SchemaClock(this.clock)
+    this.#schemas = new SchemaClock(this.clock)
     const { logger = quietLogger() } = options
     const limits = limitsWith(options.limits, logger)
     this.#logger = logger
@@ -182,7 +183,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     }
     this.directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
     this.engine = new EmbeddedRuntime({
-      actors: withActivities(options.actors, replaced).map(one => schemas.attach(one)),
+      actors: withActivities(options.actors, replaced).map(one => this.#schemas.attach(one)),
       isFrozen: options.isFrozen ?? true,
       clock: this.clock,
       limits,
@@ -194,11 +195,11 @@ export class VirtualTimeRuntime implements TestRuntime {
       openJournal: () => this.#openJournal(limits),
       onAttempt: request => this.#noteCall(request),
     })
-    this.actor = (definition, key) => this.engine.actor(schemas.attach(definition), key)
+    this.actor = (definition, key) => this.engine.actor(this.#schemas.attach(definition), key)
     this.list = this.engine.list.bind(this.engine)
-    this.batch = (id, definition, ...rest) => this.engine.batch(id, schemas.attach(definition), ...rest)
+    this.batch = (id, definition, ...rest) => this.engine.batch(id, this.#schemas.attach(definition), ...rest)
     this.schedule = (id, plan) =>
-      this.engine.schedule(id, plan && { ...plan, start: schemas.attach(plan.start) })
+      this.engine.schedule(id, plan && { ...plan, start: this.#schemas.attach(plan.start) })
     this.schedules = this.engine.schedules.bind(this.engine)
     this.consumerGroup = this.engine.consumerGroup.bind(this.engine)
     this.count = this.engine.count.bind(this.engine)
@@ -256,6 +257,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     await this.engine.groups.stop(0)
     this.engine.shard.host.runner.abort('the test ends')
     await this.engine.stop()
+    this.#schemas.close()
     rmSync(this.directory, { recursive: true, force: true })
   }
 

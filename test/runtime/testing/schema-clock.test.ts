@@ -90,3 +90,15 @@ test("a schema has the test's time after an await too, and the code beside it do
   await assert.rejects(runtime.actor(meeting, 'b').start(NOON), /in the past/)
   assert.equal(globalThis.Date, before)
 })
+
+test('a schema that never ends leaves the global Date as it was once the runtime has stopped', async () => {
+  const { Date: before } = globalThis
+  const input = z.number().refine(() => new Promise<boolean>(() => {}))
+  const stuck = workflow({ type: 'stuck', input, *run() {} })
+  const runtime = await createTestRuntime({ actors: [stuck] })
+  const started = assert.rejects(runtime.actor(stuck, 'a').start(1), { code: 'Unavailable' })
+  assert.notEqual(globalThis.Date, before)
+  await runtime.stop()
+  await started
+  assert.equal(globalThis.Date, before)
+})
