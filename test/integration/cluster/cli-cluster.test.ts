@@ -85,7 +85,7 @@ async function shardsOnce(holds: (shard: Record<string, unknown>) => boolean): P
 }
 
 /** Repeats a report until it passes the check, since it rightly names a member whose reply or heartbeat is late on a busy machine. */
-function untilReported(args: readonly string[], check: (printed: Printed) => void): Promise<true> {
+function untilReported(args: readonly string[], check: (printed: Printed) => void): Promise<unknown> {
   return until(async () => {
     check(await perdure(...args))
     return true

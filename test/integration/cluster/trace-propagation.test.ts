@@ -19,6 +19,7 @@ const tracer = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcesso
   'test',
 )
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+after(() => context.disable())
 
 async function look({ attempt }: { attempt: number }) {
   if (attempt === 1) throw Object.assign(new Error('busy'), { code: 'EBUSY' })

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { queryJournal } from '../../../../journal/index.js'
 import { CommitMaker } from '../../../support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '../../../support/journal-files.js'
+import { ended } from '../../../support/until.js'
 
 test('the views of a journal that is open can be queried in its process, and not changed', async t => {
   const { path, remove } = temporaryDirectory()
@@ -39,14 +40,13 @@ for (const [how, compactInPlaceBytesMax] of [
       remove()
     })
     await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
-    let left = 200
+    let isOver = false
     const query = async () => {
-      while (left-- > 0) assert.deepEqual(await queryJournal(path, 'SELECT 1 AS one'), [{ one: 1 }])
+      while (!isOver) assert.deepEqual(await queryJournal(path, 'SELECT 1 AS one'), [{ one: 1 }])
     }
     const queries = Promise.all([query(), query()])
-    await journal.compact()
-    const isInTime = left > 0
-    left = 0
+    await ended(journal.compact()).finally(() => {
+      isOver = true
+    })
     await queries
-    assert.ok(isInTime)
   })
