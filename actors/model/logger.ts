@@ -52,15 +52,28 @@ export function childLogger(parent: ParentLogger, fields: Record<string, unknown
 
 /** Never throws, since that would fail the step or the attempt that logs. */
 function messageOf(values: readonly unknown[]): string {
-  // Formatting would show all fields of an error, with the request that an HTTP client has attached.
-  const safe = (value: unknown) =>
-    isAnyError(value) ? withoutUrlSecrets(String(value)) : withLoggableErrors(value)
   try {
-    return format(...values.map(safe))
+    return format(...values.map(formattable))
   } catch {
     // As for a big integer in `%j`.
     return format(...values.map(value => (typeof value === 'string' ? value : inspect(loggable(value)))))
   }
+}
+
+/** Formatting would show all fields of an error, with the request that an HTTP client has attached. */
+function formattable(value: unknown): unknown {
+  const text = () => withoutUrlSecrets(String(value))
+  if (isAnyError(value)) return text()
+  const safe = withLoggableErrors(value)
+  if (Object.is(safe, value) || !hasOwnText(value as object)) return safe
+  return Object.defineProperty(safe, 'toString', { value: text })
+}
+
+/** Whether `%s` would convert the object to a string instead of inspecting it. */
+function hasOwnText(value: object): boolean {
+  return [value.toString, Reflect.get(value, Symbol.toPrimitive)].some(
+    method => typeof method === 'function' && !String(method).includes('[native code]'),
+  )
 }
 
 /** The fields for the first argument of a log method. An error is `err`, and what has no fields of its own, such as a list, is `value`. */

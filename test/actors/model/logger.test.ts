@@ -32,6 +32,23 @@ test('formats values without errors as they are', () => {
   )
 })
 
+test("writes an object's own text for %s, also if it holds an error", () => {
+  class Outcome {
+    readonly reason = Object.assign(new Error('declined'), { headers: { authorization: 'SECRET' } })
+    toString() {
+      return `failed: ${this.reason.message}`
+    }
+  }
+  const converted = { ...new Outcome(), [Symbol.toPrimitive]: () => 'failed' }
+  assert.equal(
+    messageOf(log => log.info('%s, %s', new Outcome(), converted)),
+    'failed: declined, failed',
+  )
+  const inspected = messageOf(log => log.info('%s %O', { ...new Outcome() }, new Outcome()))
+  assert.match(inspected, /^\{ reason: .*declined/s)
+  assert.doesNotMatch(inspected, /SECRET/)
+})
+
 test('leaves the credentials of an error out of a message, at any depth', () => {
   const error = Object.assign(new Error('declined by https://a.test/?key=SECRET'), {
     config: { headers: { authorization: 'SECRET' } },
