@@ -195,6 +195,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription {
+    this.#assertListener('subscribe', listener)
     const next = inOwnContext((committed: CommittedState) => listener(this.#toSnapshot(committed)))
     return { unsubscribe: this.#service.watch(this.id, { next }).stop }
   }
@@ -210,12 +211,22 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   on(type: string, listener: (event: never) => void): Subscription {
+    this.#assertListener('on', listener)
     // A promise from an async listener is passed on, so that its rejection is reported. All listeners get the same event.
     const notify = inOwnContext(listener)
     const unsubscribe = this.#service.followEvents(this.id, event =>
       type === '*' || event.type === type ? notify(ownCopy(event) as never) : undefined,
     )
     return { unsubscribe }
+  }
+
+  #assertListener(method: string, listener: unknown): void {
+    if (typeof listener === 'function') return
+    const isObserver = typeof listener === 'object' && listener !== null && 'next' in listener
+    const found = isObserver
+      ? "an observer: pass its 'next', and await output() for the end"
+      : typeof listener
+    throw new InvalidEventError(this.id, `a function as the listener of ${method}`, found)
   }
 
   async *history(options: { afterSeq?: number } = {}): AsyncIterable<HistoryEntry> {

@@ -375,6 +375,16 @@ function listenersContract(fixture: FixtureMaker): void {
     )
   })
 
+  test('is refused at once if it is no function, such as an observer', async () => {
+    await using w = await fixture([counter])
+    const c = w.client.actor(counter, 'c')
+    assert.throws(() => c.subscribe({ next() {} } as never), {
+      code: 'InvalidEvent',
+      message: /a function as the listener of subscribe, found an observer: pass its 'next'/,
+    })
+    assert.throws(() => c.on('*', undefined as never), { code: 'InvalidEvent', message: /found undefined/ })
+  })
+
   test('receives each state once across crashes', async () => {
     await using w = await fixture([counter])
     const c = w.client.actor(counter, 'c')
