@@ -2,13 +2,38 @@
 
 import { inspect } from 'node:util'
 import { type Address, rootOf } from '../../../actors/model/address.js'
-import type { InvocationToken } from '../../../actors/model/command.js'
+import type { InvocationToken, Operation } from '../../../actors/model/command.js'
 import type { Commit, JournalEntry } from '../../../actors/model/commit.js'
 import { type ActorRecord, invocationIn } from '../../../actors/model/record.js'
 import { itemIn } from '../../../actors/util/shared-list.js'
 
 const LINES_MAX = 30
 const VALUE_CHARS_MAX = 80
+
+type OfAttempt = 'attempt' | 'claim' | 'unclaim' | 'handOff' | 'beat'
+
+/** What an operation means for its actor. */
+const OPERATIONS: Readonly<Record<Exclude<Operation['type'], OfAttempt>, string>> = {
+  spawn: 'started',
+  cancel: 'was asked to cancel',
+  stop: 'was stopped by its parent',
+  terminate: 'was terminated',
+  overflow: 'exceeded `recordBytesMax`',
+  quarantine: 'was quarantined',
+  release: 'was released from quarantine',
+  retry: 'was asked to retry its activities now',
+  watch: 'is awaited by another actor',
+  recover: 'lost its running attempts in a crash',
+  away: 'left its running attempts in the former process',
+  gone: 'lost the attempts that ran in the former process',
+  prepareResume: 'was prepared for a retry',
+  resume: 'was retried',
+  redrive: 'got a dead letter again',
+  drop: 'had a dead letter dropped',
+  reset: 'was reset',
+  fork: 'started as a fork',
+  upgrade: 'was upgraded',
+}
 
 export class Trace {
   /** As last committed. */
@@ -57,9 +82,25 @@ export class Trace {
         return `${address} got ${what} of \`${this.nameOf(command.token)}\``
       }
       case 'operator':
-        return command.order.type === 'spawn'
-          ? `${address} started`
-          : `${address} got the operation \`${command.order.type}\``
+        return this.#describeOperation(address, command.order)
+    }
+  }
+
+  #describeOperation(address: Address, operation: Operation): string {
+    const activity = ({ token }: { token: InvocationToken }) => `\`${this.nameOf(token)}\` of ${address}`
+    switch (operation.type) {
+      case 'attempt':
+        return `an attempt of ${activity(operation)} began`
+      case 'claim':
+        return `${activity(operation)} was taken from its queue${operation.leaseMs === undefined ? '' : ' by a worker'}`
+      case 'unclaim':
+        return `${activity(operation)} returned to its queue`
+      case 'handOff':
+        return `${activity(operation)} was left to be completed elsewhere`
+      case 'beat':
+        return `${activity(operation)} sent a heartbeat`
+      default:
+        return `${address} ${OPERATIONS[operation.type]}`
     }
   }
 

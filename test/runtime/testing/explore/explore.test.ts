@@ -304,6 +304,13 @@ test('refuses to pass over an attempt on a worker, unless it is told to', async 
   assert.deepEqual(labelsOf(local), ['repeat:job/j:step:1', 'fail:job/j:step:1'])
 })
 
+test('tells what has happened to a queued activity without the names of operations', async () => {
+  const step = activity(async (): Promise<void> => {}, { queue: 'mail' })
+  const { message } = await failureOf(explore(() => ({ ...oneStep(step, {}), check: () => false }), quiet))
+  assert.match(message, /\n {2}`step` of job\/j was taken from its queue\n/)
+  assert.doesNotMatch(message, /claim|operation/)
+})
+
 test('with lostReplies, finds a failed step whose effect nothing undoes', async () => {
   const holding = (): Exploration => {
     let isHeld = false
