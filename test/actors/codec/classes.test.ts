@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
-import { on } from 'node:events'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { Decimal } from 'decimal.js'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
@@ -86,7 +85,17 @@ test('data that resembles a stored instance stays data', () => {
   assert.deepEqual(decode(encode(forged)), forged)
 })
 
-test('mistakes are reported', async () => {
+/** Returns a function that gives the process's warnings since this call. */
+function warningsOf(t: TestContext): () => Promise<string> {
+  const { mock } = t.mock.method(process, 'emitWarning', () => {})
+  return async () => {
+    // The warning of a subclass comes in a microtask.
+    await new Promise(setImmediate)
+    return mock.calls.map(call => call.arguments[0]).join('\n')
+  }
+}
+
+test('mistakes are reported', async t => {
   class Unnamed {}
   assert.throws(() => encode({ a: new Unnamed() }), /a is an instance of Unnamed.*defineClass/)
   assert.throws(() => defineClass('X', { is: () => false, encode: String } as never), /function as 'decode'/)
@@ -94,10 +103,10 @@ test('mistakes are reported', async () => {
   defineClass('Unnamed', { is, encode: one => one, decode: one => one })
   assert.throws(() => encode(new Unnamed()), /encode returned a Unnamed again/)
   defineClass('Unnamed', { is, encode: () => 1, decode: () => assert.fail('outdated') })
-  const warning = new Promise<Error>(resolve => process.once('warning', resolve))
+  const warnings = warningsOf(t)
   const bytes = encode(new Unnamed())
   assert.deepEqual(encode(decode(bytes)), bytes)
-  assert.match((await warning).message, /decode of the class 'Unnamed' threw .*outdated/)
+  assert.match(await warnings(), /decode of the class 'Unnamed' threw .*outdated/)
 })
 
 test('instances pass through schemas, activities, states and a crash', async () => {
@@ -150,23 +159,21 @@ test('an instance is stored as the nearest of the classes that match, in whateve
   )
 })
 
-test('a subclass without a definition is stored as its base class, with a warning', async () => {
+test('a subclass without a definition is stored as its base class, with a warning', async t => {
   class Euros extends defineMoney('Base') {}
-  const warnings = on(process, 'warning')
+  const warnings = warningsOf(t)
   assert.equal((normalize(new Euros(new Decimal(1))) as Euros).amount.toNumber(), 1)
-  for await (const [{ message }] of warnings)
-    if (/Euros is stored as its base class 'Base'/.test(message)) break
+  assert.match(await warnings(), /Euros is stored as its base class 'Base'/)
 })
 
-test('the warning of a subclass needs no constructor', async () => {
+test('the warning of a subclass needs no constructor', async t => {
   const base: object = Object.create(null)
   defineClass('Bare', {
     is: value => Object.prototype.isPrototypeOf.call(base, value as object),
     encode: () => 0,
     decode: () => Object.create(base),
   })
-  const warnings = on(process, 'warning')
+  const warnings = warningsOf(t)
   assert.equal(Object.getPrototypeOf(normalize(Object.create(Object.create(base)))), base)
-  for await (const [{ message }] of warnings)
-    if (/a subclass is stored as its base class 'Bare'/.test(message)) break
+  assert.match(await warnings(), /a subclass is stored as its base class 'Bare'/)
 })

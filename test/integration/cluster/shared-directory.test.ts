@@ -3,12 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { setTimeout } from 'node:timers/promises'
 import { activity, createRuntime, workflow } from '../../../runtime/index.js'
+import { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { jobOf } from '../../support/detaching-owner.js'
 import { gate } from '../../support/engine-fixture.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
 
 const greeterOf = (code: string) =>
   workflow({
@@ -52,19 +53,34 @@ test('a member gives its activities takeoverGraceMs, and the next one waits for 
   const { url: servers } = await serverFor(t)
   const path = mkdtempSync(join(tmpdir(), 'perdure-shared-member-'))
   t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
-  const begun = gate()
+  const signals: AbortSignal[] = []
+  const finish = gate()
+  t.after(() => finish.open())
   const job = jobOf(async ({ signal }) => {
-    begun.open()
-    // Longer than the default grace.
-    await setTimeout(5_500, undefined, { signal })
+    signals.push(signal)
+    await finish.opened
+    signal.throwIfAborted()
     return 'finished'
   })
-  const limits = { ...testLimits, leaveMsMax: 100, leaseMs: 6_000, takeoverGraceMs: 600_000 }
+  const limits = { ...testLimits, leaveMsMax: 100, leaseMs: 6_000, onceGraceMs: 0, takeoverGraceMs: 600_000 }
   const start = () =>
     createRuntime({ actors: [job], path, ifHeld: 'take', limits, cluster: { servers, shards: 1 } })
+  const keys = ['once', 'plain']
   await using old = await start()
-  await old.actor(job, 'j').start('once')
-  await begun.opened
-  await using next = await start()
-  assert.equal(await next.actor(job, 'j').output(), 'finished')
+  for (const key of keys) await old.actor(job, key).start(key)
+  await until(() => signals.length === keys.length || undefined)
+
+  const stops = t.mock.method(ClusterMember.prototype, 'stop').mock
+  let hasStarted = false
+  const starting = start().finally(() => {
+    hasStarted = true
+  })
+  // Once the member has no shard left, it only waits for its activities.
+  await until(() => (stops.calls[0]?.this as ClusterMember | undefined)?.shards.length === 0 || undefined)
+  const meanwhile = [stops.calls[0]?.arguments, signals.map(one => one.aborted), hasStarted]
+  finish.open()
+  await using next = await starting
+  assert.deepEqual(meanwhile, [[{ graceMs: 600_000 }], [false, false], false])
+  for (const key of keys) assert.equal(await next.actor(job, key).output(), 'finished')
+  assert.equal(signals.length, keys.length)
 })
