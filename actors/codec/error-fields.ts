@@ -1,26 +1,50 @@
 /**
- * Which of an error's own fields are kept. HTTP clients and drivers attach the request, the response and their configuration, which hold
- * credentials. Those are left out at every depth, by their names, and so is each part that cannot be stored.
+ * Which parts of an error's fields are kept: all that can be stored, except credentials and what HTTP clients and drivers attach.
+ * docs/reference/errors.md lists the same names.
  *
  * Invariant: what has passed once passes again unchanged.
  */
 import { prototypeHere, setOwn } from '../util/objects.js'
 import { isOpaque } from './classes.js'
 
-/** The names are compared without separators. Numbers and booleans are always kept. */
-const CONFIDENTIAL =
-  /headers$|cookie|^(x|o|basic|http|proxy)?auth(orization)?$|auth(orization)?header$|password|passwd|passphrase|secret(?!ar)|credential|(api|access|private)key|(access|refresh|^x?id|auth|api|bearer|session|security)token|^(request|response)body|canonicalrequest|stringtosign|^(sql|spawnargs)$/i
-/** As in `googleIdToken`, but not in `paidToken`. */
-const ID_TOKEN = /(Id|ID|[-_]id)[-_]?[Tt]oken/
-/** Left out if they are objects: a text under such a name is usually the application's own. */
-const EXCHANGE = /^\$?(request|response|req|res|socket)$/i
+// These patterns match the result of `wordsOf`.
+const CREDENTIAL = [
+  /(password|passwd|passphrase|secret|credential|cookie)s?\b/,
+  /(api|access|private) ?keys?\b/,
+  /(access|refresh|\bid|auth|api|bearer|session|security|private) ?tokens?\b/,
+  /^((x|o|basic|http|proxy) ?)?auth(orization)?$|auth(orization)? ?header$/,
+]
+/** What a client or a driver has sent or received. */
+const EXCHANGE =
+  /^((request|response|req|res|raw|http) ?)?headers$|^(request|response) body|^(canonical request|string to sign|sql$|spawnargs$)/
+/** The same if it is an object: a text under such a name is usually the application's own. */
+const EXCHANGE_OBJECT = /^(request|response|req|res|config|socket)$/
+/** The same if it has one of `REQUEST_FIELDS`. */
+const SETTINGS_OBJECT = /^(options|raw|agent|client|connection|command)$/
+const REQUEST_FIELDS = ['url', 'uri', 'baseURL', 'headers', 'host', 'hostname', 'connectionString', 'args']
+/** Credentials only in a client's error, since applications use these names too. */
+const CLIENT_CREDENTIAL = /^(token( \d+)?|header|parameters)$|signature/
+/** Credentials only in a URL. */
+const URL_CREDENTIAL = /^((app |subscription )?key|sig)$/
 
-/** Applications use these names too, so they are left out only of a client's error. */
-const CLIENT_VALUE = /token\d*$|signature|auth$|authorization|header$|^parameters$/i
-const CLIENT_OBJECT = /^(config|options|raw|agent|client|connection|command|timings)$/i
-/** A field that makes such an object a client's, and one that makes an error a client's. */
-const OF_REQUEST = ['url', 'uri', 'baseURL', 'headers', 'host', 'hostname', 'connectionString', 'args']
-const OF_CLIENT = /headers$|^(requestBodyValues|sql|driverError|\$metadata)$/i
+/** `x-api-key`, `xApiKey` and `X_API_KEY` all become `x api key`. */
+function wordsOf(name: string): string {
+  return name
+    .replace(/(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])|(?<=[A-Za-z])(?=\d)|[^A-Za-z\d]+/g, ' ')
+    .trim()
+    .toLowerCase()
+}
+
+function isCredential(words: string, isInClient: boolean): boolean {
+  return CREDENTIAL.some(one => one.test(words)) || (isInClient && CLIENT_CREDENTIAL.test(words))
+}
+
+function isAttached(words: string, value: unknown): boolean {
+  if (EXCHANGE.test(words)) return true
+  if (!isObject(value)) return false
+  if (EXCHANGE_OBJECT.test(words)) return true
+  return SETTINGS_OBJECT.test(words) && REQUEST_FIELDS.some(one => read(value, one) !== undefined)
+}
 
 function isObject(value: unknown): value is object {
   try {
@@ -31,34 +55,34 @@ function isObject(value: unknown): value is object {
   }
 }
 
-/** Whether a client or a driver has attached something to the object. */
+/** Whether a client or a driver has attached something to the object. The AWS SDK and TypeORM are known by fields that are kept. */
 export function isOfClient(object: object): boolean {
-  return Object.keys(object).some(name => OF_CLIENT.test(name) || isAttached(name, read(object, name)))
-}
-
-function isAttached(name: string, value: unknown): boolean {
-  if (!isObject(value)) return false
-  return (
-    EXCHANGE.test(name) ||
-    (CLIENT_OBJECT.test(name) && OF_REQUEST.some(one => read(value, one) !== undefined))
+  return Object.keys(object).some(
+    name => name === '$metadata' || name === 'driverError' || isAttached(wordsOf(name), read(object, name)),
   )
 }
 
 export function isWithheld(name: string, value: unknown, isInClient: boolean): boolean {
-  if (typeof value === 'number' || typeof value === 'boolean') return false
-  const joined = name.replace(/[-_]/g, '')
-  if (CONFIDENTIAL.test(joined) || ID_TOKEN.test(name)) return true
-  if (isObject(value) && (name === 'config' || EXCHANGE.test(name))) return true
-  return isInClient && (CLIENT_VALUE.test(joined) || (isObject(value) && CLIENT_OBJECT.test(name)))
+  if (typeof value === 'number' || typeof value === 'boolean' || value === null) return false
+  const words = wordsOf(name)
+  return isCredential(words, isInClient) || isAttached(words, value)
 }
 
 const URL_PASSWORD = /(:\/\/[^\s/?#:@]{0,256}:)[^\s/?#]{1,1024}@/g
-const URL_CREDENTIAL =
-  /([?&](?:[\w.-]{0,40}(?:key|token|secret|password|signature|credential)|sig|auth)=)[^\s&#"')]+/gi
+const URL_PARAMETER = /([?&])([\w.-]{1,64})=([^\s&#"')]+)/g
 
 /** Hides the passwords in URLs, and query parameters that are named as credentials. */
 export function withoutUrlSecrets(text: string): string {
-  return text.replace(URL_PASSWORD, '$1[redacted]@').replace(URL_CREDENTIAL, '$1[redacted]')
+  return withoutSecretParameters(text.replace(URL_PASSWORD, '$1[redacted]@'), 0)
+}
+
+/** The value of a parameter may be a URL again, as in a redirect. */
+function withoutSecretParameters(text: string, depth: number): string {
+  return text.replace(URL_PARAMETER, (_, separator: string, name: string, value: string) => {
+    const words = wordsOf(name)
+    const isSecret = isCredential(words, true) || URL_CREDENTIAL.test(words) || depth >= FIELD_DEPTH_MAX
+    return `${separator}${name}=${isSecret ? '[redacted]' : withoutSecretParameters(value, depth + 1)}`
+  })
 }
 
 const FIELD_DEPTH_MAX = 16
@@ -85,16 +109,14 @@ function copyOf(value: unknown, search: FieldSearch, parents: readonly object[])
   if (value === null || value === undefined || typeof value === 'number' || typeof value === 'boolean')
     return value
   try {
-    if (!Array.isArray(value) && !isPlainObject(value)) return search.special(value)
+    if (!isCollection(value) && !isPlainObject(value)) return search.special(value)
     if (parents.length >= FIELD_DEPTH_MAX || parents.includes(value)) return undefined
     const path = [...parents, value]
-    if (Array.isArray(value)) {
-      search.values = value.length > search.values ? -1 : search.values
-      return search.values < 0 ? undefined : Array.from(value, item => copyOf(item, search, path))
-    }
-    const copy = {}
+    const inner = (part: unknown) => copyOf(part, search, path)
+    if (isCollection(value)) return copyOfCollection(value, search, inner)
+    const copy = Object.getPrototypeOf(value) === null ? Object.create(null) : {}
     for (const [name, field] of fieldsOf(value, search.isInClient || isOfClient(value))) {
-      const kept = copyOf(field, search, path)
+      const kept = inner(field)
       if (kept !== undefined) setOwn(copy, name, kept)
     }
     return copy
@@ -102,6 +124,31 @@ function copyOf(value: unknown, search: FieldSearch, parents: readonly object[])
     // A revoked proxy, or one that throws.
     return undefined
   }
+}
+
+type Collection = unknown[] | Set<unknown> | Map<unknown, unknown>
+
+function isCollection(value: unknown): value is Collection {
+  if (typeof value !== 'object' || value === null) return false
+  const prototype = prototypeHere(value)
+  return Array.isArray(value) || prototype === Set.prototype || prototype === Map.prototype
+}
+
+/** An array keeps the positions of its items. The keys of a map count as names. */
+function copyOfCollection(
+  value: Collection,
+  search: FieldSearch,
+  inner: (part: unknown) => unknown,
+): unknown {
+  if ((Array.isArray(value) ? value.length : value.size) > search.values) search.values = -1
+  if (search.values < 0) return undefined
+  if (Array.isArray(value)) return Array.from(value, inner)
+  if (prototypeHere(value) === Set.prototype)
+    return new Set(Array.from(value as Set<unknown>, inner).filter(item => item !== undefined))
+  const entries = [...(value as Map<unknown, unknown>)]
+    .filter(([key, item]) => typeof key !== 'string' || !isWithheld(key, item, search.isInClient))
+    .map(([key, item]) => [inner(key), inner(item)] as const)
+  return new Map(entries.filter(entry => !entry.includes(undefined)))
 }
 
 /** The own enumerable fields that are not withheld. */

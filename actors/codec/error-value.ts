@@ -1,10 +1,12 @@
 /**
  * Converts anything that was thrown into plain data: errors of any library with their causes and collected errors, or values that are not errors.
- * The result is bounded in parts, depth and bytes.
+ * The result is bounded in parts, depth and bytes. Every release reads `code` as a text and `errors` as a list of errors, so other values of
+ * these two are stored apart, and `withIrregularFields` puts them back for the user's code.
  *
  * Invariant: nothing here throws. A property whose getter throws counts as missing.
  */
 import { type ErrorValue, PerdureError, SetupError, UnserialisableError } from '../errors/errors.js'
+import { defined } from '../util/defined.js'
 import { isError } from '../util/objects.js'
 import { opaqueFormOf } from './classes.js'
 import { CLASS_INSTANCE, withoutDefinedClass } from './error-class.js'
@@ -34,6 +36,10 @@ const FIELDS_MAX = 100
 /** Fields with a meaning of their own. */
 const STANDARD_FIELDS = ['name', 'message', 'code', 'details', 'cause', 'errors', 'stack']
 
+const IRREGULAR_FIELDS = 'irregularFields'
+/** The fields of Perdure's own error classes, which say no more than their codes and details. */
+const PERDURE_FIELDS = ['retryable', 'actorId', 'accessCode', 'shard', 'kind', 'path']
+
 /** Length of name and message in summaries, and when the budget is used up. */
 const HEAD_CHARS_MAX = 200
 
@@ -45,7 +51,8 @@ interface Budget {
   parts: number
   bytes: number
   readonly take: TakeValue
-  visited: Set<unknown>
+  /** The errors around the present one; by the legacy rules, all so far. */
+  readonly visited: Set<unknown>
 }
 
 export function errorValueOf(thrown: unknown, take: TakeValue): ErrorValue {
@@ -67,17 +74,33 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
   if (typeof thrown !== 'object' || thrown === null)
     return { name: 'Error', message: cut(thrownText(thrown), budget) }
   budget.visited.add(thrown)
-  const name = nameOf(thrown)
+  const value = standardFields(thrown, budget, depth)
+  if (hasLegacyValues()) return value
+  try {
+    return {
+      ...value,
+      ...irregularFields(thrown, value, budget, depth),
+      ...ownFields(thrown, value, budget, depth),
+    }
+  } catch {
+    // A revoked proxy, or one that throws.
+    return value
+  } finally {
+    budget.visited.delete(thrown)
+  }
+}
+
+function standardFields(thrown: object, budget: Budget, depth: number): ErrorValue {
+  const name = textOf(nameOf(thrown))
   const code = read(thrown, 'code')
   const value: { -readonly [Field in keyof ErrorValue]: ErrorValue[Field] } = {
-    name: typeof name === 'string' && name !== '' ? cut(name, budget) : 'Error',
-    message: '',
+    name: name ? cut(name, budget) : 'Error',
+    message: cut(messageOf(thrown), budget),
   }
-  value.message = cut(messageOf(thrown), budget)
   if (typeof code === 'string' || typeof code === 'number') value.code = cut(String(code), budget)
   const details = detailsOf(thrown)
   if (details !== undefined) value.details = storedDetails(details, budget, depth)
-  const cause = part(read(thrown, 'cause'), budget, depth)
+  const cause = part(read(thrown, 'cause') ?? undefined, budget, depth)
   if (cause !== undefined) value.cause = cause
   const errors = partsOf(thrown, budget, depth)
   if (errors !== undefined) value.errors = errors
@@ -86,7 +109,29 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
     const left = { ...budget, bytes: Math.max(budget.bytes, HEAD_CHARS_MAX) }
     value.message = cut((errors ?? []).map(one => one.message).join('; '), left)
   }
-  return hasLegacyValues() ? value : { ...value, ...ownFields(thrown, value.name, budget, depth) }
+  return value
+}
+
+/** A `code` that is neither a text nor a number, and `errors` that are no list of errors. */
+function irregularFields(thrown: object, value: ErrorValue, budget: Budget, depth: number): object {
+  const fields = (['code', 'errors'] as const).flatMap(name => {
+    const field = read(thrown, name) ?? irregularFieldsIn(thrown)[name]
+    const isRegular = value[name] !== undefined || (name === 'errors' && isList(field))
+    const kept = isRegular || field === null ? undefined : storedWhole(field, budget, depth)
+    return kept === undefined ? [] : [[name, kept]]
+  })
+  return fields.length === 0 ? {} : { [IRREGULAR_FIELDS]: Object.fromEntries(fields) }
+}
+
+function irregularFieldsIn(error: object): { readonly code?: unknown; readonly errors?: unknown } {
+  return Object(read(error, IRREGULAR_FIELDS))
+}
+
+/** A stored error with its `code` and `errors` as they were thrown, whatever their types. The error itself if that changes nothing. */
+export function withIrregularFields(error: ErrorValue): ErrorValue {
+  if (!Object.hasOwn(error, IRREGULAR_FIELDS) || hasLegacyValues()) return error
+  const { [IRREGULAR_FIELDS]: fields, ...others } = error as ErrorValue & { [IRREGULAR_FIELDS]: object }
+  return { ...fields, ...others }
 }
 
 /** A class that sets no name inherits 'Error', which says nothing. Any other name stays, since code compares it. */
@@ -96,11 +141,20 @@ export function nameOf(thrown: object): unknown {
   return classesOf(thrown)[0] ?? name
 }
 
-/** Perdure's own errors say everything in their codes and details. */
-function ownFields(thrown: object, name: string, budget: Budget, depth: number): object {
-  if ([PerdureError, SetupError, UnserialisableError].some(one => thrown instanceof one)) return {}
-  if (!isError(thrown))
-    return isPlainObject(thrown) ? storedFields(thrown, otherFields(thrown), budget, depth) : {}
+function ownFields(thrown: object, value: ErrorValue, budget: Budget, depth: number): object {
+  if ([PerdureError, SetupError, UnserialisableError].some(one => thrown instanceof one)) {
+    const added = otherFields(thrown).filter(([name]) => !PERDURE_FIELDS.includes(name))
+    return storedFields(thrown, added, budget, depth)
+  }
+  if (isError(thrown)) return fieldsOfError(thrown, value.name, budget, depth)
+  // A value such as a list or a date has no fields that could stand for it.
+  const isValue = !isPlainObject(thrown) && value.details === undefined
+  const fields = isValue ? storedFields({}, [['details', thrown]], budget, depth) : {}
+  if ('details' in fields || Symbol.iterator in thrown) return fields
+  return { ...statusesOf(thrown), ...storedFields(thrown, otherFields(thrown), budget, depth) }
+}
+
+function fieldsOfError(thrown: Error, name: string, budget: Budget, depth: number): object {
   const [className] = classesOf(thrown)
   const isNamed = className === undefined || className === name || isBuiltInError(className)
   const instance = definedInstance(thrown, budget)
@@ -127,16 +181,15 @@ function otherFields(error: object): [string, unknown][] {
     suppressed: read(error, 'suppressed'),
   }
   return [...fieldsOf(both || {}), ...fieldsOf(error)].filter(
-    ([name]) => !STANDARD_FIELDS.includes(name) && !(name in Object.prototype),
+    ([name]) => !STANDARD_FIELDS.includes(name) && name !== IRREGULAR_FIELDS && !(name in Object.prototype),
   )
 }
 
 /** Some HTTP clients have the status only in the response, which is not kept. The errors of Express and Koa inherit it from their class. */
 function statusesOf(error: object): object {
   const response = Object(read(error, 'response'))
-  const inherited = (name: string) => (Object.hasOwn(error, name) ? undefined : read(error, name))
-  const status = inherited('status') ?? read(response, 'status') ?? read(response, 'statusCode')
-  const statuses = Object.entries({ status, statusCode: inherited('statusCode') })
+  const status = read(error, 'status') ?? read(response, 'status') ?? read(response, 'statusCode')
+  const statuses = Object.entries({ status, statusCode: read(error, 'statusCode') })
   return Object.fromEntries(statuses.filter(([, value]) => typeof value === 'number'))
 }
 
@@ -171,14 +224,17 @@ function fieldSearch(budget: Budget, depth: number, isInClient: boolean): FieldS
   const special = (value: unknown): unknown => {
     const isUndefinedError = isError(Object(value)) && opaqueFormOf(value as object) === undefined
     if (!isUndefinedError) return budget.take(value).value
-    // The same error may still come as a cause.
-    const { visited } = budget
-    budget.visited = new Set(visited)
     const error = part(value, budget, depth)
-    budget.visited = visited
-    return keptPart(error, { values: FIELD_VALUES_MAX, isInClient, special })
+    return keptPart(error && plainError(error), { values: FIELD_VALUES_MAX, isInClient, special })
   }
   return { values: FIELD_VALUES_MAX, isInClient, special }
+}
+
+/** Within a field, nothing reads an error but the user's code. */
+function plainError(error: ErrorValue): ErrorValue {
+  const { cause, errors } = error
+  const parts = defined({ cause: cause && plainError(cause), errors: errors?.map(plainError) })
+  return withIrregularFields({ ...error, ...parts })
 }
 
 /** The value as it is restored; undefined if it exceeds the budget, or is nested too deeply. */
@@ -193,46 +249,53 @@ function within<Value>(value: Value, budget: Budget): Value | undefined {
   }
 }
 
-/** Without `details`, what a validator has found is used: its list of issues, or its `errors` by the names of fields. */
+/** Without `details`, the list of issues from a validator is used. */
 function detailsOf(thrown: object): unknown {
   const details = read(thrown, 'details')
   if (details !== undefined) return details
   const issues = read(thrown, 'issues')
-  if (Array.isArray(issues)) return issues
-  const errors = read(thrown, 'errors')
-  return isPlainObject(errors) && !hasLegacyValues() ? errors : undefined
+  return Array.isArray(issues) ? issues : undefined
 }
 
-/** Details that can be stored stay as they are. Of others, the parts are kept that fields would keep. */
+/** Details of which nothing can be kept are replaced by a text that says why. */
 function storedDetails(details: unknown, budget: Budget, depth: number): unknown {
-  let description: string
+  const kept = storedWhole(details, budget, depth)
+  if (kept !== undefined) return kept
   try {
-    const { value, bytes } = budget.take(details)
-    if (bytes <= Math.min(ERROR_DETAILS_BYTES_MAX, budget.bytes)) {
-      budget.bytes -= bytes
-      return value
-    }
-    description = `${bytes} bytes of details, left out`
+    return `${budget.take(details).bytes} bytes of details, left out`
   } catch {
-    description = describe(details)
+    return describe(details)
   }
-  if (hasLegacyValues()) return description
-  const fields: [string, unknown][] = isPlainObject(details) ? fieldsOf(details) : [['all', details]]
-  const stored = storedFields(isPlainObject(details) ? details : {}, fields, budget, depth)
-  if (Object.keys(stored).length === 0) return description
-  return isPlainObject(details) ? stored : read(stored, 'all')
 }
 
-/** An error within another; undefined when there is none, when it was visited before (a cycle), or when the budget is used up. */
+/** A value that can be stored stays as it is. Of another, the parts are kept that a field would keep. */
+function storedWhole(value: unknown, budget: Budget, depth: number): unknown {
+  if (value === undefined) return undefined
+  const whole = within(value, budget)
+  if (whole !== undefined || hasLegacyValues()) return whole
+  if (!isPlainObject(value)) return read(storedFields({}, [['all', value]], budget, depth), 'all')
+  const parts = storedFields(value, fieldsOf(value), budget, depth)
+  return Object.keys(parts).length === 0 ? undefined : parts
+}
+
+/** An error within another; undefined when there is none, in a cycle, or when the budget is used up. */
 function part(thrown: unknown, budget: Budget, depth: number): ErrorValue | undefined {
-  if (thrown === undefined || thrown === null || budget.visited.has(thrown)) return undefined
+  if (thrown === undefined || (thrown === null && hasLegacyValues()) || budget.visited.has(thrown))
+    return undefined
   if (depth >= ERROR_DEPTH_MAX || budget.parts <= 0 || budget.bytes <= 0) return undefined
   return storedForm(thrown, budget, depth + 1)
 }
 
+function isList(errors: unknown): errors is unknown[] {
+  return Array.isArray(errors) && errors.length > 0
+}
+
 function partsOf(thrown: object, budget: Budget, depth: number): ErrorValue[] | undefined {
   const errors = read(thrown, 'errors')
-  if (!Array.isArray(errors) || errors.length === 0 || Array.isArray(read(thrown, 'issues'))) return undefined
+  // Zod's errors inherit `errors` as another name of their issues.
+  const isAlias =
+    Array.isArray(read(thrown, 'issues')) && (hasLegacyValues() || !Object.hasOwn(thrown, 'errors'))
+  if (!isList(errors) || isAlias) return undefined
   const parts: ErrorValue[] = []
   for (let at = 0; at < errors.length; at++) {
     const one = part(errors[at], budget, depth)
@@ -311,12 +374,25 @@ function messageOf(thrown: object): string {
   if (typeof message === 'string') return message
   try {
     const isData = classOf(thrown) === 'Object' || Array.isArray(thrown)
-    const shown = (name: string, value: unknown) =>
-      isWithheld(name, value, true) && !hasLegacyValues() ? undefined : value
-    const text: unknown = isData ? JSON.stringify(thrown, shown) : undefined
-    return typeof text === 'string' ? text : describe(thrown)
+    return (isData ? jsonOf(thrown) : textOf(message)) ?? describe(thrown)
   } catch {
     return describe(thrown)
+  }
+}
+
+/** A name or a message that is no text becomes its JSON. */
+function textOf(value: unknown): string | undefined {
+  if (typeof value === 'string') return value
+  return value === null || hasLegacyValues() ? undefined : jsonOf(value)
+}
+
+function jsonOf(value: unknown): string | undefined {
+  const shown = (name: string, part: unknown) =>
+    isWithheld(name, part, true) && !hasLegacyValues() ? undefined : part
+  try {
+    return JSON.stringify(value, shown)
+  } catch {
+    return undefined
   }
 }
 

@@ -11,6 +11,7 @@ import { stackless } from '../util/stackless.js'
 import { assembleBlob, dismantleBlob } from './blob.js'
 import { decodeInstance, encodeInstance, opaqueFormOf } from './classes.js'
 import { CLASS_INSTANCE, withDefinedClass, withoutDefinedClass } from './error-class.js'
+import { hasLegacyValues } from './legacy.js'
 import { SplitBytes } from './split-bytes.js'
 
 /** Converting a bigint to or from decimal takes time quadratic in its length. */
@@ -176,14 +177,14 @@ interface ErrorParts {
 
 function errorParts(error: Error): ErrorParts {
   const own = (name: string) => Object.hasOwn(error, name)
+  const hasList = isAggregate(error) && (Array.isArray(error.errors) || hasLegacyValues())
+  const apart = ['name', 'message', 'cause', 'stack', ...(hasList || hasLegacyValues() ? ['errors'] : [])]
   return {
     name: String(error.name),
     message: String(error.message),
     ...(own('cause') && { cause: error.cause }),
-    ...(isAggregate(error) && { errors: error.errors }),
-    fields: Object.entries(error).filter(
-      ([key]) => !['name', 'message', 'cause', 'errors', 'stack'].includes(key),
-    ),
+    ...(hasList && { errors: error.errors }),
+    fields: Object.entries(error).filter(([key]) => !apart.includes(key)),
   }
 }
 

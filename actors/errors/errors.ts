@@ -589,6 +589,7 @@ export class UnserialisableError extends Error {
 export interface ErrorValue {
   readonly name: string
   readonly message: string
+  /** A number becomes a text. An error that was thrown with a `code` of another type, or with other `errors` than a list, has these too. */
   readonly code?: string
   readonly details?: unknown
   /** The error that caused this one. Long chains of causes are cut. */

@@ -3,7 +3,7 @@
 import { copyKnown, toErrorValue } from '../codec/codec.js'
 import { CLASS_INSTANCE, withDefinedClass } from '../codec/error-class.js'
 import { withoutUrlSecrets } from '../codec/error-fields.js'
-import { ownFieldsIn, stackOf } from '../codec/error-value.js'
+import { ownFieldsIn, stackOf, withIrregularFields } from '../codec/error-value.js'
 import { hasLegacyValues } from '../codec/legacy.js'
 import { defined } from '../util/defined.js'
 import { setOwn } from '../util/objects.js'
@@ -136,7 +136,10 @@ export function errorOf(value: TracedErrorValue): Error {
   Object.defineProperty(error, 'stack', { value: value.stack ?? `${name}: ${message}`, ...HIDDEN })
   Object.assign(error, defined({ code, details }))
   if (hasLegacyValues()) return error
-  for (const [key, field] of Object.entries(ownFieldsIn(value)))
+  const thrown = withIrregularFields(value)
+  for (const key of ['code', 'errors'] as const)
+    if (thrown[key] !== value[key]) setOwn(error, key, thrown[key])
+  for (const [key, field] of Object.entries(ownFieldsIn(thrown)))
     setOwn(error, key, key === CLASS_INSTANCE ? copyKnown(field) : field)
   return withDefinedClass(error)
 }
@@ -146,16 +149,11 @@ export function errorOf(value: TracedErrorValue): Error {
  * `defineClass` names its class.
  */
 export function errorAsData(value: ErrorValue): ErrorValue | Error {
-  if (hasLegacyValues() || !holdsInstance(value)) return value
+  if (hasLegacyValues()) return value
   if (Reflect.get(value, CLASS_INSTANCE) instanceof Error) return errorOf(value)
   const { cause, errors } = value
-  return { ...value, ...defined({ cause: cause && errorAsData(cause), errors: errors?.map(errorAsData) }) }
-}
-
-function holdsInstance(value: ErrorValue): boolean {
-  const { cause, errors = [] } = value
-  if (Reflect.get(value, CLASS_INSTANCE) instanceof Error) return true
-  return (cause !== undefined && holdsInstance(cause)) || errors.some(holdsInstance)
+  const parts = defined({ cause: cause && errorAsData(cause), errors: errors?.map(errorAsData) })
+  return withIrregularFields({ ...value, ...parts } as ErrorValue)
 }
 
 /** An error and its causes in one line. */

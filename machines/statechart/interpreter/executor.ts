@@ -1,7 +1,7 @@
 /** What the two executors of machines share: all of `ActorLogic` but the computation of a step, and the decoding of a state. */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import { isRestored } from '../../../actors/codec/error-class.js'
+import { hasLegacyValues } from '../../../actors/codec/legacy.js'
 import { errorAsData } from '../../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { FormatGate } from '../../../actors/model/formats.js'
@@ -70,8 +70,8 @@ export abstract class Executor<State extends OpenSnapshot> implements ActorLogic
       if (spawns !== undefined) release = resolveSpawnedChildren(system.recorded, spawns, next, self, epochs)
       if (spawns !== undefined || before?.[home] !== undefined) next[home] = self
       if (next.status !== 'active') next.children = {}
-      // The error of an actor is data, also if its event had an instance.
-      if (next.error instanceof Error && isRestored(next.error)) next.error = toErrorValue(next.error)
+      // The error of an actor has the stored form, whatever `errorAsData` has made of it.
+      if (next.error !== undefined && !hasLegacyValues()) next.error = toErrorValue(next.error)
     }
     let effects: Step<State>['effects'] = NONE
     if (system.recorded.length > 0) {

@@ -1,5 +1,6 @@
 /** Records a failed step, and notifies the actors that wait for it. */
 
+import { withIrregularFields } from '../../../actors/codec/error-value.js'
 import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors.js'
 import type { Command, InvocationToken, ResultCommand } from '../../../actors/model/command.js'
 import type { DeadLetter } from '../../../actors/model/commit.js'
@@ -102,6 +103,6 @@ function followWithError(draft: Draft, { token, outcome, redriven }: ResultComma
 /** The error as machines receive it. If it already has a code, the original error becomes its cause. */
 function asStepFailed(error: ErrorValue): ErrorValue {
   const { cause: _, errors: __, ...own } = error
-  if (error.code === undefined) return { ...error, code: 'StepFailed' }
+  if (withIrregularFields(error).code === undefined) return { ...error, code: 'StepFailed' }
   return { ...own, code: 'StepFailed', cause: error }
 }

@@ -5,6 +5,8 @@ import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { encode, toErrorValue, toJson } from '../../../actors/codec/codec.js'
 import { ERROR_BYTES_MAX } from '../../../actors/codec/error-value.js'
+import { withLegacyValues } from '../../../actors/codec/legacy.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
 import { errorOf, storedError } from '../../../actors/errors/wire-error.js'
 import { runs } from '../../support/effort.js'
 
@@ -76,16 +78,65 @@ test("an application's own fields are kept, also under names that clients use", 
   const bare = { name: 'Error', message: 'no' }
   const secrets = { accessToken: 'SECRET', googleIdToken: 'SECRET', id_token: 'SECRET', basicAuth: 'SECRET' }
   assert.deepEqual(toErrorValue(withFields({ ...own, ...secrets })), { ...bare, ...own })
+  const { token: _, signature: __, header: ___, parameters: ____, ...others } = own
   for (const attached of [{ headers: {} }, { request: {} }, { config: { url: '/' } }, { sql: 'SELECT 1' }])
     assert.deepEqual(toErrorValue(withFields({ ...own, ...attached, body: { token: 'SECRET' } })), {
       ...bare,
+      ...others,
+      options: { method: 'card' },
       body: {},
     })
+  const settings = { options: { host: 'db', pass: 'SECRET' }, command: { name: 'auth', args: ['SECRET'] } }
+  assert.deepEqual(toErrorValue(withFields(settings)), bare)
+})
+
+test('in a URL only the password and the parameters that are named as credentials are hidden', () => {
+  const shown = (text: string) => storedError(new Error(text)).error.message
+  for (const name of [
+    'sortKey',
+    'partition_key',
+    'idempotencyKey',
+    'pageToken',
+    'monkey',
+    'author',
+    'design',
+  ])
+    assert.equal(shown(`GET https://a.test/?${name}=x&n=1`), `GET https://a.test/?${name}=x&n=1`)
+  const names =
+    'key token sig auth apikey api_key appKey subscription-key access_token private_token oauth_token'
+  const ofStores = 'client_secret X-Amz-Signature X-Amz-Credential X-Amz-Security-Token AWSAccessKeyId'
+  for (const name of `${names} ${ofStores}`.split(' '))
+    for (const url of ['https://a.test/?', 'https://a.test/?n=1&', 'https://a.test/?next=/login?'])
+      assert.equal(shown(`${url}${name}=SECRET&m=2`), `${url}${name}=[redacted]&m=2`)
+})
+
+test('an error that is both the cause and one of the errors is kept as both', () => {
+  const cause = new Error('first')
+  const stored = toErrorValue(new AggregateError([cause, cause], 'no', { cause }))
+  assert.deepEqual([stored.cause, ...stored.errors!], Array(3).fill({ name: 'Error', message: 'first' }))
+})
+
+test('an error of Perdure keeps the fields that code has added', () => {
+  const thrown = Object.assign(new PerdureError('NotFound', 'no', { actorId: 'a/b' }), { order: 'o1' })
+  assert.deepEqual(toErrorValue(thrown), {
+    name: 'PerdureError',
+    message: 'no',
+    code: 'NotFound',
+    order: 'o1',
+  })
+})
+
+test('releases find a text as `code` and a list as `errors`, or nothing', () => {
+  const fields = { code: { network: 51 }, errors: { password: ['is short'] } }
+  const stored = toErrorValue(withFields(fields))
+  assert.deepEqual(stored, { name: 'Error', message: 'no', irregularFields: fields })
+  assert.deepEqual({ ...withLegacyValues(errorOf, stored) }, {})
+  assert.deepEqual(withLegacyValues(toErrorValue, withFields(fields)), { name: 'Error', message: 'no' })
 })
 
 test('errors by field, and the two errors of a failed disposal, are kept', () => {
   const errors = { email: ['is taken'] }
-  assert.deepEqual(toErrorValue(withFields({ errors })).details, errors)
+  assert.deepEqual({ ...errorOf(toErrorValue(withFields({ errors, details: 1 }))) }, { errors, details: 1 })
   const disposal = Object.defineProperties(new Error('no'), {
     name: { value: 'SuppressedError' },
     error: { value: new Error('close') },

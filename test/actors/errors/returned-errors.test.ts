@@ -35,7 +35,7 @@ test("they have their class's name and their fields, without what a client has a
       reason instanceof Error && reason.name,
       { ...reason },
     ]),
-    [own, { status: 402 }, { status: 500 }].map(fields => ['Declined', fields]),
+    [own, { status: 402, raw: {} }, { status: 500 }].map(fields => ['Declined', fields]),
   )
 })
 
