@@ -10,7 +10,7 @@ import { type AnyDefinition, createRuntime, defineActor } from '../../../runtime
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import type { HostLogger } from '../../../runtime/util/default-logger.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
-import { testLimits } from '../../support/timeouts.js'
+import { inspectionLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 2
@@ -41,7 +41,7 @@ for (const how of ['killed', 'stopped'] as const)
         path: join(path, directory),
         cluster,
         control: false,
-        limits: testLimits,
+        limits: inspectionLimits,
         logger,
       })) as ClusterMember
     const owning = (member: ClusterMember) => until(() => member.owned.length === SHARDS || undefined)

@@ -8,6 +8,12 @@ mock.method(process, 'emitWarning', (warning: string | Error, ...rest: never[]) 
   if (!String(warning).startsWith('The MockTimers API')) emitWarning.call(process, warning, ...rest)
 })
 
+/** Not by `mock.method`, which leaves the inherited method behind as an own property. */
+function elapseWithDate(): () => void {
+  performance.now = () => Date.now()
+  return () => void Reflect.deleteProperty(performance, 'now')
+}
+
 test('a timer that became due during system sleep fires soon after the wake-up', () => {
   const wall = Date.now
   let slept = 0
@@ -49,7 +55,7 @@ test('setting the wall clock back neither stops time nor delays timers', async (
 test('after the wall clock is set back, time advances monotonically and converges to it', () => {
   let [wallMs, steadyMs] = [1_700_000_000_000, 5]
   // Replaced by hand, because a mock would record each of the many calls.
-  const [wallNow, steadyNow] = [Date.now, performance.now]
+  const wallNow = Date.now
   Date.now = () => Math.floor(wallMs)
   performance.now = () => steadyMs
   const pass = (ms: number) => {
@@ -72,13 +78,13 @@ test('after the wall clock is set back, time advances monotonically and converge
     assert.equal(clock.now(), Math.floor(wallMs))
   } finally {
     Date.now = wallNow
-    performance.now = steadyNow
+    Reflect.deleteProperty(performance, 'now')
   }
 })
 
 test('timers with the same delay fire once and in order, even if others throw or are cancelled', () => {
   mock.timers.enable({ apis: ['setTimeout', 'Date'] })
-  const elapsed = mock.method(performance, 'now', () => Date.now())
+  const restoreElapsed = elapseWithDate()
   try {
     const clock = new SystemClock()
     const rang: string[] = []
@@ -105,14 +111,14 @@ test('timers with the same delay fire once and in order, even if others throw or
     mock.timers.tick(100)
     assert.deepEqual(rang, ['sooner', 'a', 'throws', 'b', 'later'])
   } finally {
-    elapsed.mock.restore()
+    restoreElapsed()
     mock.timers.reset()
   }
 })
 
 test('a timer set from a timer callback fires in a later turn, even with no delay', () => {
   mock.timers.enable({ apis: ['setTimeout', 'Date'] })
-  const elapsed = mock.method(performance, 'now', () => Date.now())
+  const restoreElapsed = elapseWithDate()
   try {
     const clock = new SystemClock()
     let rang = 0
@@ -126,7 +132,7 @@ test('a timer set from a timer callback fires in a later turn, even with no dela
       assert.ok(rang >= turn && rang <= turn * 2, `${rang} in turn ${turn}`)
     }
   } finally {
-    elapsed.mock.restore()
+    restoreElapsed()
     mock.timers.reset()
   }
 })
