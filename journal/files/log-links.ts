@@ -2,7 +2,7 @@
  * Second names (hard links) for the write-ahead log and its index, from which they are restored when another program deletes them.
  *
  * SQLite deletes both when it takes itself for the last connection. It can be wrong about that, because POSIX locks belong to the
- * process: a second copy of SQLite in it, such as node:sqlite, does not see them, and closing any descriptor of a file drops them
+ * process: a second copy of SQLite in it, such as another addon's, does not see them, and closing any descriptor of a file drops them
  * (sqlite.org/howtocorrupt.html, 2.2 and 2.3). Windows has neither problem.
  *
  * The names hold the inode of the database, so that they never apply to a copy of it, or to a file that has replaced it.

@@ -8,6 +8,7 @@ import { isJournalFull, SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { JournalMetadata } from '../common/commits.js'
+import { restrictBuiltInSqlite } from '../files/built-in-sqlite.js'
 import { checkpointWal, connect, type Durability, translating } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { FileGuard } from '../files/file-guard.js'
@@ -126,13 +127,17 @@ function openFiles(
   if (!readOnly) restoreLogAfterKill(files.journal)
   let db = open()
   let guard: FileGuard | undefined
+  let endRestriction: (() => void) | undefined
   let report: (report: Report) => void
   const close = () => {
     db.close()
     guard?.close()
+    endRestriction?.()
+    endRestriction = undefined
     if (isHolder()) unlinkLog(files.journal)
   }
   const protect = (holder: string) => {
+    endRestriction = restrictBuiltInSqlite(files.journal)
     linkLog(files.journal)
     guard = new FileGuard(files, holder, () => report({ kind: 'log-restored' }))
     return guard

@@ -1,62 +1,18 @@
 /** A journal whose own process drops its locks by accident, and what other programs then do to its files. */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import fs, { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { createRequire, syncBuiltinESMExports } from 'node:module'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
-import { suite, type TestContext, test } from 'node:test'
-import { lockedError, queryJournal, type WriterOptions } from '../../../journal/index.js'
-import { CommitMaker } from '../../support/journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory, writers } from '../../support/journal-files.js'
+import { suite, test } from 'node:test'
+import { lockedError, queryJournal } from '../../../journal/index.js'
+import { openForTest, temporaryDirectory, writers } from '../../support/journal-files.js'
+import { elsewhere, opened, QUERY } from '../../support/journal-visitors.js'
 
-const urlOf = (path: string) => JSON.stringify(new URL(path, import.meta.url).href)
-const require = createRequire(import.meta.url)
 const onPosix = { skip: process.platform === 'win32' && 'locks belong to the process only on POSIX' }
-
-/** Runs code in another process, and returns what it prints. */
-function elsewhere(path: string, code: string): string {
-  const program = `
-    import { createRequire } from 'node:module'
-    import { CommitMaker } from ${urlOf('../../support/journal-commits.js')}
-    import { openForTest } from ${urlOf('../../support/journal-files.js')}
-    const Database = createRequire(${urlOf('.')})('better-sqlite3')
-    const path = process.argv[1]
-    const holder = { pid: process.pid, host: 'here', since: 1, program: 'another' }
-    try { ${code} } catch (error) { console.log(error.code) }`
-  const run = spawnSync(process.execPath, ['--input-type=module', '-e', program, path], { encoding: 'utf8' })
-  assert.equal(run.stderr, '')
-  return run.stdout.trim()
-}
-
-const QUERY = `const db = new Database(path + '/journal.db'); db.prepare('SELECT * FROM history').all(); db.close()`
 
 /** As a file watcher or a backup library would. */
 function readFiles(path: string): void {
   for (const name of readdirSync(path)) readFileSync(join(path, name))
-}
-
-async function opened(t: TestContext, options: Partial<WriterOptions>) {
-  const { path: root, remove } = temporaryDirectory()
-  const path = join(root, 'data')
-  const damages: string[] = []
-  const journal = openForTest(path, { ...options, onDamage: ({ what }) => damages.push(what) })
-  t.after(() => {
-    journal.close()
-    remove()
-  })
-  const maker = new CommitMaker()
-  const append = () => journal.append(maker.make([{ address: 'order/1' }]))
-  await append()
-  /** The position that a start would find after a kill now. */
-  const afterKill = () => {
-    const copy = join(root, `copy-${maker.position}`)
-    copyJournal(path, copy)
-    const again = openForTest(copy)
-    const position = again.verifyChain()
-    again.close()
-    return position
-  }
-  return { path, journal, damages, append, afterKill }
 }
 
 for (const { name, ownThread } of writers)
@@ -105,18 +61,6 @@ suite('a connection that does not see the locks', onPosix, () => {
     assert.ok(!existsSync(join(path, 'journal.db-wal')))
     await append()
     assert.equal(afterKill(), 2)
-  })
-
-  const hasNodeSqlite = process.getBuiltinModule?.('node:sqlite') !== undefined
-  test('of node:sqlite loses nothing', { skip: !hasNodeSqlite }, async t => {
-    const { path, append, afterKill } = await opened(t, {})
-    for (let count = 0; count < 3; count++) {
-      const db = new (require('node:sqlite').DatabaseSync)(join(path, 'journal.db'))
-      db.prepare('SELECT * FROM history').all()
-      db.close()
-      await append()
-    }
-    assert.equal(afterKill(), 4)
   })
 
   test('loses nothing if it builds an index without the last commit', async t => {
