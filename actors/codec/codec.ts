@@ -13,6 +13,7 @@ import { NativeDate, prototypeHere, setOwn } from '../util/objects.js'
 import { SharedList } from '../util/shared-list.js'
 import { blobJson, UNSTORED_BLOB, withBlobs } from './blob.js'
 import { hasOpaqueKeys } from './classes.js'
+import { packDeep } from './deep-packer.js'
 import { describe, errorValueOf, stackOf } from './error-value.js'
 import { PlainWriter } from './plain-writer.js'
 import { ReceivedBytes } from './received-bytes.js'
@@ -102,7 +103,7 @@ function plainLength(value: unknown, levels: number): number | undefined {
 }
 
 function specialBytes(value: unknown, levels: number): Uint8Array {
-  const packed = packr.pack(rewriteRoot(value, stored, levels))
+  const packed = packDeep(packr, rewriteRoot(value, stored, levels))
   const bytes = Buffer.allocUnsafe(packed.length + 1)
   bytes[0] = SPECIAL
   packed.copy(bytes, 1)
@@ -440,12 +441,10 @@ function rewritePlain(value: Record<string, unknown>, form: Form, depth: number)
 }
 
 function rewriteReserved(value: object, form: Form, depth: number): unknown {
-  // Its stored form is nested as that of a Map. A payload that nearly overflows the stack would be accepted, and then fail its commit.
-  const levels = levelsMax === limits.payloadDepthMax ? 3 : 1
   const entries = Object.entries(value).map(([key, item]): [string, unknown] => {
     countRewritten(1 + (key.length >> 4))
     keyPath.push(key)
-    const next = rewrite(item, form, depth + levels)
+    const next = rewrite(item, form, depth + 1)
     keyPath.pop()
     return [key, next]
   })

@@ -13,7 +13,7 @@ test('whatever Perdure encodes is received as it is decoded', () => {
   const isSame = (value: unknown) => assert.deepEqual(encode(decodeReceived(encode(value))), encode(value))
   fc.assert(fc.property(anyValue, isSame), { numRuns: runs(2_000) })
   let deepest: unknown = 1n
-  for (let level = 0; level < limits.payloadDepthMax / 3 - 1; level++) deepest = { '\0': deepest }
+  for (let level = 0; level < limits.payloadDepthMax; level++) deepest = { '\0': deepest }
   assert.deepEqual(encode(decodeReceived(encodePayload(deepest))), encode(deepest))
   assert.throws(() => encodePayload({ '\0': { '\0': deepest } }), /nested deeper than/)
 })

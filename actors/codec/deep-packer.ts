@@ -1,0 +1,39 @@
+/**
+ * Writes MessagePack with msgpackr, at any depth. An object with a reserved key takes four levels in the stored form, so a value that is
+ * within the limit of depth can overflow msgpackr's stack.
+ */
+import type { Packr } from 'msgpackr'
+
+/** @param tree lists, plain objects, Buffers and primitives */
+export function packDeep(packr: Packr, tree: unknown): Buffer {
+  try {
+    return packr.pack(tree)
+  } catch (error) {
+    if ((error as Error).name !== 'RangeError') throw error
+    return packWithoutRecursion(packr, tree)
+  }
+}
+
+/** The bytes are those of msgpackr, since they are hashed and compared. */
+function packWithoutRecursion(packr: Packr, tree: unknown): Buffer {
+  const parts: Uint8Array[] = []
+  const left = [tree]
+  while (left.length > 0) {
+    const value = left.pop()
+    if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) {
+      parts.push(packr.pack(value))
+      continue
+    }
+    const items = Array.isArray(value) ? value : Object.entries(value).flat()
+    parts.push(items === value ? header(items.length, 0x90, 0xdc) : header(items.length / 2, 0x80, 0xde))
+    for (let index = items.length - 1; index >= 0; index--) left.push(items[index])
+  }
+  return Buffer.concat(parts)
+}
+
+/** The number of items: within the first byte, or after a byte that gives its length. */
+function header(count: number, short: number, long: number): Uint8Array {
+  if (count < 16) return Uint8Array.of(short | count)
+  if (count <= 0xffff) return Uint8Array.of(long, count >> 8, count)
+  return Uint8Array.of(long + 1, count >> 24, count >> 16, count >> 8, count)
+}
