@@ -124,12 +124,13 @@ export function generateProgram(random: Random, mayCall = true): Program {
       : thrown
   }
 
-  /** Receives events and works on them, which may fail. */
+  /** Receives events and works on them, which may fail, also before the first one. */
   function handler(scope: Scope): Operation {
     const types = [...new Set([random.pick(EVENT_TYPES), random.pick(EVENT_TYPES)])]
     const received = awaiting({ kind: 'receive', types, timeoutMs: undefined })
     const work = awaiting({ kind: 'activity', label: label('a'), isAwaited: false })
-    return { kind: 'call', block: [{ kind: 'twice', block: [received, work, ...block(scope, 1)] }] }
+    const first = random.chance(0.3) ? [work, received] : [received, work]
+    return { kind: 'call', block: [{ kind: 'twice', block: [...first, ...block(scope, 1)] }] }
   }
 
   /** A task may be yielded again, and that a generator function's call is cannot always be detected. */
