@@ -12,6 +12,7 @@ import { type ActorInstance, revive } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
 import { parkResult } from './apply-result.js'
 import { Draft, sendResult, timeOf } from './draft.js'
+import { isUnfinishedCleanUp } from './full-record.js'
 import { remember } from './recent-commands.js'
 
 /**
@@ -96,7 +97,7 @@ function park(draft: Draft, command: Command): void {
 function followWithError(draft: Draft, { token, outcome, redriven }: ResultCommand, error: ErrorValue): void {
   if (redriven !== undefined || outcome.status === 'snapshot' || isWorkflowMistake(error)) return
   if (outcome.status === 'error' && outcome.ends === 'actor') return
-  const ends = outcome.status === 'error' ? 'actor' : 'invocation'
+  const ends = outcome.status === 'error' || isUnfinishedCleanUp(error) ? 'actor' : 'invocation'
   sendResult(draft, token, { status: 'error', error: asStepFailed(error), retry: false, ends })
 }
 

@@ -1,13 +1,15 @@
 /**
  * A workflow whose record outgrows `recordBytesMax`. The step that does so is kept, since its result may be needed to undo it, and
  * the operation `overflow` then stops the workflow as a cancellation does. Commands that are queued before that operation may use a
- * reserve above the limit, and the clean-up has a second one.
+ * reserve above the limit, and the clean-up has a second one. A step of the clean-up beyond that fails, and no code continues after it,
+ * so a retry with a higher limit can finish the clean-up.
  *
  * A replay has no limits. It needs no decision of the step, since the operation has an entry of its own.
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { lengthMaxOf } from '../../../actors/codec/split-bytes.js'
+import { type ErrorValue, TooLargeError } from '../../../actors/errors/errors.js'
 import type { Command } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
@@ -18,6 +20,9 @@ import { type Draft, log, RESERVE_BYTES_MIN, sendOperation } from './draft.js'
 const RESERVE_SHARE = 0.25
 const HALF_FULL =
   'a workflow has filled half of its record, and will fail when it is full: call continueAsNew to drop the recorded steps'
+/** Stored in the errors of failed entries. */
+const WITH_CLEAN_UP = 'its record with the cleanup'
+const UNFINISHED = 'its finally blocks have not finished: raise limits.recordBytesMax, and retry it'
 
 /** Ends a step. @throws TooLargeError */
 export function checkRecordSize(draft: Draft, command: Command): void {
@@ -29,8 +34,13 @@ export function checkRecordSize(draft: Draft, command: Command): void {
     log(draft, { level: 'warn', fields: { bytes, bytesMax }, message: HALF_FULL, isOnce: true })
   if (draft.fits()) return
   if (!mayUseReserve(draft, command) || !draft.mayUse(FORMAT_OF.endings)) return draft.assertFits()
-  const reserves = draft.code === 'running' ? 1 : 2
-  draft.assertFits(reserves * reserveOf(draft))
+  const reserve = (draft.code === 'running' ? 1 : 2) * reserveOf(draft)
+  if (draft.code === 'ending' && record.status === 'active') {
+    const recordBytes = recordBytesOf(record)
+    if (recordBytes <= bytesMax + reserve) return
+    throw new TooLargeError(record.address, WITH_CLEAN_UP, recordBytes, bytesMax + reserve, UNFINISHED)
+  }
+  draft.assertFits(reserve)
   if (draft.code === 'running')
     sendOperation(draft, record.address, { type: 'overflow', error: toErrorValue(draft.tooLarge()) })
 }
@@ -44,6 +54,10 @@ export function checkHeldSize(draft: Draft): void {
 
 function reserveOf({ deps }: Draft): number {
   return Math.max(RESERVE_BYTES_MIN, deps.limits.recordBytesMax * RESERVE_SHARE)
+}
+
+export function isUnfinishedCleanUp({ details }: ErrorValue): boolean {
+  return (details as { what?: unknown } | undefined)?.what === WITH_CLEAN_UP
 }
 
 /** For the operation `overflow`: a `continueAsNew` or a reset may have come before it. */

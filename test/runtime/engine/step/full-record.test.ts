@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { activity, ref, type Step, workflow } from '../../../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import {
   assertRefolds,
   deadLetters,
@@ -114,11 +115,78 @@ test('a workflow whose mailbox has filled its state can be canceled', async () =
   assertRefolds(rt)
 })
 
-test('a clean-up that uses up the reserve ends in the same error', async t => {
-  const { rt, failure } = await filled(t, 'endless clean-up')
-  await failure()
+test('a clean-up that never ends fails when it has used up the reserve', async t => {
+  const { rt, handle } = await filled(t, 'endless clean-up')
+  await assert.rejects(handle.output(), /its record with the cleanup has \d+ bytes, at most 52768 /)
   assertRefolds(rt)
 })
+
+for (const [stop, by, status] of [
+  ['a full record', 'results', 'error'],
+  ['a cancellation', 'results', 'stopped'],
+  ['a cancellation', 'a timer', 'stopped'],
+] as const)
+  test(`a clean-up after ${stop} that outgrows the reserve by ${by} is reported, and a retry with a higher limit finishes it`, async () => {
+    const done: string[] = []
+    const exporter = workflow({
+      type: 'export',
+      actors: {
+        load: activity(async (_: { input: string }) => PAGE),
+        undo: activity(async ({ input }: { input: string }) => done.push(input) && PAGE),
+      },
+      *run({ load, undo, sleep, sendTo }) {
+        try {
+          try {
+            while (stop === 'a full record') yield* load('')
+            yield* sleep('1d')
+          } finally {
+            if (by === 'a timer') {
+              yield* sleep(1)
+              yield* load(PAGE.repeat(20))
+            }
+            for (let page = 0; page < 20; page++) yield* undo(`page ${page}`)
+          }
+        } finally {
+          sendTo(ref('lock', 'l'), { type: 'UNLOCK' })
+        }
+      },
+    })
+    const lock = workflow({
+      type: 'lock',
+      types: { events: {} as { type: 'UNLOCK' } },
+      *run({ receive }) {
+        yield* receive('UNLOCK')
+      },
+    })
+    const reported: string[] = []
+    const logger = listeningLogger()
+    await using rt = new VirtualTimeRuntime({
+      actors: [exporter, lock],
+      limits: { recordBytesMax: LIMIT },
+      logger,
+      onActorError: ({ error }) => void reported.push(error.message),
+    })
+    const handle = rt.actor(exporter, 'e')
+    await rt.actor(lock, 'l').start()
+    await handle.start()
+    if (stop === 'a cancellation') await handle.cancel('a test')
+    await rt.advance(1_000)
+    assert.match(reported.at(-1)!, /finally blocks have not finished: raise limits.recordBytesMax, and retry/)
+    assert.ok(logger.logged.includes("an actor's code failed: its state is unchanged"))
+    assert.ok(done.length < 20)
+
+    Object.assign(rt.engine.service.limits, { recordBytesMax: 10 * LIMIT })
+    if (by === 'a timer') await rt.deadLetters.retry(deadLetters(rt)[0]!.id)
+    else assert.deepEqual(await retryFailed(rt, 'export'), { applied: 1, failed: 0 })
+    await rt.advance(1_000)
+    assert.deepEqual(
+      done,
+      Array.from({ length: 20 }, (_, page) => `page ${page}`),
+    )
+    assert.equal((await handle.getSnapshot())?.status, status)
+    assert.equal((await rt.actor(lock, 'l').getSnapshot())?.status, 'done')
+    assertRefolds(rt)
+  })
 
 /** Another actor sends that many events in one step, so all of them are queued before the operation that stops the workflow. */
 async function flooded(
