@@ -42,6 +42,8 @@ class GatewayDown extends Error {
 export class Outside {
   /** Activities and consumers that ran in the async context of a client. */
   readonly inheritedContexts: string[] = []
+  /** Attempts that ran at once, although they share one slot. */
+  readonly overlaps: string[] = []
   readonly calls: Call[] = []
   readonly mails: Mail[] = []
   /** The names of events that are or may be dead letters of a group. A retry delivers them out of order. */
@@ -51,6 +53,8 @@ export class Outside {
   readonly waiting = new Set<{ readonly step: string }>()
   openInterceptors = 0
   readonly #receipts = new Map<string, string>()
+  /** The steps of the attempts that have that slot, by their signals. */
+  readonly #inSlot = new Map<AbortSignal, string>()
   #faults: { name: string; fault: Fault }[] = []
   #lateResponses: (() => void)[] = []
   #callbacks: { token: string; receipt: string }[] = []
@@ -93,7 +97,22 @@ export class Outside {
     }
     if (fault !== 'callback') return receipt
     this.#callbacks.push({ token: attempt.token, receipt })
+    // The gateway cannot see until when the actor waits for its report.
+    this.#inSlot.delete(attempt.signal)
     return attempt.elsewhere()
+  }
+
+  /** Runs an attempt of the group that has one slot. One that was aborted has given the slot up. */
+  async inSlot<Result>(step: string, signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
+    for (const [otherSignal, other] of this.#inSlot)
+      if (!otherSignal.aborted && !signal.aborted)
+        this.overlaps.push(`${step} began while ${other} had the only slot of their group`)
+    this.#inSlot.set(signal, step)
+    try {
+      return await work()
+    } finally {
+      this.#inSlot.delete(signal)
+    }
   }
 
   #noteContext(who: string): void {

@@ -36,6 +36,8 @@ export async function judge(scene: Scene): Promise<Verdict> {
     broken: [
       ...scene.findings,
       ...scene.outside.inheritedContexts,
+      // A member that is cut off runs its attempts until it notices that.
+      ...(scene.host.kind === 'cluster' ? [] : scene.outside.overlaps),
       ...of(1, extraEffects(scene, view)),
       ...of(1, overtaken(scene, view)),
       ...of(2, wrongKeys(scene)),

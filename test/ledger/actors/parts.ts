@@ -70,21 +70,29 @@ export function activities(outside: Outside, { hasOneSlot, isSlotShared, attempt
   const options = { retry: { attempts: 2, initialMs: 1 }, attemptMs, overallMs: '1000d' } as const
   const shared = hasOneSlot &&
     isSlotShared && { concurrency: 1, limitKey: () => 'tenant', limitGroup: 'gateway' }
-  const pay = activity(call, { ...options, ...(hasOneSlot && { concurrency: 1 }), ...shared })
+  const limited = (step: string, { signal }: ActivityArguments<unknown>, work: () => Promise<string>) =>
+    shared ? outside.inSlot(step, signal, work) : work()
+  const pay = activity(
+    (attempt: ActivityArguments<string>) => limited(attempt.input, attempt, () => call(attempt)),
+    { ...options, ...(hasOneSlot && { concurrency: 1 }), ...shared },
+  )
   return {
     pay,
     payEach: each(pay, { concurrency: 2 }),
     stock: activity(call, { ...options, onStop: 'wait' }),
     payOnce: activity(
       (attempt: ActivityArguments<string>) =>
-        outside.call(attempt.input, `none-${outside.calls.length}`, attempt),
-      { once: true, attemptMs },
+        limited(attempt.input, attempt, () =>
+          outside.call(attempt.input, `none-${outside.calls.length}`, attempt),
+        ),
+      { once: true, attemptMs, ...shared },
     ),
     file: activity(
-      async (attempt: ActivityArguments<{ step: string; file: Blob }>) => {
-        await attempt.input.file.text()
-        return outside.call(attempt.input.step, attempt.idempotencyKey, attempt)
-      },
+      (attempt: ActivityArguments<{ step: string; file: Blob }>) =>
+        limited(attempt.input.step, attempt, async () => {
+          await attempt.input.file.text()
+          return outside.call(attempt.input.step, attempt.idempotencyKey, attempt)
+        }),
       { ...options, ...shared },
     ),
     load: activity(async () => 'x'.repeat(RECORD_BYTES_MAX / 8), options),
