@@ -8,14 +8,15 @@ import { isJournalFull, SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { JournalMetadata } from '../common/commits.js'
-import { restrictBuiltInSqlite } from '../files/built-in-sqlite.js'
 import { checkpointWal, connect, type Durability, translating } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { FileGuard } from '../files/file-guard.js'
 import { readHighWater } from '../files/high-water.js'
 import { type DirectoryLock, type Holder, holderText, lockDirectory } from '../files/lock.js'
 import { linkLog, restoreLogAfterKill, unlinkLog } from '../files/log-links.js'
+import { restrictOtherSqlite } from '../files/other-sqlite.js'
 import type { PackedSegment } from '../segment/segment.js'
+import { readingThreads } from '../threads/reading-threads.js'
 import { checkHighWater } from './memtable/load.js'
 import { type OpenedFiles, SqliteJournal } from './sqlite-journal.js'
 import type { Damage } from './tables/actor-table.js'
@@ -137,7 +138,7 @@ function openFiles(
     if (isHolder()) unlinkLog(files.journal)
   }
   const protect = (holder: string) => {
-    endRestriction = restrictBuiltInSqlite(files.journal)
+    endRestriction = restrictOtherSqlite(files.journal, readingThreads(files.directory).length > 0)
     linkLog(files.journal)
     guard = new FileGuard(files, holder, () => report({ kind: 'log-restored' }))
     return guard

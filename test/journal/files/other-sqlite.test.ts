@@ -1,12 +1,22 @@
-/** A journal whose own process queries it with `node:sqlite`. */
+/** A journal whose own process queries it with another copy of SQLite. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readlinkSync, realpathSync, statSync, utimesSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+} from 'node:fs'
 import { createRequire } from 'node:module'
-import { join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { suite, test } from 'node:test'
 import { Worker } from 'node:worker_threads'
 import { openJournal } from '../../../journal/index.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
 import { elsewhere, opened, QUERY } from '../../support/journal-visitors.js'
 
 const require = createRequire(import.meta.url)
@@ -110,7 +120,7 @@ suite('node:sqlite in the process of a journal', { skip }, () => {
   test('leaves its locks to a reader that outlasts the journal', onLinux, async t => {
     const { path, journal } = await opened(t, {})
     const reader = openJournal({ path, readOnly: true })
-    t.mock.timers.enable({ apis: ['setInterval'] })
+    t.mock.timers.enable({ apis: ['setTimeout'] })
     journal.close()
     t.mock.timers.tick(1_000)
     assertLocked(path)
@@ -119,3 +129,47 @@ suite('node:sqlite in the process of a journal', { skip }, () => {
     assert.deepEqual(openFiles(path), [])
   })
 })
+
+test(
+  'another installation of better-sqlite3 resets no index, copies no log and drops no lock',
+  onLinux,
+  async t => {
+    const { path: root, remove } = temporaryDirectory()
+    const original = dirname(require.resolve('better-sqlite3/package.json'))
+    const installation = join(root, 'better-sqlite3')
+    const isNeeded = (file: string) => !/\/(deps|obj\.target)$|(darwin|win32)-\w+\.node$/.test(file)
+    cpSync(original, installation, { recursive: true, filter: isNeeded })
+    // Version 12 has dependencies.
+    symlinkSync(dirname(original), join(root, 'node_modules'))
+    t.after(() => {
+      for (const file of Object.keys(require.cache))
+        if (file.includes(basename(root))) delete require.cache[file]
+      remove()
+    })
+    const Other = require(installation)
+    const { path, journal, damages, append, afterKill } = await opened(t, {})
+    journal.materialize()
+    // A truncation would remove what follows the index.
+    const index = join(path, 'journal.db-shm')
+    const indexBytes = 2 * statSync(index).size
+    assert.equal(
+      elsewhere(path, `(await import('node:fs')).truncateSync(path + '/journal.db-shm', ${indexBytes})`),
+      '',
+    )
+    const changed = await changedBy(path, () => {
+      const db = new Other(join(path, 'journal.db'))
+      assert.equal(db.prepare(COUNT).get().count, 1)
+      db.close()
+    })
+    // It notes in the index what it reads.
+    assert.deepEqual(
+      [changed.filter(name => name !== 'journal.db-shm'), statSync(index).size],
+      [[], indexBytes],
+    )
+    assertLocked(path)
+    await append()
+    assert.deepEqual([damages, afterKill()], [[], 2])
+    journal.close()
+    assert.deepEqual(openFiles(path), [])
+  },
+)
