@@ -271,8 +271,8 @@ function quoted(text: string): string {
 
 const FIRST = 15_000
 const COUNT = 17_000
-/** Spreads the first ports of different processes. */
-const STRIDE = 97
+/** The golden section of `COUNT`: processes with similar ids begin far apart, and do not take the port of a server that is restarting. */
+const STRIDE = 10_507
 
 let next = (process.pid * STRIDE) % COUNT
 
