@@ -1,5 +1,6 @@
 /** The outside world: a gateway that deduplicates by key and also serves the stock, the mail of consumer groups, and their faults. */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { setImmediate as turn } from 'node:timers/promises'
 import type { ActivityArguments, ActivityInterceptor, Client } from 'perdure'
 import { isPartOf } from './actors/programs.js'
 
@@ -109,7 +110,8 @@ export class Outside {
         this.overlaps.push(`${step} began while ${other} had the only slot of their group`)
     this.#inSlot.set(signal, step)
     try {
-      return await work()
+      // It takes a turn of the event loop, so that another attempt can begin meanwhile.
+      return await turn(await work())
     } finally {
       this.#inSlot.delete(signal)
     }

@@ -19,7 +19,7 @@ export interface Code {
 export interface Settings {
   /** Whether only one call of the gateway may run at a time. */
   readonly hasOneSlot: boolean
-  /** Whether that slot is a tenant's, which all its payments and files share, instead of one for each name of the activity. */
+  /** Whether that slot is a tenant's, which all its calls share, instead of one for each name of the activity. */
   readonly isSlotShared: boolean
   /** Whether the account's history is pruned, and linked actors are deleted after their end. */
   readonly hasRetention: boolean
@@ -72,14 +72,13 @@ export function activities(outside: Outside, { hasOneSlot, isSlotShared, attempt
     isSlotShared && { concurrency: 1, limitKey: () => 'tenant', limitGroup: 'gateway' }
   const limited = (step: string, { signal }: ActivityArguments<unknown>, work: () => Promise<string>) =>
     shared ? outside.inSlot(step, signal, work) : work()
-  const pay = activity(
-    (attempt: ActivityArguments<string>) => limited(attempt.input, attempt, () => call(attempt)),
-    { ...options, ...(hasOneSlot && { concurrency: 1 }), ...shared },
-  )
+  const limitedCall = (attempt: ActivityArguments<string>) =>
+    limited(attempt.input, attempt, () => call(attempt))
+  const pay = activity(limitedCall, { ...options, ...(hasOneSlot && { concurrency: 1 }), ...shared })
   return {
     pay,
     payEach: each(pay, { concurrency: 2 }),
-    stock: activity(call, { ...options, onStop: 'wait' }),
+    stock: activity(limitedCall, { ...options, onStop: 'wait', ...shared }),
     payOnce: activity(
       (attempt: ActivityArguments<string>) =>
         limited(attempt.input, attempt, () =>
