@@ -55,9 +55,16 @@ function runProcess({ queue, taken, silenceMsMax, bytesMax, onResult }) {
     const seconds = silenceMsMax / 1_000
     hanging = setTimeout(() => kill(`has made no progress for ${seconds} s`), silenceMsMax)
   }
-  const give = bytes => {
+  const give = ({ bytes, changed }) => {
     clearTimeout(hanging)
-    job = bytes > bytesMax ? undefined : queue.find(one => !taken.has(one) && !sources.has(one.source))
+    if (changed.length > 0)
+      onResult({
+        type: 'written',
+        source: job.source,
+        line: `${job.source} has not restored ${changed.join(', ')}`,
+      })
+    const isUsedUp = bytes > bytesMax || changed.length > 0
+    job = isUsedUp ? undefined : queue.find(one => !taken.has(one) && !sources.has(one.source))
     if (job === undefined) {
       hanging = undefined
       return child.send({})
@@ -71,7 +78,7 @@ function runProcess({ queue, taken, silenceMsMax, bytesMax, onResult }) {
     if (hanging !== undefined) watch()
     if (message.type === 'next') {
       hasAsked = true
-      give(message.bytes)
+      give(message)
     }
     if (message.type === 'begun') begun = [...begun.slice(0, message.nesting), message.name]
     else if (message.type === 'open') {

@@ -18,6 +18,7 @@ const { channel } = process
 process.on('message', () => {})
 channel.unref()
 
+const globalsAtStart = globals()
 /** The number of active resources after each file, to find leaks. */
 const left = []
 for (let file = await next(); file !== undefined; file = await next()) {
@@ -36,14 +37,32 @@ function leaving() {
   return left.filter((_, at) => least[at] > (least[at - 1] ?? 0)).map(({ source }) => source)
 }
 
+/** What tests replace. A file that leaves one of them changed is the last of its process, or it could fail whichever file comes next. */
+function globals() {
+  return {
+    Date,
+    'Date.now': Date.now,
+    // biome-ignore lint/nursery/noJsRestrictedProperties: it is compared, not called
+    'Math.random': Math.random,
+    'performance.now': Object.hasOwn(performance, 'now'),
+    setTimeout,
+    setImmediate,
+    'Error.prepareStackTrace': Error.prepareStackTrace,
+    'Error.stackTraceLimit': Error.stackTraceLimit,
+    'the working directory': process.cwd(),
+  }
+}
+
 function next() {
+  const now = globals()
+  const changed = Object.keys(now).filter(name => now[name] !== globalsAtStart[name])
   return new Promise(resolve => {
     channel.ref()
     process.once('message', ({ file }) => {
       channel.unref()
       resolve(file)
     })
-    process.send({ type: 'next', bytes: process.memoryUsage.rss() })
+    process.send({ type: 'next', bytes: process.memoryUsage.rss(), changed })
   })
 }
 
