@@ -41,7 +41,10 @@ export const ProblemView = object(
     example: ProblemMember,
   },
   {
-    /** Name of the activity, or type of the dead letters' event. For failed actors the id of the invocation that failed, if one did. */
+    /**
+     * Name of the activity, or type of the dead letters' event. For failed actors the id of the invocation that failed, if one did,
+     * or `(task)` for workflows that still run after a background task has failed.
+     */
     activity: string,
     /** The error's message with `*` for ids and numbers. Absent if the group has many different ones. */
     message: string,

@@ -132,6 +132,8 @@ export interface RecordIndex {
   /** Whether an activity of it has failed and waits for its next attempt. */
   readonly retrying?: true
   readonly attributes?: Attributes
+  /** Set if its record has `failedTask`. */
+  readonly hasFailedTask?: true
 }
 
 export interface PublishedEvent {

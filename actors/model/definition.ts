@@ -132,7 +132,7 @@ export interface OldActor {
 }
 
 /** The new state, the invocations and timers that continue, and the effects to apply after that. */
-export interface Resumed extends Pick<ActorRecord, 'invocations' | 'timers'> {
+export interface Resumed extends Pick<ActorRecord, 'invocations' | 'timers' | 'failedTask'> {
   readonly state: Uint8Array
   readonly effects: readonly Effect[]
   /** If a workflow has ended at once: the events that were still in its mailbox. */

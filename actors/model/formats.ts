@@ -134,6 +134,8 @@ export const FORMAT_OF = {
    * operation `overflow`, and a workflow's reserve above `recordBytesMax`.
    */
   endings: 6,
+  /** `ActorRecord.failedTask`, also in restore points, and `RecordIndex.hasFailedTask`. */
+  failedTasks: 6,
   /** `JournalEntry.unreceived`. */
   unreceivedEvents: 6,
   /** Upgrades of workflows by replay, and at `continueAsNew`: `JournalEntry.upgrade`; `isReplayed` and `reparsed` of the operation. */

@@ -73,6 +73,12 @@ export interface LogLine {
   readonly taskError?: TracedErrorValue
 }
 
+/** The error of a workflow's background task. */
+export interface TaskFailure extends Pick<ErrorValue, 'name' | 'message' | 'code'> {
+  /** `at` of the entry in which the task has failed. */
+  readonly at: number
+}
+
 export interface Step<State> {
   readonly state: State
   readonly effects: readonly Effect[]
@@ -87,6 +93,8 @@ export interface Step<State> {
   readonly unreceived?: readonly ActorEvent[] | undefined
   /** Set if the code of a workflow has run. `ending`: it has ended, or is on its way to an end or a restart. */
   readonly code?: 'running' | 'ending'
+  /** With `code`: the oldest failure of a task that no code has seen. */
+  readonly failedTask?: TaskFailure | undefined
   /** For a large state: the bytes of `encode`, in a form that shares the unchanged parts with the state before. */
   readonly encoded?: SplitBytes | undefined
 }

@@ -12,6 +12,9 @@ import { type Address, idOf } from './address.js'
 
 export type ProblemKind = 'retrying' | 'failed' | 'deadLetter'
 
+/** The `activity` of a group of the kind `failed` whose members still run: a background task of each has failed. */
+export const BACKGROUND_TASK = '(task)'
+
 /** What the members of a group have in common. */
 export interface Cause {
   readonly id: string
@@ -125,6 +128,10 @@ export function kindOfProblem(id: string): ProblemKind {
 /** Whether the cause belongs to the group or family with that id. */
 export function isInProblem({ id }: Cause, problem: string): boolean {
   return id.startsWith(problem)
+}
+
+export function isOfTasks({ kind, activity }: Pick<Cause, 'kind' | 'activity'>): boolean {
+  return kind === 'failed' && activity === BACKGROUND_TASK
 }
 
 export function familyOf<Of extends Cause>(cause: Of): Of {

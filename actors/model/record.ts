@@ -15,7 +15,7 @@ import { type Difference, VersionedMap } from '../util/versioned-map.js'
 import type { Address, InstanceId } from './address.js'
 import type { Attributes } from './attributes.js'
 import type { ActorEvent, Command, InvocationToken, MemberSession } from './command.js'
-import type { ActorStatus } from './logic.js'
+import type { ActorStatus, TaskFailure } from './logic.js'
 import type { TimerSortKey } from './sort-key.js'
 
 export interface ActorRecord {
@@ -67,6 +67,8 @@ export interface ActorRecord {
   readonly undelivered?: readonly Command[]
   /** Of an ended actor that a retry has prepared: its encoded `ResumePoint` (revision.ts). */
   readonly resumePoint?: Uint8Array
+  /** Of an active workflow: the oldest failure of a background task that its code has not seen. */
+  readonly failedTask?: TaskFailure
 }
 
 /** A record for code that reads all of it, or puts its parts into a command. */

@@ -32,6 +32,7 @@ export interface RestorePoint
     | 'invocations'
     | 'terminated'
     | 'cancelled'
+    | 'failedTask'
   > {
   /** `leftMs`: the time that the timer had left then; only for one that has fired or was cancelled since. */
   readonly timers: readonly (Timer & { readonly leftMs?: number })[]
@@ -89,6 +90,7 @@ export interface ResumePoint
     | 'children'
     | 'terminated'
     | 'cancelled'
+    | 'failedTask'
   > {
   /** What the actor has accepted since that state and must not lose: events, a cancellation, a result, a timer. Applied again. */
   readonly commands: readonly Command[]

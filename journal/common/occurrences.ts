@@ -4,7 +4,15 @@ import { commandAsEvent } from '../../actors/contract/command-as-event.js'
 import type { ErrorValue, TracedErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
-import { type Cause, type CausedOccurrence, causeOf, familyOf } from '../../actors/model/problem.js'
+import type { TaskFailure } from '../../actors/model/logic.js'
+import {
+  BACKGROUND_TASK,
+  type Cause,
+  type CausedOccurrence,
+  causeOf,
+  familyOf,
+  isOfTasks,
+} from '../../actors/model/problem.js'
 import type { ActorRecord, Invocation, Task } from '../../actors/model/record.js'
 import type { StoredDeadLetter } from '../../actors/ports/journal.js'
 import { itemsOf } from '../../actors/util/shared-list.js'
@@ -24,7 +32,7 @@ export interface RetriedTask {
   readonly task: Task & { readonly error: ErrorValue }
 }
 
-type Work = Pick<ActorRecord, 'address' | 'at' | 'invocations' | 'quarantine'>
+type Work = Pick<ActorRecord, 'address' | 'at' | 'invocations' | 'quarantine' | 'failedTask'>
 
 const RETRIED: ReadonlySet<Task['state']> = new Set(['waiting', 'offered', 'ready', 'started', 'elsewhere'])
 
@@ -41,8 +49,31 @@ export function retriedTasks({ address, invocations, quarantine }: Work): Retrie
   )
 }
 
+/** For an actor that has not failed. */
+export function runningOccurrences(record: Work, past: Past): CausedOccurrence[] {
+  const { address, failedTask } = record
+  const retrying = retryingOccurrences(record, past)
+  return failedTask === undefined ? retrying : [...retrying, taskOccurrence(address, failedTask, past)]
+}
+
+/** Only an error that came as a result has an entry. */
+function taskOccurrence(address: Address, failure: TaskFailure, past: Past): CausedOccurrence {
+  const { at } = failure
+  const cause = causeOf('failed', address, BACKGROUND_TASK, failure)
+  const seqIn = (entries: Iterable<JournalEntry>): number | undefined => {
+    for (const entry of entries) {
+      if (entry.at < at) return 0
+      if (entry.at === at && errorOfEntry(entry)?.message === failure.message) return entry.seq
+    }
+    return undefined
+  }
+  const known = past.known().find(one => one.cause.id === cause.id && one.lastAt === at)
+  const seq = known?.seq ?? seqIn(past.recent()) ?? seqIn(past.older()) ?? 0
+  return { cause, address, letter: '', firstAt: at, lastAt: at, seq }
+}
+
 /** An actor is one member of a family, with the message of its first task there. */
-export function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
+function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
   const families = new Map<string, string>()
   const byTask = new Map<string, string>()
   const open = new Map<string, CausedOccurrence>()
@@ -81,7 +112,9 @@ const NOT_RECORDED = { name: 'Error', message: 'the history does not record the 
 /** For a root with the status `error`. @param at of its last entry */
 export function failedOccurrence(address: Address, at: number, past: Past): CausedOccurrence {
   const recent = endingEntry(past.recent())
-  const known = recent ? undefined : past.known().find(({ cause }) => cause.kind === 'failed')
+  const known = recent
+    ? undefined
+    : past.known().find(({ cause }) => cause.kind === 'failed' && !isOfTasks(cause))
   if (known !== undefined) return known
   const entry = recent ?? endingEntry(past.older())
   const cause = causeOf(

@@ -125,6 +125,7 @@ export const indexFields = fields<RecordIndex>()(
   'quarantined',
   'retrying',
   'attributes',
+  'hasFailedTask',
 )
 export const recentFields = fields<RecentCommand>()(
   'commandId',
@@ -214,6 +215,7 @@ export const recordFields = fields<ActorRecord>()(
   'undelivered',
   'resumePoint',
   'callers',
+  'failedTask',
 )
 
 export const TARGET_AT = head.indexOf('target')

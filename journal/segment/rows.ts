@@ -88,23 +88,26 @@ type IndexRow = [
   true | undefined,
   true | undefined,
   Attributes | undefined,
+  true | undefined,
 ]
 
 export const indexRow = {
   pack: (index: RecordIndex): Row => {
     const { value, tags, timerDueAt, retryDueAt, hasWork, quarantined, retrying, attributes } = index
     // Avoids the lookups by name for the usual fields.
-    const isUsual = quarantined === undefined && retrying === undefined && attributes === undefined
+    const isUsual = (quarantined ?? retrying ?? attributes ?? index.hasFailedTask) === undefined
     return isUsual ? [value, tags, timerDueAt, retryDueAt, hasWork] : pack(indexFields, index)
   },
   unpack: (row: Row): RecordIndex => {
-    const [value, tags, timerDueAt, retryDueAt, hasWork, quarantined, retrying, attributes] = row as IndexRow
+    const [value, tags, timerDueAt, retryDueAt, hasWork, quarantined, retrying, attributes, hasFailedTask] =
+      row as IndexRow
     const index: { -readonly [Field in keyof RecordIndex]: RecordIndex[Field] } = { value, tags, hasWork }
     if (timerDueAt !== undefined) index.timerDueAt = timerDueAt
     if (retryDueAt !== undefined) index.retryDueAt = retryDueAt
     if (quarantined !== undefined) index.quarantined = quarantined
     if (retrying !== undefined) index.retrying = retrying
     if (attributes !== undefined) index.attributes = attributes
+    if (hasFailedTask !== undefined) index.hasFailedTask = hasFailedTask
     return index
   },
 }
@@ -320,7 +323,11 @@ function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean {
   const isUsual =
     (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor ?? generation ?? cancelled) ===
       undefined &&
-    (record.hasOlderIds ?? record.undelivered ?? record.resumePoint ?? record.callers) === undefined
+    (record.hasOlderIds ??
+      record.undelivered ??
+      record.resumePoint ??
+      record.callers ??
+      record.failedTask) === undefined
   const length = isUsual ? RECENT_AT + 1 : lengthOf(recordFields, record)
   to.list(length)
   return (

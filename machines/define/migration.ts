@@ -125,12 +125,19 @@ function resumeWorkflow(
   old: OldActor,
   context: StepContext,
 ): Resumed {
-  const { state, effects, unreceived } = logic.restart(
+  const { state, effects, unreceived, failedTask } = logic.restart(
     input,
     workflowIn(old)?.data ?? { events: [] },
     context,
   )
   const { error } = state.data
   if (error !== undefined) throw new Error(`the new version failed on start: ${error.message}`)
-  return { state: logic.encode(state), invocations: [], timers: delayedEvents(old), effects, unreceived }
+  return {
+    state: logic.encode(state),
+    invocations: [],
+    timers: delayedEvents(old),
+    effects,
+    unreceived,
+    failedTask,
+  }
 }

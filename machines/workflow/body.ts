@@ -124,17 +124,10 @@ export class Body {
     return delivered
   }
 
-  /** Whether the mailbox has a call that only a failed task might have received. */
-  get hasStrayCall(): boolean {
-    return this.scheduler.failedTasks?.hasStrayCall === true && this.scheduler.isRunning
-  }
-
   /** Called when all branches wait, and no event has a receiver. Returns whether a failed task had left a caller waiting. */
   settleFailedTask(): boolean {
-    const { failedTasks, isRunning } = this.scheduler
-    if (failedTasks === undefined || !isRunning) return false
-    const number = failedTasks.next()
-    if (number === undefined) return failedTasks.rejectStrayCall()
+    const number = this.scheduler.failedTasks?.next()
+    if (number === undefined || !this.scheduler.isRunning) return false
     this.recorder.outcome({ id: FAILED_TASK, output: number })
     this.scheduler.settleFailedTask(number)
     this.scheduler.run()

@@ -176,16 +176,11 @@ export class BackgroundTask {
   readonly calls: ActorEvent[] = []
   /** The event that its owner had received last. */
   readonly begunFor: ActorEvent | undefined
-  /** That event, or else the one of the task that has begun it. */
-  readonly servedEvent: ActorEvent | undefined
-  /** Whether code of the workflow has run in it. Only code can receive and reply. */
-  hasCode = false
   result: Settled | undefined
 
   constructor(owner: Branch, begin: (task: BackgroundTask) => Branch) {
     this.owner = owner
     this.begunFor = owner.lastEvent
-    this.servedEvent = owner.lastEvent ?? owner.task?.servedEvent
     this.branch = begin(this)
     this.branch.task = this
     owner.tasks = (owner.tasks ?? new Set<BackgroundTask>()).add(this)

@@ -3,15 +3,15 @@
  * it, so a caller makes the code that began it fail now. If the run goes on, the task's calls without a reply are rejected. If the run
  * ends, they fail with it, and a retry can resume them.
  *
- * What a task would have done later is unknown. So when the workflow is idle, the calls that its code might have served are rejected
- * too: the one that it was begun for, and those of types that no code has waited for.
+ * Other calls are left alone, even while the workflow is idle: the rest of its code may serve them later.
  *
- * Deterministic: that is decided when all branches wait. What affects the code is recorded as an outcome, since a replay does not know
- * the mailbox.
+ * Deterministic: that is decided when all branches wait, and recorded as an outcome, since a replay does not know the mailbox.
  */
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { type BackgroundTask, RUNNING } from './branch.js'
+import type { TaskFailure } from '../../actors/model/logic.js'
+import { defined } from '../../actors/util/defined.js'
+import { type BackgroundTask, type Branch, RUNNING } from './branch.js'
 import type { Waits } from './waits.js'
 
 interface FailedTask {
@@ -23,18 +23,27 @@ export class FailedTasks {
   readonly #waits: Waits
   /** Those that may yet leave a caller waiting, by the order in which they failed. */
   readonly #open = new Map<number, FailedTask>()
-  /** Those with code, by the order in which they failed, until their errors are seen. */
-  readonly #withCode = new Set<FailedTask>()
+  /** Those whose errors may be unseen, in the same order. */
+  readonly #failures = new Map<BackgroundTask, TaskFailure>()
   #count = 0
 
   constructor(waits: Waits) {
     this.#waits = waits
   }
 
-  add(task: BackgroundTask, error: unknown): void {
-    const failed = { task, error }
-    this.#open.set(this.#count++, failed)
-    if (task.hasCode) this.#withCode.add(failed)
+  /** The oldest failure that no code has seen. */
+  get unseen(): TaskFailure | undefined {
+    for (const [task, failure] of this.#failures) {
+      if (task.isUnseen) return failure
+      this.#failures.delete(task)
+    }
+    return undefined
+  }
+
+  add(task: BackgroundTask, error: unknown, at: number): void {
+    const { name, message, code } = toErrorValue(error)
+    this.#failures.set(task, { name, message, at, ...defined({ code }) })
+    this.#open.set(this.#count++, { task, error })
     for (const type of task.types) task.owner.task?.types.add(type)
   }
 
@@ -48,7 +57,7 @@ export class FailedTasks {
     for (const [number, { task }] of this.#open) {
       const isCalled = mayFailOwner(task) && this.#waits.hasCallOf(task.types)
       if (isCalled || this.#callsOf(task).length > 0) return number
-      const mayGetCaller = task.types.size > 0 || this.#waits.isUnanswered(task.servedEvent)
+      const mayGetCaller = task.types.size > 0 || this.#waits.isUnanswered(task.begunFor)
       if (!task.isUnseen || !mayGetCaller) this.#open.delete(number)
     }
     return undefined
@@ -62,53 +71,23 @@ export class FailedTasks {
     const { task, error } = failed
     const calls = this.#callsOf(task)
     // Code that has passed its own call to the task goes on serving others.
-    const isOwnersCall = calls.length === 1 && calls[0] === task.servedEvent
+    const isOwnersCall = calls.length === 1 && calls[0] === task.begunFor
     if (mayFailOwner(task) && !isOwnersCall) return task
     for (const event of calls) this.#waits.reject(event, toErrorValue(error))
     return undefined
   }
 
-  /** Whether the mailbox has a call that only a failed task might have received. */
-  get hasStrayCall(): boolean {
-    return this.#suspect() !== undefined && this.#waits.hasUnexpectedCall
-  }
-
-  /** Rejects the oldest such call. Returns whether there was one. */
-  rejectStrayCall(): boolean {
-    const failed = this.#suspect()
-    return failed !== undefined && this.#waits.rejectUnexpectedCall(failed.error)
-  }
-
-  /** While the workflow is idle: the first task with code whose error is unseen. */
-  #suspect(): FailedTask | undefined {
-    if (!this.#waits.isIdle) return undefined
-    for (const failed of this.#withCode) {
-      if (failed.task.isUnseen) return failed
-      this.#withCode.delete(failed)
-    }
-    return undefined
-  }
-
   /** Those that it has received, and the one that it was begun for if nothing else is left to reply. */
-  #callsOf(task: BackgroundTask): readonly ActorEvent[] {
-    const { calls, servedEvent, isUnseen } = task
-    const isLeft = isUnseen && this.#waits.isUnanswered(servedEvent) && this.#isLeft(task, servedEvent)
-    return (isLeft ? [...calls, servedEvent] : calls).filter(event => this.#waits.isUnanswered(event))
+  #callsOf({ calls, begunFor, isUnseen, owner }: BackgroundTask): readonly ActorEvent[] {
+    const isLeft = isUnseen && this.#waits.isUnanswered(begunFor) && this.#hasMovedOn(owner, begunFor)
+    return (isLeft ? [...calls, begunFor] : calls).filter(event => this.#waits.isUnanswered(event))
   }
 
-  /** Whether the workflow is idle or waits for the next call of that type, and no other task that was begun for this one runs. */
-  #isLeft(task: BackgroundTask, call: ActorEvent): boolean {
-    const hasMovedOn = task.begunFor === call && this.#waits.pending.receiverOf(call.type) !== undefined
-    return (hasMovedOn || (task.hasCode && this.#waits.isIdle)) && !isServedBeside(task, call)
+  /** Whether the code waits for the next call of that type, and no task that it began for this one runs. */
+  #hasMovedOn({ tasks = new Set() }: Branch, call: ActorEvent): boolean {
+    if (this.#waits.pending.receiverOf(call.type) === undefined) return false
+    return ![...tasks].some(({ begunFor, result }) => begunFor === call && result === undefined)
   }
-}
-
-/** Looks beside the task, and beside those above it, up to the code that has received the call. */
-function isServedBeside(task: BackgroundTask, call: ActorEvent): boolean {
-  const { tasks = [], task: above } = task.owner
-  for (const other of tasks)
-    if (other !== task && other.servedEvent === call && other.result === undefined) return true
-  return task.begunFor === undefined && above !== undefined && isServedBeside(above, call)
 }
 
 function mayFailOwner({ isUnseen, owner }: BackgroundTask): boolean {

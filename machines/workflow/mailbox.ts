@@ -2,7 +2,7 @@
  * The buffered events, which a workflow's code has not received, oldest first. An event that a `receive` within `all` or `race`
  * has matched is only claimed: if its result never reaches the code, the event is free again, in its place.
  */
-import { encodedLength, toErrorValue } from '../../actors/codec/codec.js'
+import { encodedLength } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { required } from '../../actors/util/invariant.js'
 import { VersionedMap } from '../../actors/util/versioned-map.js'
@@ -121,18 +121,11 @@ export class Mailbox {
     return this.#first(receiverOf) !== undefined
   }
 
-  /** Whether a free event is a call of a matching type. */
-  hasCall(matches: (type: string) => boolean): boolean {
-    return this.#firstCall(matches) !== undefined
-  }
-
-  /** Removes the oldest such event, and rejects its call. Returns whether there was one. */
-  rejectCall(matches: (type: string) => boolean, error: unknown): boolean {
-    const item = this.#firstCall(matches)
-    if (item?.call === undefined) return false
-    this.#items?.delete(item.key)
-    required(this.#calls, 'a call in the mailbox is kept').reject(item.call, toErrorValue(error))
-    return true
+  /** Whether a free event is a call of one of these types. */
+  hasCallOf(types: ReadonlySet<string>): boolean {
+    for (const { event, claimedBy, call } of this.#items?.values() ?? [])
+      if (call !== undefined && claimedBy === undefined && types.has(event.type)) return true
+    return false
   }
 
   /** Claims the oldest free event that has a receiver. @param receiverOf gives the id of the `receive` for a type */
@@ -186,12 +179,6 @@ export class Mailbox {
     if (key === undefined) return undefined
     this.#claimed?.delete(id)
     return required(this.#items?.get(key), 'a claimed event is in the mailbox')
-  }
-
-  #firstCall(matches: (type: string) => boolean): Item | undefined {
-    for (const item of this.#items?.values() ?? [])
-      if (item.call !== undefined && item.claimedBy === undefined && matches(item.event.type)) return item
-    return undefined
   }
 
   #first(receiverOf: (type: string) => string | undefined): Item | undefined {

@@ -167,10 +167,7 @@ export class Scheduler {
   }
 
   #takeTurn(branch: Branch, how: Resumption): void {
-    if (!branch.hasHadTurn) {
-      this.#maker.start(branch.steps, branch.isPlain)
-      if (branch.task !== undefined && how !== 'stop' && !isMadeStep(branch.steps)) branch.task.hasCode = true
-    }
+    if (!branch.hasHadTurn) this.#maker.start(branch.steps, branch.isPlain)
     branch.hasHadTurn = true
     const progress = this.#resume(branch, how)
     if ('request' in progress) {
@@ -375,7 +372,7 @@ export class Scheduler {
   #endTask(task: BackgroundTask, result: Settled): void {
     if (!result.ok) {
       this.failedTasks ??= new FailedTasks(this.#waits)
-      this.failedTasks.add(task, result.error)
+      this.failedTasks.add(task, result.error, this.recorder.at)
     }
     if (!result.ok && task.waiters.size === 0 && task.owner.state.is !== 'ended') {
       const taskError = toTracedError(result.error)

@@ -35,9 +35,6 @@ export class Waits {
   readonly #uses = new Map<string, number>()
   /** The pending `receive`s with `timeoutMs: 0`. */
   #polls: Set<Wait> | undefined
-  /** The types of the events that any code of this run has waited for. */
-  #expected: Set<string> | undefined
-  #callsInProgress = 0
   #timersBegun = 0
   #endingCount = 0
 
@@ -49,11 +46,6 @@ export class Waits {
 
   get isEmpty(): boolean {
     return this.pending.size === 0 && this.queue.isEmpty
-  }
-
-  /** Whether it only sleeps and waits for events. */
-  get isIdle(): boolean {
-    return this.#callsInProgress === 0
   }
 
   /** Ids of the pending calls whose actors were asked to end. */
@@ -76,7 +68,6 @@ export class Waits {
     const kind = required(this.#actors.get(name), 'a call names an actor of its workflow')
     const wait = new Wait(id, branch)
     wait.kind = kind
-    this.#callsInProgress++
     wait.start =
       callKindOf(kind) === CHILD
         ? { type: 'spawn', id, src: name, input, syncSnapshot: false }
@@ -97,11 +88,7 @@ export class Waits {
   receive(branch: Branch, types: readonly string[], timeoutMs: number | undefined): void {
     const wait = new Wait(stepId('receive', this.#use('receive')), branch)
     wait.types = types
-    this.#expected ??= new Set()
-    for (const type of types) {
-      this.#expected.add(type)
-      branch.task?.types.add(type)
-    }
+    if (branch.task !== undefined) for (const type of types) branch.task.types.add(type)
     this.awaitEvent(wait, timeoutMs)
   }
 
@@ -219,17 +206,7 @@ export class Waits {
   }
 
   hasCallOf(types: ReadonlySet<string>): boolean {
-    return types.size > 0 && this.mailbox.hasCall(type => types.has(type))
-  }
-
-  /** Whether the mailbox has a call of a type that no code of this run has waited for. */
-  get hasUnexpectedCall(): boolean {
-    return this.mailbox.hasCall(type => this.#expected?.has(type) !== true)
-  }
-
-  /** Rejects the oldest such call. Returns whether there was one. */
-  rejectUnexpectedCall(error: unknown): boolean {
-    return this.mailbox.rejectCall(type => this.#expected?.has(type) !== true, error)
+    return types.size > 0 && this.mailbox.hasCallOf(types)
   }
 
   /** Removes events that the code gets from the mailbox. A replay begins with a mailbox that they have left already. */
@@ -283,7 +260,6 @@ export class Waits {
 
   #leave(wait: Wait, by: EndedBy): void {
     const { id, types, timer, kind } = wait
-    if (kind !== undefined) this.#callsInProgress--
     if (kind !== undefined && !this.queue.removeCall(wait, callKindOf(kind))) return
     this.pending.delete(wait)
     if (wait.isEnding) this.#endingCount--

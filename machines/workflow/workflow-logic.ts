@@ -168,7 +168,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       return { state, effects: [], handled: true, isUntouched: true }
     const call = newCall(stimulus)
     if (event !== undefined && !this.#receives(state, event, call !== undefined, context))
-      return this.#buffer(state, event, call, context)
+      return this.#buffer(state, event, call)
     const input: BodyInput = event === undefined ? stimulus : { type: 'received', event, call }
     return locatingForgotten(() => this.#proceed(state, context, input))
   }
@@ -264,13 +264,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     }
   }
 
-  /** Buffers an event that the body is not waiting for, or rejects a call that a failed task has left. Records no step. */
-  #buffer(
-    state: WorkflowState,
-    event: ActorEvent,
-    call: StoredCall | undefined,
-    context: StepContext,
-  ): Step<WorkflowState> {
+  /** Buffers an event that the body is not waiting for. */
+  #buffer(state: WorkflowState, event: ActorEvent, call: StoredCall | undefined): Step<WorkflowState> {
     const { recorded, data } = state
     const cached = State.take(state, this.definition) ?? new Mailbox(data)
     const mailbox = cached instanceof Body ? cached.mailbox : cached
@@ -281,15 +276,6 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       )
     }
     mailbox.add(event, call)
-    if (
-      call !== undefined &&
-      cached instanceof Body &&
-      cached.hasStrayCall &&
-      mayUse(context, FORMAT_OF.endings)
-    ) {
-      mailbox.calls?.trim()
-      cached.scheduler.failedTasks?.rejectStrayCall()
-    }
     const next = new State(recorded, withMailbox(data, mailbox))
     State.keep(next, cached)
     return quietStep(next)
@@ -397,6 +383,7 @@ function finish(
     logs: progress.logs,
     handled: true,
     code: scheduler.isRunning ? 'running' : 'ending',
+    failedTask: scheduler.failedTasks?.unseen,
     thrown: result?.ok === false ? result.error : undefined,
     unreceived: result === undefined ? undefined : body.mailbox.data.events,
     encoded: splitWorkflowState(recorded, state.data),
@@ -446,8 +433,6 @@ function deliverEvents(body: Body, progress: Progress): boolean {
     const size = progress.deliveries + progress.effects.length + body.recorder.effects.length
     const isFull = size >= DELIVERIES_MAX || body.mailbox.calls?.isFull === true
     if (progress.deliveries > 0 && isFull && body.waits.hasBacklog) return false
-    if (body.mailbox.calls?.isFull === true && progress.rules >= FORMAT_OF.endings && body.hasStrayCall)
-      return false
     const delivered = body.deliver()
     if (delivered === undefined && !body.settleFailedTask()) return true
     if (delivered !== 'event') continue

@@ -74,7 +74,10 @@ export function liveApi(deps: LiveDeps): Api {
       return fromJournal.timeline(request)
     },
     applyIf: request => appliedIf(() => root(service, request.address), service, retries, request),
-    previewRetry: async ({ address }) => retries.preview(root(service, address).address),
+    async previewRetry({ address }) {
+      assertKnown(service, address)
+      return retries.preview(address)
+    },
     async prepareResume(request) {
       assertTakesAddress('prepareResume', request.address)
       return retries.prepareStarted(request)

@@ -102,7 +102,7 @@ function detailsOf(
     const [entry] = seq > 0 ? journal.entries(address, seq - 1, 1) : []
     return entry?.seq === seq ? errorOfEntry(entry) : undefined
   }
-  if (kind === 'failed') return { error: recorded() }
+  if (kind === 'failed') return { error: recorded() ?? journal.read(address)?.record.failedTask }
   const record = journal.read(address)?.record
   const task = record && retriedTasks(record).find(({ cause }) => isInProblem(cause, id))?.task
   if (task === undefined) return {}

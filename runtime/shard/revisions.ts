@@ -185,7 +185,7 @@ export class OwnerRevisions {
     const start = startOf(then, this.#service.journal)
     return {
       ...{ address, incarnation, version, seq, at, status, state, invocations, timers, children },
-      ...defined({ terminated, cancelled, start }),
+      ...defined({ terminated, cancelled, start, failedTask: then.failedTask }),
     }
   }
 

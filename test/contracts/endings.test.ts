@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import type { ProblemsReply } from '../../actors/contract/problems.js'
 import { type Client, createRuntime, type PerdureError } from '../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
 import { assertRefolds, historyOf } from '../support/engine-fixture.js'
@@ -18,6 +19,8 @@ type Handle = ReturnType<typeof handleOf>
 interface Scene {
   readonly handle: Handle
   readonly client: Client
+  /** Waits until the running workflow is listed in Problems. */
+  listed(): Promise<unknown>
   /** Resolves when both callers have their answers. */
   readonly answers: Promise<unknown>
   /** Ends the running attempt, or the next one. Resolves with its token. */
@@ -50,6 +53,7 @@ const throws: Ending['end'] = scene => scene.attempt('throws')
 const go: Ending['end'] = scene => scene.go()
 const cancel: Ending['end'] = ({ handle }) => handle.cancel('a test')
 const answered: Ending['end'] = ({ answers }) => ended(answers)
+const listed: Ending['end'] = scene => scene.listed()
 const aborted: Ending['end'] = scene => scene.attemptsEnded(1)
 
 const ENDINGS = {
@@ -86,8 +90,9 @@ const ENDINGS = {
   'branch: failed all': by('all', go),
   'task: result': by('awaited task', returns),
   'task: error': by('task', throws),
-  'task: error before receive': by('task before its receive', inTurn(throws, answered, cancel)),
-  'task: error of a subtask': by('subtask', inTurn(throws, answered, cancel)),
+  'task: error before receive': by('task before its receive', inTurn(throws, listed, go)),
+  'task: error of a subtask': by('subtask', inTurn(throws, listed, go)),
+  'task: error, then cancel': by('task before its receive', inTurn(throws, listed, cancel)),
   'task: awaited error': by('awaited task', throws),
   'task: stop': by('stopped task', go),
   'task: end of its run': by('task of a run that returns', go),
@@ -132,39 +137,40 @@ const ENDINGS = {
 } satisfies Record<string, Ending>
 
 const TABLE = `
-  ending                       | status  | finally | received call | call in mailbox | event in mailbox | attempts                       | interceptors | slot | reports
-  run: result                  | done    | runs    | NotHandled    | NotHandled      | unreceived       | returns                        | ended        | free | none
-  run: error                   | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | activity, actor
-  run: cancel                  | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | none
-  run: cancel in a shield      | stopped | runs    | canceled      | canceled        | unreceived       | returns                        | ended        | free | none
-  run: terminate               | stopped | skipped | terminated    | terminated      | unreceived       | is aborted                     | ended        | free | none
-  run: continueAsNew           | done    | skipped | NotHandled    | reply           | received         | is aborted                     | ended        | free | none
-  run: upgrade by replay       | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
-  run: upgrade by migrate      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none
-  run: reset                   | stopped | skipped | NotHandled    | NotHandled      | undone           | is aborted                     | ended        | free | none
-  run: full record             | error   | runs    | failed        | failed          | unreceived       | is aborted                     | ended        | free | actor
-  branch: result               | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
-  branch: error                | done    | runs    | reply         | reply           | received         | throws                         | ended        | free | activity
-  branch: lost race            | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none
-  branch: failed all           | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none
-  task: result                 | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
-  task: error                  | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | activity, actor, task
-  task: error before receive   | error   | runs    | rejected      | rejected        | unreceived       | throws                         | ended        | free | activity, actor, task
-  task: error of a subtask     | error   | runs    | rejected      | rejected        | unreceived       | throws                         | ended        | free | activity, actor, task
-  task: awaited error          | done    | runs    | rejected      | reply           | received         | throws                         | ended        | free | activity
-  task: stop                   | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none
-  task: end of its run         | done    | runs    | NotHandled    | NotHandled      | unreceived       | is aborted                     | ended        | free | none
-  task: cancel                 | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | none
-  task: continueAsNew          | done    | runs    | NotHandled    | reply           | received         | is aborted                     | ended        | free | none
-  task: own continueAsNew      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none
-  attempt: result              | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
-  attempt: error               | done    | runs    | reply         | reply           | received         | throws and is retried, returns | ended        | free | attempt
-  attempt: time limit          | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | attempt
-  attempt: hand-off            | done    | runs    | reply         | reply           | received         | hands off                      | ended        | free | none
-  attempt: stop of the runtime | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | none
-  attempt: stop with grace     | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
-  attempt: takeover            | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none
-  attempt: takeover and stop   | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | none
+  ending                       | status  | finally | received call | call in mailbox | event in mailbox | attempts                       | interceptors | slot | problems          | reports
+  run: result                  | done    | runs    | NotHandled    | NotHandled      | unreceived       | returns                        | ended        | free | none              | none
+  run: error                   | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | failed            | activity, actor
+  run: cancel                  | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | none              | none
+  run: cancel in a shield      | stopped | runs    | canceled      | canceled        | unreceived       | returns                        | ended        | free | none              | none
+  run: terminate               | stopped | skipped | terminated    | terminated      | unreceived       | is aborted                     | ended        | free | none              | none
+  run: continueAsNew           | done    | skipped | NotHandled    | reply           | received         | is aborted                     | ended        | free | none              | none
+  run: upgrade by replay       | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
+  run: upgrade by migrate      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none              | none
+  run: reset                   | stopped | skipped | NotHandled    | NotHandled      | undone           | is aborted                     | ended        | free | none              | none
+  run: full record             | error   | runs    | failed        | failed          | unreceived       | is aborted                     | ended        | free | failed            | actor
+  branch: result               | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
+  branch: error                | done    | runs    | reply         | reply           | received         | throws                         | ended        | free | none              | activity
+  branch: lost race            | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none              | none
+  branch: failed all           | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none              | none
+  task: result                 | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
+  task: error                  | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | failed            | activity, actor, task
+  task: error before receive   | error   | runs    | failed        | reply           | received         | throws                         | ended        | free | task, then failed | activity, actor, task
+  task: error of a subtask     | error   | runs    | reply         | reply           | received         | throws                         | ended        | free | task, then failed | activity, actor, task
+  task: error, then cancel     | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | task, then failed | activity, actor, task
+  task: awaited error          | done    | runs    | rejected      | reply           | received         | throws                         | ended        | free | none              | activity
+  task: stop                   | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none              | none
+  task: end of its run         | done    | runs    | NotHandled    | NotHandled      | unreceived       | is aborted                     | ended        | free | none              | none
+  task: cancel                 | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | none              | none
+  task: continueAsNew          | done    | runs    | NotHandled    | reply           | received         | is aborted                     | ended        | free | none              | none
+  task: own continueAsNew      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none              | none
+  attempt: result              | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
+  attempt: error               | done    | runs    | reply         | reply           | received         | throws and is retried, returns | ended        | free | none              | attempt
+  attempt: time limit          | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | none              | attempt
+  attempt: hand-off            | done    | runs    | reply         | reply           | received         | hands off                      | ended        | free | none              | none
+  attempt: stop of the runtime | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | none              | none
+  attempt: stop with grace     | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
+  attempt: takeover            | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
+  attempt: takeover and stop   | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | none              | none
 `
 
 const [columns = [], ...rows] = TABLE.trim()
@@ -198,11 +204,13 @@ async function cellsOf(t: TestContext, ending: Ending): Promise<string[]> {
   await handle.send({ type: 'NOTE' })
   await until(() => subject.running)
 
+  const problems: string[] = []
   await ending.end({
     ...host,
     client,
     handle,
     answers,
+    listed: async () => problems.push(await until(() => problemsCell(client))),
     go: () => handle.send({ type: 'GO' }),
     attemptsEnded: count => until(() => subject.attempts.length >= count || undefined),
     async attempt(how) {
@@ -227,12 +235,19 @@ async function cellsOf(t: TestContext, ending: Ending): Promise<string[]> {
     status,
     ['skipped', 'runs'][subject.cleanUps] ?? `runs ${subject.cleanUps} times`,
     ...callers,
-    isUnreceived ? 'unreceived' : status === 'done' ? 'received' : 'undone',
+    isUnreceived ? 'unreceived' : status === 'stopped' ? 'undone' : 'received',
     subject.attempts.join(', '),
     interceptors,
     slot,
+    [...problems, (await problemsCell(client)) ?? 'none'].join(', then '),
     subject.reports.toSorted().join(', ') || 'none',
   ]
+}
+
+async function problemsCell(client: Client): Promise<string | undefined> {
+  const response = await client.fetch(new Request('http://localhost/problems'))
+  const { problems } = (await response.json()) as ProblemsReply
+  return problems.map(({ kind, activity }) => (activity === '(task)' ? 'task' : kind)).join(', ') || undefined
 }
 
 /** With the error or reason that the caller learns. */

@@ -65,7 +65,7 @@ import {
   type JournalMetadata,
   metadataAfter,
 } from '../../journal/common/commits.js'
-import { failedOccurrence, letterOccurrences, retryingOccurrences } from '../../journal/common/occurrences.js'
+import { failedOccurrence, letterOccurrences, runningOccurrences } from '../../journal/common/occurrences.js'
 import {
   byAddress,
   byKind,
@@ -324,7 +324,7 @@ export class MemoryJournal implements Journal {
         for (let one = past; one !== undefined; one = one.before) yield one.entry
       }
       const all = { recent, known: () => [], older: () => [] }
-      if (record.status !== 'error') return retryingOccurrences(record, all)
+      if (record.status !== 'error') return runningOccurrences(record, all)
       return parentOf(record.address) === undefined ? failedOccurrence(record.address, record.at, all) : []
     })
     return [...ofActors, ...this.#letters.flatMap(letterOccurrences)]

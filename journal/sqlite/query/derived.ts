@@ -7,7 +7,7 @@ import { type Address, parentOf } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Cause, CausedOccurrence, Occurrence } from '../../../actors/model/problem.js'
 import type { ActorTimes } from '../../../actors/ports/journal.js'
-import { failedOccurrence, type Past, retryingOccurrences } from '../../common/occurrences.js'
+import { failedOccurrence, type Past, runningOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
 import { changesValue, entryTime, incarnationIn, recordWithError } from '../../segment/heads.js'
 import { entryAt, entryBytesAt } from '../../segment/segment.js'
@@ -89,7 +89,7 @@ export class Derived {
     isNew = false,
   ): CausedOccurrence[] {
     const { address, status, at, index } = actor
-    if (status !== 'error' && !index.hasWork) return []
+    if (status !== 'error' && !index.hasWork && !index.hasFailedTask) return []
     const past: Past = {
       *recent() {
         for (const { segment, index } of entries().toReversed()) yield entryAt(segment.entries, index)
@@ -147,7 +147,7 @@ export function problemsOf(
 ): CausedOccurrence[] {
   if (status === 'error') return parentOf(address) === undefined ? [failedOccurrence(address, at, past)] : []
   const record = bytes && recordWithError(bytes)
-  return record === undefined ? [] : retryingOccurrences(record, past)
+  return record === undefined ? [] : runningOccurrences(record, past)
 }
 
 function unlessDamaged<Result>(read: () => Result): Result | undefined {

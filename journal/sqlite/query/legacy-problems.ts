@@ -19,7 +19,9 @@ import { type Derived, type Head, problemsOf } from './derived.js'
 const SLICE_ROWS = 1_024
 const SLICE_PROBLEMS = 32
 
-const MAY_FAIL = `(status = 'error' OR ${STORED_NAME.hasWork} = 1)`
+/** No column shows a failed task, but a row with one was written together with its problems. */
+const MAY_FAIL = `(status = 'error' OR ${STORED_NAME.hasWork} = 1
+  OR EXISTS (SELECT 1 FROM problem_member WHERE problem_member.address = actor.address AND letter = ''))`
 
 interface Sources {
   readonly db: Connection

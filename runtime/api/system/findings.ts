@@ -4,6 +4,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { Finding } from '../../../actors/contract/system.js'
 import type { TypeView } from '../../../actors/contract/views.js'
+import { isOfTasks, type ProblemGroup } from '../../../actors/model/problem.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../actors/ports/journal.js'
 
@@ -24,6 +25,7 @@ export interface ActorFigures {
   readonly quarantined: Found
   readonly retrying: Found
   readonly failed: Found
+  readonly problems: readonly ProblemGroup<{ readonly address: string }>[]
 }
 
 export const FILES_NOT_CHECKED: Finding = {
@@ -35,7 +37,7 @@ export const FILES_NOT_CHECKED: Finding = {
 
 /** Never rejects: a cluster with a shard that does not respond gives a finding. */
 export async function findingsOf(
-  api: Pick<Api, 'describe' | 'stats' | 'list' | 'count' | 'deadLetters'>,
+  api: Pick<Api, 'describe' | 'stats' | 'list' | 'count' | 'deadLetters' | 'problems'>,
   hasDefinitions = true,
 ): Promise<Finding[]> {
   const found = async (filter: Input<'count'>): Promise<Found> => {
@@ -44,13 +46,15 @@ export async function findingsOf(
     return { count, first: first.map(({ id }) => id) }
   }
   try {
-    const [{ types }, stats, [letter], quarantined, retrying, failed] = await Promise.all([
+    const [{ types }, stats, [letter], quarantined, retrying, failed, { problems }] = await Promise.all([
       api.describe(),
       api.stats(),
       api.deadLetters({ limit: 1 }),
       found({ quarantined: true }),
       found({ retrying: true }),
       found({ status: 'error' }),
+      // A release that cannot list problems stores no failed tasks.
+      api.problems({}).catch(() => ({ problems: [] })),
     ])
     const deadLetters = letter && { count: stats.deadLetters, oldest: new Date(letter.at).toISOString() }
     return [
@@ -60,6 +64,7 @@ export async function findingsOf(
         quarantined,
         retrying,
         failed,
+        problems,
       }),
       ...versionFindings(stats.actors, hasDefinitions ? types : undefined),
     ]
@@ -68,6 +73,14 @@ export async function findingsOf(
       { about: 'actors', verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` },
     ]
   }
+}
+
+function taskFindings(groups: ActorFigures['problems']): Finding[] {
+  if (groups.length === 0) return []
+  const count = groups.reduce((sum, group) => sum + group.count, 0)
+  const examples = groups.slice(0, NAMED_MAX).map(({ example }) => example.address)
+  const advice = "these workflows still run, and have not seen the error: 'perdure problems' shows it"
+  return [{ about: 'failed tasks', verdict: STORED_NAME.warning, found: named(count, examples), advice }]
 }
 
 export function actorFindings(figures: ActorFigures): Finding[] {
@@ -104,6 +117,7 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       STORED_NAME.warning,
       "'perdure list --retrying' lists their actors; 'perdure get' shows the last error",
     ),
+    ...taskFindings(figures.problems.filter(isOfTasks)),
     actors(
       'failed actors',
       failed,
@@ -163,5 +177,5 @@ export function versionFindings(
 }
 
 export function named(count: number, addresses: readonly string[]): string {
-  return `${count} (${addresses.slice(0, NAMED_MAX).join(', ')}${count > NAMED_MAX ? ', …' : ''})`
+  return `${count} (${addresses.slice(0, NAMED_MAX).join(', ')}${count > Math.min(addresses.length, NAMED_MAX) ? ', …' : ''})`
 }

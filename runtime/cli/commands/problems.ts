@@ -6,7 +6,7 @@ import type { ProblemMember, ProblemView } from '../../../actors/contract/proble
 import { retrySummary } from '../../../actors/contract/retry-summary.js'
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
 import { addressOf, typeOf } from '../../../actors/model/address.js'
-import { kindOfProblem, memberPositionOf } from '../../../actors/model/problem.js'
+import { isOfTasks, kindOfProblem, memberPositionOf } from '../../../actors/model/problem.js'
 import { BATCH_TYPE, type BatchInput } from '../../features/batches/batch-workflow.js'
 import { parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
@@ -123,7 +123,7 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
 function problemText(problem: ProblemView): string {
   const { kind, type, activity, count, firstAt, lastAt, example } = problem
   return formatFields([
-    ['kind', KINDS[kind]],
+    ['kind', isOfTasks(problem) ? 'failed task of a running workflow' : KINDS[kind]],
     ['type', type],
     [kind === 'deadLetter' ? 'event' : 'activity', activity],
     ['cause', causeText(problem)],

@@ -208,7 +208,11 @@ function actorFigures(journal: Journal): ActorFigures {
     return { count, first: first.map(({ address }) => address) }
   }
   const [letter] = journal.deadLetters(undefined, 1)
+  const slices = journal.problems(undefined)
+  let slice = slices.next()
+  while (!slice.done) slice = slices.next()
   return {
+    problems: slice.value.problems,
     deadLetters: letter && { count: journal.countDeadLetters(), oldest: formatTime(letter.at) },
     lettersExpireAt: lettersExpireAt(journal, new SystemClock().now()),
     quarantined: found({ roots: true, quarantined: true }),

@@ -386,6 +386,7 @@ export function indexOf(instance: ActorInstance): RecordIndex {
     hasWork,
   }
   if (record.attributes !== undefined) index.attributes = record.attributes
+  if (record.failedTask !== undefined) index.hasFailedTask = true
   if (record.quarantine !== undefined) {
     index.quarantined = true
     return index

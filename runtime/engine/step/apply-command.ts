@@ -251,6 +251,7 @@ function performTimer(draft: Draft, number: number): void {
 function complete(before: ActorInstance | undefined, draft: Draft, command: Command): void {
   if (draft.record.callers !== undefined) settleCallers(draft)
   const { deps, record, sends } = draft
+  if (record.failedTask !== undefined && record.status !== 'active') draft.setFailedTask(undefined)
   if (before?.record.undelivered !== undefined) releaseUndelivered(draft, before.record)
   computeAttributes(draft)
   checkRecordSize(draft, command)

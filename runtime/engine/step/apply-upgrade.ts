@@ -105,6 +105,7 @@ function byMigrate(
   draft.record.status = binding.logic.status(draft.state)
   draft.effects = effects
   draft.unreceived = resumed.unreceived
+  draft.setFailedTask(resumed.failedTask)
   applyEffects(draft, effects)
   return { draft, migrated }
 }

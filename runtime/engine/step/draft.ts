@@ -19,7 +19,7 @@ import type {
 } from '../../../actors/model/command.js'
 import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
-import type { Effect, LogLine, Step, StepContext } from '../../../actors/model/logic.js'
+import type { Effect, LogLine, Step, StepContext, TaskFailure } from '../../../actors/model/logic.js'
 import {
   type ActorRecord,
   type Invocation,
@@ -121,13 +121,15 @@ export class Draft {
   }
 
   /** Takes the state that the logic has returned. The caller applies the effects. @throws TooLargeError */
-  take({ state, effects, isUntouched, thrown, logs, unreceived, code, encoded }: Step<unknown>): void {
+  take(step: Step<unknown>): void {
+    const { state, effects, isUntouched, thrown, logs, unreceived, code, encoded, failedTask } = step
     const { record, before } = this
     const { logic } = this.binding
     if (logs !== undefined) for (const line of logs) log(this, line)
     this.thrown = thrown
     this.code = code
     this.unreceived = unreceived
+    if (code !== undefined && failedTask !== record.failedTask) this.setFailedTask(failedTask)
     if (state !== this.state) {
       this.state = state
       this.#weight -= lengthMaxOf(record.state)
@@ -139,6 +141,11 @@ export class Draft {
     } else if (isUntouched !== true && !before.isNew && before.state === state) this.state = keptState(before)
     // There is one set of effects in each step, so the lists are rarely joined.
     this.effects = this.effects.length === 0 ? effects : [...this.effects, ...effects]
+  }
+
+  setFailedTask(failure: TaskFailure | undefined): void {
+    if (failure === undefined) delete this.record.failedTask
+    else if (this.mayUse(FORMAT_OF.failedTasks)) this.record.failedTask = failure
   }
 
   /** The head of a split state counts only toward the limit of the record. */
@@ -287,6 +294,7 @@ function nextRecord({ record, binding }: ActorInstance, position: number, at: nu
   if (record.hasOlderIds) next.hasOlderIds = true
   if (record.undelivered !== undefined) next.undelivered = record.undelivered
   if (record.resumePoint !== undefined) next.resumePoint = record.resumePoint
+  if (record.failedTask !== undefined) next.failedTask = record.failedTask
   return next
 }
 

@@ -30,9 +30,9 @@ export interface Revised {
 
 /** The record with the state of a point. Its timers, invocations and children are still the present ones. */
 export function recordAt(point: RestorePoint | ResumePoint, now: ActorRecord): ActorRecord {
-  const { version, status, state, terminated, cancelled } = point
+  const { version, status, state, terminated, cancelled, failedTask } = point
   const { attributes: _, resumePoint: __, ...rest } = now
-  return { ...rest, version, status, state, terminated, cancelled }
+  return { ...rest, version, status, state, terminated, cancelled, failedTask }
 }
 
 /** A timer whose time has passed gets the time that it had left, or a reset could never undo a time-out. */

@@ -24,7 +24,7 @@ interface Retry {
   readonly caller?: Caller | undefined
 }
 
-/** @param recipient is not asked for dead letters, whose type may be unknown */
+/** @param recipient is not asked for dead letters, whose type may be unknown, nor for children */
 export async function retriedMember(
   retry: Retry,
   service: ShardService,
@@ -34,7 +34,7 @@ export async function retriedMember(
   const { problem, id, address, caller } = retry
   const kind = kindOfProblem(problem)
   const members = await membersAt(retry, service)
-  if (kind === 'failed') return resumed(retry, members.length > 0, service, retries, recipient())
+  if (kind === 'failed') return resumed(retry, members.length > 0, service, retries, recipient)
   if (members.length === 0) return 'missing'
   if (kind === 'deadLetter') await redrive(members, service, caller)
   else await service.submit(retryCommand(address, id, caller))
@@ -82,10 +82,10 @@ async function resumed(
   isMember: boolean,
   service: ShardService,
   retries: Retries,
-  to: Recipient,
+  recipient: () => Recipient,
 ): Promise<BatchOutcome> {
   const done = rememberedCommand(service, address, id)
-  if (done !== undefined) await completeReleasedRetry({ id, caller }, done.seq, service, to)
+  if (done !== undefined) await completeReleasedRetry({ id, caller }, done.seq, service, recipient())
   else if (isMember) await retries.resume(address, id, caller)
   else return 'missing'
   return 'applied'

@@ -11,6 +11,7 @@ import {
   plainRecord,
 } from '../../../actors/model/record.js'
 import type { ResumePoint, Waiter } from '../../../actors/model/revision.js'
+import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readerOf } from '../../../machines/index.js'
 import { type ActorInstance, DELAYED } from '../../engine/step/actor-instance.js'
@@ -154,7 +155,8 @@ function whyNoPoint({ entry, before }: ReplayedStep, waiter: Waiter | undefined)
 function pointOf(record: ActorRecord): ResumePoint {
   const { version, seq, status, state, timers, invocations, children, terminated, cancelled } =
     plainRecord(record)
-  return { version, seq, status, state, timers, invocations, children, terminated, cancelled, commands: [] }
+  const point = { version, seq, status, state, timers, invocations, children, terminated, cancelled }
+  return { ...point, ...defined({ failedTask: record.failedTask }), commands: [] }
 }
 
 async function planBefore(

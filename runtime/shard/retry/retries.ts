@@ -189,7 +189,7 @@ function keepEarliest(calls: Tree['calls'], call: RepeatedCall): void {
 }
 
 function whyNotWaitedFor(
-  { status, child, link }: ActorRecord,
+  { status, child, link, failedTask }: ActorRecord,
   waiter: Waiter | undefined,
 ): string | undefined {
   const token = child?.token ?? link
@@ -197,6 +197,8 @@ function whyNotWaitedFor(
     const isOwn = token?.actor === waiter.address && token.incarnation === waiter.incarnation
     return isOwn ? undefined : `it was not started by ${waiter.address}`
   }
+  if (failedTask !== undefined)
+    return 'it is still running, and a background task that has failed cannot be resumed'
   if (status !== 'error') return 'it has not failed'
   // Its starter may have compensated for the failure.
   return (

@@ -80,7 +80,6 @@ export const met = {
   joinedShieldResults: 0,
   thrownStops: 0,
   failedTasks: 0,
-  strayCalls: 0,
   overflows: 0,
   rejections: 0,
   repliesToActors: 0,
@@ -127,8 +126,6 @@ interface Thread {
   types: Set<string>
   events: Event[]
   begunFor?: Event | undefined
-  /** For a task: whether a function of the workflow has begun in it. */
-  hasCode?: boolean
 }
 
 interface TaskWait {
@@ -248,8 +245,6 @@ class Actor {
   #isFull = false
   #sparesCleanUps = false
   #failedTasks: Thread[] = []
-  /** The types that any code has waited for in this round. */
-  #expected = new Set<string>()
   #ready: Thread[] = []
   #waits: Wait[] = []
   #taskWaits: TaskWait[] = []
@@ -363,7 +358,6 @@ class Actor {
 
   #beginRound(round: number): void {
     this.#failedTasks = []
-    this.#expected = new Set()
     this.#inputs = new Set()
     this.#round = round
     this.#isRestarting = false
@@ -427,23 +421,19 @@ class Actor {
   /** Returns whether one has left a caller waiting. */
   #settleFailedTask(): boolean {
     if (this.#main.isStopped || this.#main.completion !== undefined) return false
-    const isIdle = this.#waits.every(({ operation: { kind } }) => kind === 'sleep' || kind === 'receive')
     for (const task of this.#failedTasks) {
       const { owner, begunFor } = task as Thread & { owner: Thread }
-      const line = lineOf(task)
-      const served = line.at(-1)!.begunFor
+      const isUnseen = !task.isObserved && owner.completion === undefined
       const hasMovedOn = this.#waits.some(
         ({ operation: one }) => one.kind === 'receive' && one.types.includes(begunFor?.type ?? ''),
       )
       const own = task.events.filter(event => this.#calls.get(event) === 'pending')
-      const isServed = line
-        .flatMap(one => one.owner!.tasks)
-        .some(other => !line.includes(other) && lineOf(other).at(-1)!.begunFor === served && !other.end)
-      const isLeft = isUnseen(task) && (hasMovedOn || (isIdle && task.hasCode)) && !isServed
-      const passed = isLeft && this.#calls.get(served!) === 'pending' ? [served!] : []
+      const isServed = owner.tasks.some(other => other.begunFor === begunFor && other.end === undefined)
+      const passed =
+        isUnseen && hasMovedOn && !isServed && this.#calls.get(begunFor!) === 'pending' ? [begunFor!] : []
       const isCalled =
         passed.length === 0 && this.#free.some(event => isCall(event) && task.types.has(event.type))
-      const mayFail = isUnseen(task) && !owner.isStopped && owner.parent?.operation.kind !== 'shield'
+      const mayFail = isUnseen && !owner.isStopped && owner.parent?.operation.kind !== 'shield'
       if (mayFail && (own.length > 0 || isCalled)) {
         owner.failure = errorIn(task)
         this.#stop(owner)
@@ -452,14 +442,7 @@ class Actor {
       met.failedTasks++
       return true
     }
-    const suspect = this.#failedTasks.find(task => task.hasCode && isUnseen(task))
-    const stray = this.#free.find(event => isCall(event) && !this.#expected.has(event.type))
-    if (!isIdle || suspect === undefined || stray === undefined) return false
-    this.#free = this.#free.filter(event => event !== stray)
-    this.#unreceived.delete(stray)
-    this.#calls.set(stray, `unanswered ${errorIn(suspect)}`)
-    met.strayCalls++
-    return true
+    return false
   }
 
   #handOver(thread: Thread, events: Event[] = []): void {
@@ -484,7 +467,6 @@ class Actor {
   #turn(thread: Thread): void {
     const { first, resumed } = thread
     if (first?.kind === 'again') throw new Mistake(MISTAKES.again)
-    if (first?.kind === 'call' && resumed === undefined && thread.task) thread.task.hasCode = true
     thread.first = thread.resumed = undefined
     thread.isFailureDue = false
     let completion = resumed ?? this.#perform(thread, first!)
@@ -654,11 +636,7 @@ class Actor {
       wait.input = operation.label === this.#system.changed ? `${operation.label} changed` : operation.label
       this.#inputs.add(wait.input)
     }
-    if (operation.kind === 'receive')
-      for (const type of operation.types) {
-        this.#expected.add(type)
-        thread.task?.types.add(type)
-      }
+    if (operation.kind === 'receive') for (const type of operation.types) thread.task?.types.add(type)
     if (operation.kind === 'callRoot') {
       const { root, messages } = this.#system
       const event = { type: operation.type, number: operation.number }
@@ -934,16 +912,6 @@ function lateResultOf(group: Group): Completion | undefined {
   if (operation.kind === 'all' && results.size < operation.of.length) return undefined
   const ends = operation.of.map((_, index) => results.get(members[index]!) ?? THROWN_STOP)
   return { type: 'normal', value: ends.map(operation.kind === 'all' ? valueIn : settledIn) }
-}
-
-function isUnseen({ isObserved, owner }: Thread): boolean {
-  return !isObserved && owner!.completion === undefined
-}
-
-/** A task and those above it, up to the first that was begun for an event. */
-function lineOf(task: Thread): Thread[] {
-  const above = task.begunFor === undefined ? task.owner!.task : undefined
-  return above === undefined ? [task] : [task, ...lineOf(above)]
 }
 
 function errorIn({ end }: Thread): string {

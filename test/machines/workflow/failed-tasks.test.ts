@@ -112,35 +112,28 @@ test('a caller that a task has left waiting in format 5 gets its error at the ne
   assert.equal((run.snapshot.error as Error).message, 'sold out')
 })
 
-test('a handler that fails before its first receive rejects later calls, until code has seen its error', async t => {
-  const desk = workflow({
-    type: 'desk',
-    types: { events: {} as { type: 'ASK' } | { type: 'CHECK' } },
-    *run({ begin, receive, reply, sleep, allSettled }) {
-      const handler = yield* begin(function* () {
-        yield* sleep(1)
-        throw new Error('x'.repeat(4_000))
-      })
-      yield* receive('CHECK')
-      yield* allSettled([handler])
-      yield* sleep('1s')
-      reply(yield* receive('ASK'), 'served')
-    },
+for (const when of ['before', 'after'] as const)
+  test(`a call that the code receives ${when} an unrelated task has failed is served later`, async t => {
+    const desk = workflow({
+      type: 'desk',
+      types: { events: {} as { type: 'ASK' } },
+      *run({ begin, receive, reply, sleep, allSettled }) {
+        const early = when === 'before' ? yield* receive('ASK') : undefined
+        const reminder = yield* begin(function* () {
+          yield* sleep(1)
+          throw new Error('no mail')
+        })
+        yield* sleep('1s')
+        reply(early ?? (yield* receive('ASK')), 'served')
+        yield* allSettled([reminder])
+      },
+    })
+    const rt = new VirtualTimeRuntime({ actors: [desk], logger: { warn() {}, error() {} } })
+    t.after(() => rt.stop())
+    const handle = rt.actor(desk, 'd')
+    await handle.start()
+    const answer = handle.call({ type: 'ASK' }).catch(String)
+    await rt.advance('2s')
+    assert.equal(await answer, 'served')
+    assertRefolds(rt)
   })
-  const rt = new VirtualTimeRuntime({ actors: [desk], logger: { warn() {}, error() {} } })
-  t.after(() => rt.stop())
-  const handle = rt.actor(desk, 'd')
-  const ask = () => handle.call({ type: 'ASK' }).catch(error => error.cause?.message.length ?? error.code)
-  await handle.start()
-  // Their errors together exceed what one step may reply.
-  const early = Array.from({ length: 100 }, ask)
-  await rt.advance(10)
-  assert.deepEqual(new Set(await Promise.all(early)), new Set([4_000]))
-  await rt.crash()
-  assert.equal(await ask(), 4_000)
-  await handle.send({ type: 'CHECK' })
-  const late = ask()
-  await rt.advance('2s')
-  assert.equal(await late, 'served')
-  assertRefolds(rt)
-})

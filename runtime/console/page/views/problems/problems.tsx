@@ -30,7 +30,7 @@ const KINDS = {
     badge: 'Failed',
     tone: 'danger',
     unit: 'actor',
-    meaning: 'Ended with an error',
+    meaning: 'Ended with an error, or lost a task',
     effect:
       'Each continues where it failed: the activity that failed runs again under its idempotency key, and nothing that succeeded is repeated. An actor is left as it is if it did more after the failure, such as a refund.',
   },
@@ -45,6 +45,9 @@ const KINDS = {
 } as const
 
 type Kind = keyof typeof KINDS
+
+/** As `BACKGROUND_TASK` in actors/model/problem.ts, which a browser cannot load. */
+const hasFailedTasks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(task)'
 
 export function ProblemsView() {
   const type = parameters.value.get('type') ?? undefined
@@ -153,7 +156,7 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
             </Text>
           </span>
           <span class="row muted">
-            <Badge tone={tone}>{badge}</Badge>
+            <Badge tone={tone}>{hasFailedTasks(problem) ? 'Task failed, still running' : badge}</Badge>
             <span class="mono">
               <Text>{type}</Text>
               {activity !== undefined && ' › '}
@@ -190,7 +193,11 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
   )
 }
 
-function retryAll({ id, kind, type, activity, name, count }: ProblemView): void {
+const TASK_EFFECT =
+  'These workflows still run, and a failed background task cannot be resumed, so each is left as it is. Reset it to an entry before the failure, or cancel it.'
+
+function retryAll(problem: ProblemView): void {
+  const { id, kind, type, activity, name, count } = problem
   const { unit, effect } = KINDS[kind]
   const start = batchStarter()
   const subject = activity === undefined ? type : `${type} › ${activity}`
@@ -209,7 +216,7 @@ function retryAll({ id, kind, type, activity, name, count }: ProblemView): void 
           </code>
           .
         </p>
-        <p class="muted">{effect}</p>
+        <p class="muted">{hasFailedTasks(problem) ? TASK_EFFECT : effect}</p>
         {kind === 'failed' && <RetryPreview problem={id} />}
       </>
     ),
