@@ -25,6 +25,10 @@ interface Position {
   readonly offset: number
 }
 
+interface Waiting extends Position {
+  readonly delegate: Step<unknown>
+}
+
 export class PendingStop {
   /** What the branch ends with, unless its clean-up fails. */
   readonly failure: Settled | undefined
@@ -33,13 +37,14 @@ export class PendingStop {
   /** What was thrown in place of an effect. */
   thrown: Error | undefined
   #throws = 0
+  readonly #caught: unknown[] = []
   readonly #steps: Step<unknown>
   /** Those within `finally` blocks that the stop interrupts. */
   #interrupted: readonly Position[] = []
   /** At the last step, outermost first. */
-  #positions: readonly Position[]
+  #positions: readonly Waiting[]
 
-  private constructor(steps: Step<unknown>, positions: readonly Position[], failure: Settled | undefined) {
+  private constructor(steps: Step<unknown>, positions: readonly Waiting[], failure: Settled | undefined) {
     this.#steps = steps
     this.#positions = positions
     this.failure = failure
@@ -60,13 +65,13 @@ export class PendingStop {
   /** Undefined unless the code waits in a `finally` block. */
   static afterFinally(steps: Step<unknown>): PendingStop | undefined {
     const stop = new PendingStop(steps, positionsOf(steps), undefined)
-    return stop.#isInCleanUp ? stop : undefined
+    return stop.awaited && stop
   }
 
   /** Notes where the code has yielded a step. Returns whether that is one of a clean-up. */
   admitsStep(): boolean {
     this.#positions = positionsOf(this.#steps)
-    return this.#isInCleanUp
+    return this.awaited !== undefined
   }
 
   /**
@@ -99,19 +104,28 @@ export class PendingStop {
     return [...waited, ...called]
   }
 
-  /** Whether a `catch` block within the clean-up takes the error of its last step. */
-  get catchesError(): boolean {
-    const first = this.#positions.findIndex(position => this.#cleanUpAt(position) !== undefined)
-    return this.#positions.slice(first).some((position, depth) => {
-      const from = (depth === 0 && this.#cleanUpAt(position)?.start) || 0
-      return position.source.statements.some(
-        one => one.catch !== undefined && one.try.start > from && contains(one.try, position.offset),
-      )
-    })
+  /** What the clean-up waits for: a step, or a generator that it has called. Undefined outside of a clean-up. */
+  get awaited(): Step<unknown> | undefined {
+    return this.#waitingCleanUp?.delegate
   }
 
-  get #isInCleanUp(): boolean {
-    return this.#positions.some(position => this.#cleanUpAt(position) !== undefined)
+  /** Notes an error of what the clean-up waits for. Returns whether a `catch` block within the clean-up takes it. */
+  catches(error: unknown): boolean {
+    const position = this.#waitingCleanUp!
+    const { start } = this.#cleanUpAt(position)!
+    this.#caught.push(error)
+    return position.source.statements.some(
+      one => one.catch !== undefined && one.try.start > start && contains(one.try, position.offset),
+    )
+  }
+
+  /** Whether the clean-up has caught an error and thrown it again, by itself or as a cause. */
+  isRethrown(error: unknown): boolean {
+    return this.#caught.some(one => one === error || one === (error as Error | undefined)?.cause)
+  }
+
+  get #waitingCleanUp(): Waiting | undefined {
+    return this.#positions.find(position => this.#cleanUpAt(position) !== undefined)
   }
 
   /** The outermost `finally` block around a position that the stop does not interrupt. */
@@ -124,8 +138,11 @@ export class PendingStop {
 }
 
 /** Empty unless all of them are known. */
-function positionsOf(steps: Step<unknown>): readonly Position[] {
-  const positions = framesOf(steps).map(({ generator, site }) => site && positionOf(generator, site))
+function positionsOf(steps: Step<unknown>): readonly Waiting[] {
+  const positions = framesOf(steps).map(({ generator, site, delegate }) => {
+    const position = site && positionOf(generator, site)
+    return position && { ...position, delegate }
+  })
   return positions.every(position => position !== undefined) ? positions : []
 }
 

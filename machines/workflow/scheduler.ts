@@ -31,7 +31,7 @@ import { PendingStop } from './pending-stop.js'
 import type { Recorder } from './recorder.js'
 import { Awaitable, isMadeStep, type Request, type StepMaker, WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
-import { ENDED, type Progress, type Resumption, resume, type Settled, Unwinding } from './unwinding.js'
+import { ENDED, leave, type Progress, type Resumption, resume, type Settled, Unwinding } from './unwinding.js'
 import type { Waits } from './waits.js'
 
 /** Maximum number of turns in one entry; each begins or ends a step. */
@@ -145,12 +145,16 @@ export class Scheduler {
     else this.#result = this.#stoppedWith
   }
 
-  /** No code has asked for this stop, so it does not interrupt a `finally` block. */
   overflow(error: ErrorValue): void {
     if (!this.isRunning) return
     this.#stoppedWith = { ok: false, error: errorOf(error) }
-    this.#sparesCleanUps = true
-    this.stop(this.#main)
+    this.#stopUnasked(this.#main)
+  }
+
+  /** No code has asked for the stops after an overflow, so they do not interrupt a `finally` block. */
+  #stopUnasked(branch: Branch): void {
+    this.#sparesCleanUps = this.#stoppedWith?.ok === false
+    this.stop(branch)
     this.#sparesCleanUps = false
   }
 
@@ -161,9 +165,9 @@ export class Scheduler {
     this.stop(task.owner)
   }
 
-  /** A stop replaces the turn that a running branch had. The caller of `continueAsNew` may be stopped twice, and ends at the first. */
+  /** A stop that is not pending replaces the turn that a running branch had. The caller of `continueAsNew` may be stopped twice, and ends at the first. */
   protected isDue({ branch: { state }, wasRunning }: Turn): boolean {
-    return wasRunning ? state === RUNNING : state.is !== 'ended'
+    return wasRunning ? state === RUNNING || state.is === 'finishing' : state.is !== 'ended'
   }
 
   #takeTurn(branch: Branch, how: Resumption): void {
@@ -193,9 +197,13 @@ export class Scheduler {
 
   /** Runs the code of a stopped branch up to its next step, and unwinds it there unless that is one of a clean-up. */
   #finish(branch: Branch, stop: PendingStop, how: Settled): Progress {
-    if (!how.ok && !stop.catchesError) return this.#unwind(branch, how)
+    // It runs by itself, so that its error cannot reach a `catch` block around the clean-up.
+    const { awaited } = stop
+    const result = awaited === undefined ? how : resume(awaited, how)
+    if ('request' in result) return result
+    if (!result.ok && !stop.catches(result.error)) return this.#unwind(branch, result)
     this.recorder.admitEffect = tool => this.#admitEffect(stop, tool)
-    const progress = resume(branch.steps, how)
+    const progress = awaited === undefined ? resume(branch.steps, how) : leave(awaited, branch.steps, result)
     this.recorder.admitEffect = undefined
     if ('request' in progress) {
       const kind = (progress.request as Request | undefined)?.kind
@@ -206,7 +214,7 @@ export class Scheduler {
     if (progress.ok && stop.thrown === undefined) branch.kept = progress
     if (progress.ok || (stop.thrown !== undefined && progress.error === stop.thrown))
       return stop.failure ?? ENDED
-    if (!stop.replacesError) return progress
+    if (!stop.replacesError || stop.isRethrown(progress.error)) return progress
     this.recorder.log({
       level: 'warn',
       fields: { error: toErrorValue(progress.error) },
@@ -286,7 +294,7 @@ export class Scheduler {
 
   protected end(branch: Branch, result: Settled): void {
     branch.state = { is: 'ended', result }
-    if (branch.tasks !== undefined) for (const task of branch.tasks) this.stop(task.branch)
+    if (branch.tasks !== undefined) for (const task of branch.tasks) this.#stopUnasked(task.branch)
     passOnResult(branch)
   }
 

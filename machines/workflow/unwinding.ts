@@ -32,6 +32,15 @@ export function resume(generator: Step<unknown>, how: Resumption): Progress {
   return attempt(() => (how.ok ? generator.next(how.value) : generator.throw(how.error)))
 }
 
+/** Resumes a generator as if what it waits for had ended so, without running that again. */
+export function leave(delegate: Step<unknown>, generator: Step<unknown>, how: Resumption): Progress {
+  if (how !== 'stop' && !how.ok) return resume(generator, how)
+  const ended = () => ({ done: true as const, value: how === 'stop' ? STOPPED : how.value })
+  // `yield*` looks these two up at each call, unlike `next`.
+  Object.assign(delegate, { return: ended, throw: ended })
+  return resume(generator, how === 'stop' ? how : { ok: false, error: undefined })
+}
+
 function attempt(run: () => IteratorResult<StepRequest, unknown>): Progress {
   try {
     const next = run()
@@ -100,7 +109,7 @@ export class Unwinding {
       how = 'stop'
     } else if (!result.ok) this.#handled = result
     for (let frame = this.frames.at(-1); frame !== undefined; frame = this.frames.at(-1)) {
-      const next = this.#escapes > ESCAPES_MAX ? ENDED : this.#leaveDelegate(frame.generator, how)
+      const next = this.#escapes > ESCAPES_MAX ? ENDED : leave(this.#running, frame.generator, how)
       how = 'stop'
       if ('request' in next) {
         if (this.waitIn(suspended(frame.generator))) return next
@@ -111,15 +120,6 @@ export class Unwinding {
       }
     }
     return this.#failure ?? result
-  }
-
-  /** Resumes a generator as if its delegate had ended so, without running the delegate again. */
-  #leaveDelegate(generator: Step<unknown>, how: Resumption): Progress {
-    if (how !== 'stop' && !how.ok) return resume(generator, how)
-    const ended = () => ({ done: true as const, value: how === 'stop' ? STOPPED : how.value })
-    // `yield*` looks these two up at each call, unlike `next`.
-    Object.assign(this.#running, { return: ended, throw: ended })
-    return resume(generator, how === 'stop' ? how : { ok: false, error: undefined })
   }
 
   /** Notes where the last frame waits. Returns whether that is in a `finally` block that the stop has to run. */

@@ -471,11 +471,15 @@ class Actor {
     thread.isFailureDue = false
     let completion = resumed ?? this.#perform(thread, first!)
     if (resumed?.type === 'stop') thread.isUnwinding = true
-    if (thread.finishing && resumed?.type === 'throw' && !isCaughtInCleanUp(thread)) {
-      thread.failure = resumed.error
-      completion = stopHere(thread)
-    }
+    let cleanUpDepth = depthOfCleanUp(thread)
     while (completion !== undefined) {
+      if (thread.stack.length === cleanUpDepth) {
+        cleanUpDepth = undefined
+        if (completion.type === 'throw' && !isCaughtInCleanUp(thread)) {
+          thread.failure = completion.error
+          completion = stopHere(thread)
+        }
+      }
       const frame = thread.stack.pop()
       if (frame === undefined) return this.#codeEnded(thread, completion)
       completion = this.#leave(thread, frame, completion)
@@ -723,7 +727,9 @@ class Actor {
       thread.kept = { value: given.value, events: [] }
     const own: Completion = finishing ? { type: 'stop' } : given
     thread.completion = thread.failure === undefined ? own : { type: 'throw', error: thread.failure }
+    this.#sparesCleanUps = this.#isFull
     for (const task of thread.tasks) if (task.end === undefined) this.#stop(task)
+    this.#sparesCleanUps = false
     this.#endAfterTasks(thread)
   }
 
@@ -874,6 +880,14 @@ function isCleanUp({ interrupted }: Finishing, call: Call, statement: Try): bool
 
 function firstCleanUp({ stack, finishing }: Thread) {
   return finallyBlocksOf(stack).find(({ call, statement }) => isCleanUp(finishing!, call, statement))
+}
+
+/** The length of the stack without the function that a clean-up waits for. */
+function depthOfCleanUp(thread: Thread): number | undefined {
+  const cleanUp = thread.finishing && firstCleanUp(thread)
+  if (cleanUp === undefined) return undefined
+  const called = thread.stack.findIndex(({ kind }, index) => kind === 'function' && index > cleanUp.index)
+  return called === -1 ? thread.stack.length : called
 }
 
 function stopsAtStep(thread: Thread): boolean {

@@ -178,6 +178,77 @@ test('a loop that catches every error is stopped all the same, with a warning', 
   assert.match(JSON.stringify(logs), /has caught its stop again and again/)
 })
 
+test('a function that fails in a finally block after a shield fails the workflow, and no catch block around it runs', () => {
+  const flow = workflow({
+    type: 'flow',
+    actors,
+    types,
+    context: { isCaught: false },
+    *run({ rent, release, shield, emit, context }) {
+      function* giveBack(): Step<void> {
+        yield* release('vm-7')
+        emit({ type: 'RELEASED' })
+        throw new Error('the refund was declined')
+      }
+      try {
+        try {
+          yield* shield(rent())
+          emit({ type: 'RENTED' })
+        } finally {
+          yield* giveBack()
+        }
+      } catch {
+        context.isCaught = true
+      }
+    },
+  })
+  const run = new SteppedWorkflow(flow)
+  run.cancel()
+  run.finish('rent', 'vm-7')
+  assert.deepEqual(run.finish('release').effects, [RELEASED])
+  assert.deepEqual([run.snapshot.status, run.snapshot.context], ['error', { isCaught: false }])
+})
+
+for (const [how, passOn, status] of [
+  ['as it is', (error: unknown) => error, 'error'],
+  ['as a cause', (cause: unknown) => new Error('it is still rented', { cause }), 'error'],
+  ['not at all', undefined, 'stopped'],
+] as const)
+  test(`a workflow whose clean-up after a shield catches an error and passes it on ${how} ends as ${status}`, () => {
+    const flow = workflow({
+      type: 'flow',
+      actors,
+      types,
+      *run({ rent, release, shield, emit }) {
+        function* use(): Step<void> {
+          try {
+            yield* shield(rent())
+            emit({ type: 'RENTED' })
+          } catch {
+            throw new Error('the order has failed')
+          }
+        }
+        try {
+          yield* use()
+        } finally {
+          try {
+            yield* release('vm-7')
+          } catch (error) {
+            yield* release('alert')
+            // biome-ignore lint/correctness/noUnsafeFinally: the subject of the test
+            if (passOn !== undefined) throw passOn(error)
+          }
+        }
+      },
+    })
+    const run = new SteppedWorkflow(flow)
+    run.cancel()
+    run.finish('rent', 'vm-7')
+    run.step({ type: 'error', id: 'release', error: { name: 'Error', message: 'the pool is away' } })
+    run.finish('release.2')
+    assert.equal(run.snapshot.status, status)
+  })
+
 type Steps = WorkflowSteps<typeof actors>
 
 /** Cancels a workflow during a join, and then finishes the calls of `rent`. Returns what its `finally` block sees. */

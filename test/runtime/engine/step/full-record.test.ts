@@ -69,6 +69,32 @@ for (const [how, pages] of [
     assertRefolds(rt)
   })
 
+test('a task that is in its finally block when the record fills finishes that block', async () => {
+  let unlocks = 0
+  const exporter = workflow({
+    type: 'export',
+    actors: { load: activity(async () => PAGE.repeat(7)), unlock: activity(async () => void unlocks++) },
+    *run({ load, unlock, begin, sleep }) {
+      yield* begin(function* () {
+        try {
+          yield* sleep(1)
+        } finally {
+          yield* load()
+          yield* sleep('1s')
+          yield* unlock()
+        }
+      })
+      yield* sleep('1d')
+    },
+  })
+  await using rt = await engineFixture([exporter], { recordBytesMax: LIMIT }, listeningLogger())
+  const handle = rt.actor(exporter, 'e')
+  await handle.start()
+  await rt.advance('1m')
+  assert.deepEqual([(await handle.getSnapshot())?.status, unlocks], ['error', 1])
+  assertRefolds(rt)
+})
+
 test('an event that would only wait in a full record is refused, and one that is received stops the workflow', async t => {
   const { rt, handle, unlocked, failure } = await filled(t, 'events')
   await assert.rejects(handle.send({ type: 'OTHER', page: PAGE }), /its record has/)
