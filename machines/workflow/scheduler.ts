@@ -45,7 +45,7 @@ const DROPPED_EFFECT =
   'stopped code has caught its stop again and again, so what it sends, emits and replies is dropped: throw errors with the code Stopped again'
 const NO_SOURCE = "a stop has dropped the result of a shield, since Perdure cannot read the function's source"
 const RAN_TO_END =
-  'stopped code has run to its end after a shield, so its finally blocks ran as after a success: to undo its work, put a step such as sleep(0) after the shield'
+  'stopped code has run to its end after a shield, so its finally blocks ran as after a success: if one of them must undo its work, put a step such as sleep(0) after the shield'
 
 interface Restart {
   readonly input: unknown
