@@ -169,7 +169,7 @@ export function createRuntime(options: RuntimeOptions & { readonly time: 'event'
 export function createRuntime(options: RuntimeOptions): Promise<Runtime>
 export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   const logger = options.logger ?? quietLogger()
-  assertSupportedPlatform()
+  assertSupportedPlatform(logger)
   RUNTIME_OPTIONS.assertForSetup(options, logger)
   assertQueueSettings(options.queues)
   const { authorize, redact = [] } = accessOf(options)

@@ -267,11 +267,14 @@ function runsVersion13(node: string): boolean {
 export function openDatabase(file: string, options: Database.Options): Connection {
   const { node } = process.versions
   if (!runsVersion13(node)) assertCompatible(node, installedVersion())
+  if (!mayGenerateCode() && majorOf(installedVersion() ?? '') >= 13)
+    throw forbiddenBy('--disallow-code-generation-from-strings')
   try {
     const db = new Connection(file, options)
     // On macOS a plain fsync leaves the data in the drive's cache, where a power failure loses it. Other systems ignore these.
     return db.exec('PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON')
   } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ERR_DLOPEN_DISABLED') throw forbiddenBy('--no-addons')
     if (
       !/locate the bindings|better_sqlite3\.node|__dirname|ERR_DLOPEN_FAILED|NODE_MODULE_VERSION/.test(
         String(error),
@@ -285,6 +288,22 @@ export function openDatabase(file: string, options: Database.Options): Connectio
       error,
     )
   }
+}
+
+/** From version 13 on, better-sqlite3 generates a function for the rows of each statement. */
+function mayGenerateCode(): boolean {
+  try {
+    return Function('return true')()
+  } catch {
+    return false
+  }
+}
+
+function forbiddenBy(flag: string): SetupError {
+  return new SetupError(
+    'Unsupported',
+    `better-sqlite3 cannot run under Node's ${flag}: start this process without it, or run the runtime in another process and connect to it`,
+  )
 }
 
 /** @param installed version of better-sqlite3; undefined if unknown. */

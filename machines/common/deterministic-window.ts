@@ -60,6 +60,7 @@ let secondBits: RandomBits | undefined
 let actor: string | undefined
 let filled: FilledBuffers | undefined
 let body: object | undefined
+let hasFrozenPrototype = false
 
 wrapPlatformSources({ at: () => current?.at, bits: nextSecondBits, fill })
 
@@ -139,7 +140,7 @@ export function openWindow(context: WindowContext, address?: string): WindowFram
   filled = undefined
   body = undefined
   try {
-    replaceGlobals(context)
+    replaceGlobals(context, frame)
   } catch (error) {
     // The host has frozen one of them, and must not be left with a clock that stands still.
     closeWindow(frame, undefined)
@@ -149,19 +150,35 @@ export function openWindow(context: WindowContext, address?: string): WindowFram
 }
 
 /** In the order in which `closeWindow` restores them, so that it fails at the same one. */
-function replaceGlobals(context: WindowContext): void {
+function replaceGlobals(context: WindowContext, frame: WindowFrame): void {
   globalThis.Date = WindowDate
   Math.random = random
   holderOf(platformPerformance, 'now').now = elapsed
   holderOf(platformCrypto, 'randomUUID').randomUUID = uuid
   holderOf(platformCrypto, 'getRandomValues').getRandomValues = values
   const format = FORMAT_OF.dateConstructors
-  if (context.rules === undefined ? mayUse(context, format) : context.rules >= format) {
+  if (
+    hasFrozenPrototype ||
+    !(context.rules === undefined ? mayUse(context, format) : context.rules >= format)
+  )
+    return
+  try {
     datePrototype.constructor = WindowDate
     mapPrototype.get = mapGet
     mapPrototype.has = mapHas
     setPrototype.has = setHas
+  } catch {
+    // All or none: a date's constructor that no table of constructors knows would break cloners.
+    hasFrozenPrototype = true
+    restorePrototypes(frame)
   }
+}
+
+function restorePrototypes({ dateOfDates, mapGet, mapHas, setHas }: WindowFrame): void {
+  if (datePrototype.constructor !== dateOfDates) datePrototype.constructor = dateOfDates
+  if (mapPrototype.get !== mapGet) mapPrototype.get = mapGet
+  if (mapPrototype.has !== mapHas) mapPrototype.has = mapHas
+  if (setPrototype.has !== setHas) setPrototype.has = setHas
 }
 
 /** @param result what the step has computed; buffers in it keep their random bytes (random-pools.ts) */
@@ -179,10 +196,7 @@ export function closeWindow(frame: WindowFrame, result: unknown): void {
   holderOf(platformPerformance, 'now').now = frame.now
   holderOf(platformCrypto, 'randomUUID').randomUUID = frame.uuid
   holderOf(platformCrypto, 'getRandomValues').getRandomValues = frame.values
-  datePrototype.constructor = frame.dateOfDates
-  mapPrototype.get = frame.mapGet
-  mapPrototype.has = frame.mapHas
-  setPrototype.has = frame.setHas
+  restorePrototypes(frame)
   closing?.refill(result, resumed)
 }
 

@@ -245,6 +245,10 @@ function frameOf(generator: Step<unknown>): Frame | Progress {
   // Not a constant, because each realm has its own.
   let prototype: Step<unknown> = generator
   while (!Object.hasOwn(prototype, 'return')) prototype = Object.getPrototypeOf(prototype)
+  if (Object.isFrozen(prototype))
+    throw new WorkflowMistake(
+      'a workflow or a task cannot be stopped, since this process has frozen the prototype of generators: start it without the code that does so',
+    )
   const original = prototype.return
   let frame: Frame | undefined
   let callers: readonly NodeJS.CallSite[] = []

@@ -108,7 +108,7 @@ export async function createTestRuntime(options: TestRuntimeOptions): Promise<Te
 /** @throws SetupError `InvalidDefinition` */
 export function assertTestOptions(options: TestRuntimeOptions): void {
   const logger = options.logger ?? quietLogger()
-  assertSupportedPlatform()
+  assertSupportedPlatform(logger)
   TEST_RUNTIME_OPTIONS.assertForSetup(options, logger)
   assertQueueSettings(options.queues)
   if (typeof (options.skipTime ?? false) !== 'boolean')

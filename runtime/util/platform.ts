@@ -1,28 +1,35 @@
 /** Refuses a process in which a runtime could not keep its promises. */
 import { SetupError } from '../../actors/errors/errors.js'
+import type { HostLogger } from './default-logger.js'
 
-/** Steps and stops replace properties of these for a moment. */
-const REPLACED_IN: Readonly<Record<string, object>> = {
-  Math,
-  Error,
-  'Date.prototype': Date.prototype,
-  'Map.prototype': Map.prototype,
-  'Set.prototype': Set.prototype,
-  'the prototype of generators': Object.getPrototypeOf(function* () {}).prototype,
-}
+const frozenAmong = (objects: Readonly<Record<string, object>>): string =>
+  Object.keys(objects)
+    .filter(name => Object.isFrozen(objects[name]))
+    .join(', ')
 
 /** @throws SetupError `Unsupported` */
-export function assertSupportedPlatform(): void {
+export function assertSupportedPlatform(logger: HostLogger): void {
   if (Reflect.get(process, 'permission') !== undefined)
     throw new SetupError(
       'Unsupported',
       "a runtime cannot run under Node's --permission, which forbids fsync: start this process without it, or run the runtime in another process and connect to it",
     )
-  const frozen = Object.keys(REPLACED_IN).filter(name => Object.isFrozen(REPLACED_IN[name]))
-  if (frozen.length > 0)
+  const frozen = frozenAmong({ Math, Error })
+  if (frozen !== '')
     throw new SetupError(
       'Unsupported',
-      `a runtime replaces some built-in functions during a step, but this process has frozen ${frozen.join(', ')}: ` +
+      `a runtime replaces some built-in functions during a step, but this process has frozen ${frozen}: ` +
         'start it without --frozen-intrinsics or the code that freezes them, or run the runtime in another process and connect to it',
+    )
+  const prototypes = frozenAmong({ Date: Date.prototype, Map: Map.prototype, Set: Set.prototype })
+  if (prototypes !== '')
+    logger.warn(
+      { prototypes },
+      'this process has frozen built-in prototypes, so date.constructor === Date is false in a step: libraries such as dequal then find all dates equal',
+    )
+  if (Object.isFrozen(Object.getPrototypeOf(function* () {}).prototype))
+    logger.warn(
+      {},
+      'this process has frozen the prototype of generators, so a step that stops a workflow or a task fails',
     )
 }

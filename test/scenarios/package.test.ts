@@ -11,6 +11,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -75,8 +76,44 @@ test("a runtime is refused under Node's permission model", async () => {
 test('a runtime is refused where the built-in objects are frozen', async () => {
   const program = "import('perdure').then(({ createRuntime }) => createRuntime({ actors: [] }))"
   await assert.rejects(run(process.execPath, ['--frozen-intrinsics', '-e', program], { cwd }), {
-    stderr: /SetupError: .*has frozen Math, Error, .*--frozen-intrinsics.*code: 'Unsupported'/s,
+    stderr: /SetupError: .*has frozen Math, Error: .*--frozen-intrinsics.*code: 'Unsupported'/s,
   })
+})
+
+test('a runtime is refused under flags that SQLite cannot work with', async () => {
+  const program = `import('perdure').then(({ createRuntime, workflow }) =>
+    createRuntime({ actors: [workflow({ type: 'idle', version: '1', *run() {} })], path: 'flags' }))`
+  for (const flag of ['--no-addons', '--disallow-code-generation-from-strings']) {
+    // Version 12 of better-sqlite3 generates no code.
+    if (
+      flag !== '--no-addons' &&
+      createRequire(import.meta.url)('better-sqlite3/package.json').version < '13'
+    )
+      continue
+    await assert.rejects(run(process.execPath, [flag, '-e', program], { cwd }), {
+      stderr: new RegExp(`SetupError: .*${flag}.*code: 'Unsupported'`, 's'),
+    })
+  }
+})
+
+test('with frozen prototypes a workflow runs, and a stop that cannot be done is refused', async () => {
+  const program = `
+    import { workflow } from 'perdure'
+    import { createTestRuntime } from 'perdure/testing'
+    Object.freeze(Map.prototype)
+    Object.freeze(Object.getPrototypeOf(function* () {}).prototype)
+    const seat = workflow({ type: 'seat', version: '1', *run({ receive }) { yield* receive('GO'); return new Date().constructor === Real } })
+    const [Real, warnings] = [Date, []]
+    const runtime = await createTestRuntime({ actors: [seat], logger: { warn: (_, text) => warnings.push(text), error() {} } })
+    console.log(warnings.filter(text => text.includes('frozen')).length)
+    const handle = runtime.actor(seat, 'a')
+    await handle.start()
+    await handle.cancel('x').catch(error => console.log(error.message.includes('frozen the prototype of generators')))
+    await handle.send({ type: 'GO' })
+    console.log(await handle.output(), new Date().constructor === Date)
+    await runtime.stop()`
+  const { stdout } = await run(process.execPath, ['--input-type=module', '-e', program], { cwd })
+  assert.equal(stdout, '2\ntrue\ntrue true\n')
 })
 
 test('objects that are frozen after the start neither turn a cancellation into an error nor stop the clock', async () => {
@@ -92,7 +129,7 @@ test('objects that are frozen after the start neither turn a cancellation into a
     Object.freeze(Error)
     await first.cancel('the customer has left')
     console.log((await first.getSnapshot()).status)
-    Object.freeze(Map.prototype)
+    Object.freeze(Math)
     await second.start().catch(error => console.log(error.message.includes('read only')))
     console.log(globals().every((one, index) => one === before[index]))
     await runtime.stop()`
