@@ -50,7 +50,7 @@ import { httpHandler } from './transports/http/handler.js'
 import { inEmptyContext } from './util/async-context.js'
 import { mintCommandId, mintLocalCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
-import { beforeTakeover, noteStarted } from './util/hot-reload.js'
+import { hasRuntime, noteStarted, reload } from './util/hot-reload.js'
 import { packageVersion } from './util/package-version.js'
 import { assertSupportedPlatform } from './util/platform.js'
 import { SystemClock } from './util/system-clock.js'
@@ -207,17 +207,20 @@ const SHARED_LIMITS = {
 /** In production a second runtime of one process is no hot reload, but has the same code as the first. */
 async function createReloadedRuntime(options: RuntimeOptions, ifHeld: 'take' | 'share'): Promise<Runtime> {
   const { path = DEFAULT_PATH, cluster, logger = quietLogger() } = options
-  const mayBeReload = ifHeld === 'take' && process.env.NODE_ENV !== 'production'
-  const stopOldCode = beforeTakeover(cluster === undefined ? [{ path }] : [{ path }, cluster])
-  const runtime = await createSharedRuntime(options, ifHeld)
-  const stopped = mayBeReload ? stopOldCode() : 0
-  if (stopped > 0)
-    logger.warn(
-      { path, stopped },
-      'a hot reload has stopped the consumers and workers of the old code: start them again after createRuntime',
-    )
-  runtime.handlerDeps.onEnd?.(noteStarted('runtime', { path }, () => runtime.groups.stopRunning()))
-  return runtime
+  const start = async (stopOldCode?: () => number) => {
+    const runtime = await createSharedRuntime(options, ifHeld)
+    const stopped = stopOldCode?.() ?? 0
+    if (stopped > 0)
+      logger.warn(
+        { path, stopped },
+        'a hot reload has stopped the consumers and workers of the old code: start them again after createRuntime',
+      )
+    const stop = () => runtime.groups.stopRunning(() => hasRuntime({ path }))
+    runtime.handlerDeps.onEnd?.(noteStarted('runtime', { path }, stop))
+    return runtime
+  }
+  if (ifHeld !== 'take' || process.env.NODE_ENV === 'production') return start()
+  return reload(cluster === undefined ? [{ path }] : [{ path }, cluster], start)
 }
 
 async function createSharedRuntime(

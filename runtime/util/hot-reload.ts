@@ -19,9 +19,15 @@ interface Started {
 }
 
 /** Shared with copies of Perdure that are evaluated again too. */
-const REGISTRY = Symbol.for('perdure.started')
-const started: Set<Started> = Reflect.get(globalThis, REGISTRY) ?? new Set()
-Reflect.defineProperty(globalThis, REGISTRY, { value: started })
+function shared<Value>(name: string, initial: Value): Value {
+  const key = Symbol.for(name)
+  if (!Reflect.has(globalThis, key)) Reflect.defineProperty(globalThis, key, { value: initial })
+  return Reflect.get(globalThis, key)
+}
+
+const started = shared('perdure.started', new Set<Started>())
+/** By directory: the newest takeover that has not ended. */
+const takeovers = shared('perdure.takeovers', new Map<string, Promise<unknown>>())
 
 /** Returns a function to call when it has ended. */
 export function noteStarted(kind: Started['kind'], at: Location, stop: Started['stop']): () => void {
@@ -31,14 +37,38 @@ export function noteStarted(kind: Started['kind'], at: Location, stop: Started['
 }
 
 /**
- * To be called before a runtime takes over. Returns a function to call once it has: if it has replaced a runtime of this process, that
- * stops what was started before, and returns the number of consumers and workers.
+ * Runs `takeOver` after the takeovers that this process has begun earlier, so that the newest code is the last.
+ * @param locations the data directory, and its cluster
+ * @param takeOver calls `stopOldCode` once it has taken over. If it has replaced a runtime of this process, that stops what the old code has
+ * started, and returns the number of consumers and workers.
  */
-export function beforeTakeover(locations: readonly Location[]): () => number {
-  const keys = locations.map(keyOf)
-  const earlier = [...started].filter(({ location }) => keys.includes(location))
-  const isReload = earlier.some(({ kind, location }) => kind === 'runtime' && location === keys[0])
-  return () => (isReload ? earlier.reduce((sum, one) => sum + (started.delete(one) ? one.stop() : 0), 0) : 0)
+export async function reload<Runtime>(
+  locations: readonly [Location, ...Location[]],
+  takeOver: (stopOldCode: () => number) => Promise<Runtime>,
+): Promise<Runtime> {
+  const [directory, keys] = [keyOf(locations[0]), locations.map(keyOf)]
+  const here = () => [...started].filter(({ location }) => keys.includes(location))
+  const previous = takeovers.get(directory)
+  const before = here()
+  const stopOldCode = () => {
+    // Code that was still starting has begun its consumers and workers meanwhile.
+    const old = previous === undefined ? before : here()
+    if (!old.some(({ kind, location }) => kind === 'runtime' && location === directory)) return 0
+    return old.reduce((sum, one) => sum + (started.delete(one) ? one.stop() : 0), 0)
+  }
+  const start = () => takeOver(stopOldCode)
+  const own = previous?.then(start, start) ?? start()
+  takeovers.set(directory, own)
+  try {
+    return await own
+  } finally {
+    if (takeovers.get(directory) === own) takeovers.delete(directory)
+  }
+}
+
+/** Whether a runtime of this process that no reload has replaced is on the directory. */
+export function hasRuntime(at: Location): boolean {
+  return [...started].some(({ kind, location }) => kind === 'runtime' && location === keyOf(at))
 }
 
 function keyOf({ path, servers, name = 'perdure' }: Location): string {

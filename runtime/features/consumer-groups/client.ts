@@ -38,6 +38,7 @@ export class ConsumerGroups {
   readonly #logger: HostLogger | undefined
   readonly #consumers = new Set<GroupConsumer>()
   #isStopped = false
+  #isReplaced: (() => boolean) | undefined
 
   constructor(service: ActorService, logger: HostLogger | undefined) {
     this.#service = service
@@ -88,8 +89,12 @@ export class ConsumerGroups {
     return Promise.all([...this.#consumers].map(consumer => consumer.stopWithin(graceMs)))
   }
 
-  /** Lets the running consumers take no more events, and returns their number. Others may be started later. */
-  stopRunning(): number {
+  /**
+   * Lets the running consumers take no more events, and returns their number.
+   * @param isReplaced while it returns true, those that are started later stop at once
+   */
+  stopRunning(isReplaced?: () => boolean): number {
+    this.#isReplaced = isReplaced
     for (const consumer of this.#consumers) void consumer.stop()
     return this.#consumers.size
   }
@@ -111,6 +116,13 @@ export class ConsumerGroups {
     })
     this.#consumers.add(consumer)
     void consumer.closed.then(() => this.#consumers.delete(consumer))
+    if (this.#isReplaced?.() === true) {
+      this.#logger?.warn(
+        { group: group.name },
+        'a consumer was not started: a hot reload has replaced its runtime',
+      )
+      void consumer.stop()
+    }
     return consumer
   }
 

@@ -107,6 +107,24 @@ suite("ifHeld: 'take'", () => {
     assert.equal(data.logged.filter(message => message.includes('hot reload')).length, 1)
   })
 
+  test('in hot reloads that overlap, runs only the newest code and its consumers', async () => {
+    await using data = directory()
+    const handledBy: string[] = []
+    const consume = async (runtime: Runtime, code: string) =>
+      (await runtime.consumerGroup('sums', counter)).consume(() => void handledBy.push(code))
+    const load = async (code: string) => {
+      const runtime = await data.start(code, 'take')
+      return { runtime, consumer: await consume(runtime, code) }
+    }
+    const [first, second, third] = await Promise.all([load('first'), load('second'), load('third')])
+    const late = await consume(first.runtime, 'late')
+    await Promise.all([first.consumer.closed, second.consumer.closed, late.closed])
+    assert.equal(await third.runtime.runningCode(), 'third')
+    for (const key of 'abcdef') await first.runtime.actor(counter, key).send({ type: 'ADD', n: 1 })
+    await until(() => handledBy.length >= 6 || undefined)
+    assert.deepEqual(new Set(handledBy), new Set(['third']))
+  })
+
   test('runs the new code, while waits, subscriptions, consumers and workers of the old runtime go on in production', async t => {
     const { env } = process
     process.env = { ...env, NODE_ENV: 'production' }
