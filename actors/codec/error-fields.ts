@@ -24,8 +24,9 @@ const SETTINGS_OBJECT = /^(options|raw|agent|client|connection|command)$/
 const REQUEST_FIELDS = ['url', 'uri', 'baseURL', 'headers', 'host', 'hostname', 'connectionString', 'args']
 /** Credentials only in a client's error, since applications use these names too. */
 const CLIENT_CREDENTIAL = /^(token( \d+)?|header|parameters)$|signature/
-/** Credentials only in a URL. */
-const URL_CREDENTIAL = /^((app |subscription )?key|sig)$/
+/** Credentials only in a URL, where few tokens are anything else. */
+const URL_CREDENTIAL =
+  /^((app|auth|client|consumer|license|subscription|user) ?)?key$|^sig$|(?<!(page|next|continuation) ?)token$/
 
 /** `x-api-key`, `xApiKey` and `X_API_KEY` all become `x api key`. */
 function wordsOf(name: string): string {

@@ -117,7 +117,11 @@ function irregularFields(thrown: object, value: ErrorValue, budget: Budget, dept
   const fields = (['code', 'errors'] as const).flatMap(name => {
     const field = read(thrown, name) ?? irregularFieldsIn(thrown)[name]
     const isRegular = value[name] !== undefined || (name === 'errors' && isList(field))
-    const kept = isRegular || field === null ? undefined : storedWhole(field, budget, depth)
+    if (isRegular || field === null) return []
+    // An error in there may be a client's.
+    const hasErrors =
+      isPlainObject(field) && Object.keys(field).some(key => isError(Object(read(field, key))))
+    const kept = (hasErrors ? storedParts : storedWhole)(field, budget, depth)
     return kept === undefined ? [] : [[name, kept]]
   })
   return fields.length === 0 ? {} : { [IRREGULAR_FIELDS]: Object.fromEntries(fields) }
@@ -272,7 +276,10 @@ function storedDetails(details: unknown, budget: Budget, depth: number): unknown
 function storedWhole(value: unknown, budget: Budget, depth: number): unknown {
   if (value === undefined) return undefined
   const whole = within(value, budget)
-  if (whole !== undefined || hasLegacyValues()) return whole
+  return whole !== undefined || hasLegacyValues() ? whole : storedParts(value, budget, depth)
+}
+
+function storedParts(value: unknown, budget: Budget, depth: number): unknown {
   if (!isPlainObject(value)) return read(storedFields({}, [['all', value]], budget, depth), 'all')
   const parts = storedFields(value, fieldsOf(value), budget, depth)
   return Object.keys(parts).length === 0 ? undefined : parts

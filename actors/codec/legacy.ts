@@ -12,6 +12,14 @@ export function hasLegacyValues(): boolean {
   return rules.isLegacy
 }
 
+const storedErrors = new WeakSet<Error>()
+
+/** An error that was stored by these rules keeps them, since a state that holds it is also encoded after its step. */
+export function isStoredAsLegacy(error: Error): boolean {
+  if (rules.isLegacy) storedErrors.add(error)
+  return storedErrors.has(error)
+}
+
 /** @param run synchronous */
 export function withLegacyValues<Values extends unknown[], Result>(
   run: (...values: Values) => Result,

@@ -11,7 +11,8 @@ import { stackless } from '../util/stackless.js'
 import { assembleBlob, dismantleBlob } from './blob.js'
 import { decodeInstance, encodeInstance, opaqueFormOf } from './classes.js'
 import { CLASS_INSTANCE, withDefinedClass, withoutDefinedClass } from './error-class.js'
-import { hasLegacyValues } from './legacy.js'
+import { isPlainObject, read } from './error-fields.js'
+import { isStoredAsLegacy } from './legacy.js'
 import { SplitBytes } from './split-bytes.js'
 
 /** Converting a bigint to or from decimal takes time quadratic in its length. */
@@ -177,8 +178,11 @@ interface ErrorParts {
 
 function errorParts(error: Error): ErrorParts {
   const own = (name: string) => Object.hasOwn(error, name)
-  const hasList = isAggregate(error) && (Array.isArray(error.errors) || hasLegacyValues())
-  const apart = ['name', 'message', 'cause', 'stack', ...(hasList || hasLegacyValues() ? ['errors'] : [])]
+  const isLegacy = own('errors') && isStoredAsLegacy(error)
+  const hasList = isAggregate(error) && (Array.isArray(error.errors) || isLegacy)
+  // Released programs store errors whose `errors` cannot be stored.
+  const isField = own('errors') && !hasList && !isLegacy && isStorable(read(error, 'errors'), [error])
+  const apart = ['name', 'message', 'cause', 'stack', ...(isField ? [] : ['errors'])]
   return {
     name: String(error.name),
     message: String(error.message),
@@ -186,6 +190,20 @@ function errorParts(error: Error): ErrorParts {
     ...(hasList && { errors: error.errors }),
     fields: Object.entries(error).filter(([key]) => !apart.includes(key)),
   }
+}
+
+function isStorable(value: unknown, parents: readonly object[]): boolean {
+  if (typeof value === 'function' || typeof value === 'symbol') return false
+  if (typeof value !== 'object' || value === null) return true
+  if (parents.includes(value)) return false
+  const path = [...parents, value]
+  const areStorable = (parts: unknown[]) => parts.every(part => isStorable(part, path))
+  const isData: boolean = Array.isArray(value) || isPlainObject(value)
+  if (isData) return areStorable(Object.values(value))
+  if (opaqueFormOf(value) !== undefined || ArrayBuffer.isView(value)) return true
+  if (isError(value)) return areStorable([value.cause, read(value, 'errors'), ...Object.values(value)])
+  const special = dismantle(value)
+  return special !== undefined && isStorable(special.parts, path)
 }
 
 function restoredParts(instance: Error, original: Error): ErrorParts {

@@ -37,7 +37,9 @@ function replaced(value: unknown, done: Map<object, unknown>, depth: number): un
 
 function storable(error: Error): Error {
   try {
-    if (!hasAttachments(error, 0)) return withNames(normalize(error), error)
+    const copy = hasAttachments(error, 0) ? undefined : normalize(error)
+    if (copy && Object.hasOwn(copy, 'errors') === Object.hasOwn(error, 'errors'))
+      return withNames(copy, error)
   } catch {
     // A field cannot be stored.
   }
@@ -46,7 +48,7 @@ function storable(error: Error): Error {
 
 /** An application's own errors may have `options` or a `token`, which it expects to get back. */
 function isAttached(name: string, field: unknown): boolean {
-  return typeof field === 'object' && /^\$?(request|response)$|headers$/i.test(name)
+  return typeof field === 'object' && /^\$?(request|response)$|headers$|^\$metadata$/i.test(name)
 }
 
 function hasAttachments(error: unknown, depth: number): boolean {

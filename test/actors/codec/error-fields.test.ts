@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { Socket } from 'node:net'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { encode, toErrorValue, toJson } from '../../../actors/codec/codec.js'
+import { decode, encode, toErrorValue, toJson } from '../../../actors/codec/codec.js'
 import { ERROR_BYTES_MAX } from '../../../actors/codec/error-value.js'
 import { withLegacyValues } from '../../../actors/codec/legacy.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
@@ -105,7 +105,8 @@ test('in a URL only the password and the parameters that are named as credential
   const names =
     'key token sig auth apikey api_key appKey subscription-key access_token private_token oauth_token'
   const ofStores = 'client_secret X-Amz-Signature X-Amz-Credential X-Amz-Security-Token AWSAccessKeyId'
-  for (const name of `${names} ${ofStores}`.split(' '))
+  const ofApis = 'auth_key user_key license_key wstoken input_token X-Plex-Token'
+  for (const name of `${names} ${ofStores} ${ofApis}`.split(' '))
     for (const url of ['https://a.test/?', 'https://a.test/?n=1&', 'https://a.test/?next=/login?'])
       assert.equal(shown(`${url}${name}=SECRET&m=2`), `${url}${name}=[redacted]&m=2`)
 })
@@ -146,6 +147,21 @@ test('errors by field, and the two errors of a failed disposal, are kept', () =>
   const [error, suppressed] = ['close', 'write'].map(message => ({ name: 'Error', message }))
   assert.deepEqual(stored, { name: 'SuppressedError', message: 'no', error, suppressed })
   assert.deepEqual(toErrorValue(errorOf(stored)), stored)
+})
+
+test('`errors` that cannot be stored do not make an error in a value unstorable', () => {
+  class Item {}
+  const cycle = withFields({})
+  Object.assign(cycle, { errors: [withFields({ parent: cycle })] })
+  for (const error of [withFields({ errors: [new Item()] }), withFields({ errors: { run() {} } }), cycle])
+    assert.deepEqual({ ...(decode(encode(error)) as Error) }, {})
+})
+
+test('an error that a step of a release has stored has the same bytes after that step', () => {
+  const invalid = () => withFields({ errors: ['is short'] })
+  assert.deepEqual({ ...(decode(encode(invalid())) as Error) }, { errors: ['is short'] })
+  const error = invalid()
+  assert.deepEqual([withLegacyValues(encode, error), encode(error)], Array(2).fill(encode(withFields({}))))
 })
 
 test('a field that is a revoked proxy costs only that field', () => {
@@ -230,6 +246,7 @@ suite('no secret is stored of an error in the shape of', () => {
         new Error('outer', { cause: thrown }),
         new AggregateError([thrown]),
         withFields({ original: thrown }),
+        ...(thrown instanceof Error ? [withFields({ errors: { charge: thrown } })] : []),
         withFields({ details: { thrown, url: new URL(url) } }),
       ]
       for (const wrapper of wrappers) assert.doesNotMatch(toJson(storedError(wrapper)), /SECRET/)

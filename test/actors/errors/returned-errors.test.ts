@@ -39,6 +39,17 @@ test("they have their class's name and their fields, without what a client has a
   )
 })
 
+test('an error of the AWS SDK loses its token, and `errors` that are instances become errors', async () => {
+  const $metadata = { httpStatusCode: 400 }
+  class Item {
+    readonly message = 'is taken'
+  }
+  const errors = [{ $metadata, 'Token-0': 'SECRET' }, { errors: [new Item()] }]
+  const result = await resultOf(async () => errors.map(fields => Object.assign(new Declined('no'), fields)))
+  const [expired, invalid] = result as [Error, AggregateError]
+  assert.deepEqual([{ ...expired }, invalid.errors[0].message], [{ $metadata }, 'is taken'])
+})
+
 test('a result with a cycle is still refused', async () => {
   const cycle: Record<string, unknown> = { self: undefined, error: new Declined() }
   cycle.self = cycle
