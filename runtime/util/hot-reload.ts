@@ -72,5 +72,5 @@ export function hasRuntime(at: Location): boolean {
 }
 
 function keyOf({ path, servers, name = 'perdure' }: Location): string {
-  return path === undefined ? `${name} at ${servers}` : resolve(path)
+  return typeof path === 'string' ? resolve(path) : `${name} at ${servers}`
 }

@@ -89,16 +89,19 @@ export interface Worker extends AsyncDisposable {
  * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime responds.
  */
 export async function createWorker(options: WorkerOptions): Promise<Worker> {
-  const worker = await inEmptyContext(() => startWorker(options))
+  // Noted at once, since a hot reload may come while it starts.
+  const forget = noteStarted('worker', options as Location, () => {
+    // The runtime takes its attempts back in any case.
+    starting.then(worker => worker.stop()).catch(() => {})
+    return 1
+  })
+  const starting = inEmptyContext(() => startWorker(options))
+  starting.catch(forget)
+  const worker = await starting
   const stop = (how?: StopOptions) => {
     forget()
     return worker.stop(how)
   }
-  const forget = noteStarted('worker', options as Location, () => {
-    // The runtime takes its attempts back in any case.
-    stop().catch(() => {})
-    return 1
-  })
   return { stop, [Symbol.asyncDispose]: stop }
 }
 

@@ -125,6 +125,17 @@ suite("ifHeld: 'take'", () => {
     assert.deepEqual(new Set(handledBy), new Set(['third']))
   })
 
+  test('in a hot reload, stops a worker of the old code that is still starting', async () => {
+    await using data = directory()
+    await data.start('old', 'take')
+    const activities = { name: activity(async () => 'old', { queue: 'names' }) }
+    const logger = { warn() {}, error() {} }
+    const starting = createWorker({ path: data.path, queue: 'names', activities, logger })
+    await data.start('new', 'take')
+    await using _worker = await starting
+    assert.equal(data.logged.filter(message => message.includes('hot reload')).length, 1)
+  })
+
   test('runs the new code, while waits, subscriptions, consumers and workers of the old runtime go on in production', async t => {
     const { env } = process
     process.env = { ...env, NODE_ENV: 'production' }
