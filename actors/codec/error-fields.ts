@@ -5,7 +5,7 @@
  * Invariant: what has passed once passes again unchanged.
  */
 import { prototypeHere, setOwn } from '../util/objects.js'
-import { isOpaque } from './classes.js'
+import { isOpaque, opaqueFormOf } from './classes.js'
 
 // These patterns match the result of `wordsOf`.
 const CREDENTIAL = [
@@ -150,6 +150,25 @@ function copyOfCollection(
     .filter(([key, item]) => typeof key !== 'string' || !isWithheld(key, item, search.isInClient))
     .map(([key, item]) => [inner(key), inner(item)] as const)
   return new Map(entries.filter(entry => !entry.includes(undefined)))
+}
+
+/**
+ * Removes what is withheld from the errors of clients within a value. Everything else stays, as do errors of defined classes.
+ * @param copy a restored value that nobody else has
+ */
+export function withholdInClientErrors(copy: unknown): void {
+  if (isCollection(copy)) copy.forEach(withholdInClientErrors)
+  else if (isPlainObject(copy)) Object.values(copy).forEach(withholdInClientErrors)
+  else if (copy instanceof Error && opaqueFormOf(copy) === undefined) {
+    withholdInClientErrors(Object.values({ ...copy, cause: copy.cause, errors: read(copy, 'errors') }))
+    if (!isOfClient(copy)) return
+    const search = { values: Number.POSITIVE_INFINITY, isInClient: true, special: (value: unknown) => value }
+    const kept = fieldsOf(copy).map(([name, field]) => [name, keptPart(field, search)] as const)
+    for (const name of Object.keys(copy)) Reflect.deleteProperty(copy, name)
+    for (const [name, field] of kept) setOwn(copy, name, field)
+    copy.message = withoutUrlSecrets(copy.message)
+    copy.stack = withoutUrlSecrets(String(copy.stack))
+  }
 }
 
 /** The own enumerable fields that are not withheld. */

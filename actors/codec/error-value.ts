@@ -18,6 +18,7 @@ import {
   isWithheld,
   keptPart,
   read,
+  withholdInClientErrors,
 } from './error-fields.js'
 import { hasLegacyValues } from './legacy.js'
 
@@ -272,11 +273,13 @@ function storedDetails(details: unknown, budget: Budget, depth: number): unknown
   }
 }
 
-/** A value that can be stored stays as it is. Of another, the parts are kept that a field would keep. */
+/** A value that can be stored stays as it is, except for the errors of clients. Of another, the parts are kept that a field would keep. */
 function storedWhole(value: unknown, budget: Budget, depth: number): unknown {
   if (value === undefined) return undefined
   const whole = within(value, budget)
-  return whole !== undefined || hasLegacyValues() ? whole : storedParts(value, budget, depth)
+  if (hasLegacyValues()) return whole
+  withholdInClientErrors(whole)
+  return whole === undefined ? storedParts(value, budget, depth) : whole
 }
 
 function storedParts(value: unknown, budget: Budget, depth: number): unknown {

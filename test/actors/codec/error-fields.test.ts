@@ -181,6 +181,20 @@ test('an error within the details is still the cause', () => {
   assert.deepEqual([details, kept], [{ cause: stored }, stored])
 })
 
+test("a client's error in details that can be stored loses only what is withheld", () => {
+  const detailsWith = (fields: object) => ({
+    token: 'USDC',
+    own: withFields({ token: 'EUR' }),
+    failed: new Error('outer', { cause: withFields({ code: 7, ...fields }) }),
+  })
+  const attached = { headers: { 'set-cookie': 'SECRET' } }
+  const details = detailsWith(attached)
+  const stored = toErrorValue(withFields({ details }))
+  assert.deepEqual([stored.details, details], [detailsWith({}), detailsWith(attached)])
+  assert.deepEqual(toErrorValue(errorOf(stored)), stored)
+  assert.deepEqual(withLegacyValues(toErrorValue, withFields({ details })).details, details)
+})
+
 suite('no secret is stored of an error in the shape of', () => {
   const url = 'https://ann:SECRET@api.test/v1?page=2&api_key=SECRET'
   const headers = { 'x-session': 'SECRET' }
@@ -246,7 +260,9 @@ suite('no secret is stored of an error in the shape of', () => {
         new Error('outer', { cause: thrown }),
         new AggregateError([thrown]),
         withFields({ original: thrown }),
-        ...(thrown instanceof Error ? [withFields({ errors: { charge: thrown } })] : []),
+        ...(thrown instanceof Error
+          ? [{ errors: { charge: thrown } }, { details: { tries: [thrown] } }].map(one => withFields(one))
+          : []),
         withFields({ details: { thrown, url: new URL(url) } }),
       ]
       for (const wrapper of wrappers) assert.doesNotMatch(toJson(storedError(wrapper)), /SECRET/)
