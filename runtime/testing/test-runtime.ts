@@ -144,6 +144,8 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly #givenUp = new Set<string>()
   /** The journal's position at which workers have exceeded the wait for activities. */
   #workersGivenUpAt: number | undefined
+  /** Alarms that `advance` has fired. */
+  #fired = 0
   readonly activityWaitMs: number
   readonly #activityNames: ReadonlySet<string>
   readonly #instruments: Instruments | undefined
@@ -212,11 +214,14 @@ export class VirtualTimeRuntime implements TestRuntime {
 
   async advance(by: Duration): Promise<void> {
     const ms = toMs(by)
-    if (typeof ms !== 'number' || Number.isNaN(ms))
+    if (typeof ms !== 'number' || !Number.isFinite(ms))
       throw new InvalidEventError('advance', A_DURATION, inspect(by))
     const until = this.clock.now() + ms
     await this.#untilIdle()
-    while (this.clock.ring(until)) await this.#untilIdle()
+    while (this.clock.ring(until)) {
+      this.#fired++
+      await this.#untilIdle()
+    }
     this.clock.moveTo(until)
     this.engine.shard.host.start()
     await this.#untilIdle()
@@ -326,9 +331,11 @@ export class VirtualTimeRuntime implements TestRuntime {
     const firstSeen = new Map<string, number>()
     for (;;) {
       const { host } = this.engine.shard
+      const fired = this.#fired
       await host.whenIdle()
       await realTime.turn()
-      if (host !== this.engine.shard.host) continue
+      // If another `advance` has just fired an alarm, the host still seems idle.
+      if (host !== this.engine.shard.host || fired !== this.#fired) continue
       if (host.isOver) return
       if (!host.isIdle || host.queues.isScanning || !this.engine.groups.isIdle) continue
       if (areBlobsInTransfer() || this.#instruments?.isBusy() === true) {

@@ -54,3 +54,23 @@ test('activityWaitMs sets that time', async t => {
 test('advance returns although one activity follows another without end', async t => {
   assert.equal(await afterADay(t, Number.POSITIVE_INFINITY, 1_000), 'error')
 })
+
+test('timers fire at their times while two calls of advance overlap', async () => {
+  const hourly = workflow({
+    type: 'hourly',
+    *run({ sleep }) {
+      const hours: number[] = []
+      while (hours.length < 3) {
+        yield* sleep('1h')
+        hours.push(new Date().getUTCHours())
+      }
+      return hours
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [hourly] })
+  const handle = runtime.actor(hourly, 'h')
+  await handle.start()
+  await Promise.all([runtime.advance('3h'), runtime.advance('1h')])
+  assert.deepEqual((await handle.getSnapshot())?.output, [1, 2, 3])
+  await assert.rejects(runtime.advance(Number.POSITIVE_INFINITY), /advance: expected milliseconds/)
+})
