@@ -10,7 +10,7 @@ import { errorOf } from '../../actors/errors/wire-error.js'
 import { callSites } from '../common/call-sites.js'
 import { type GeneratorSource, sourceOfGenerator } from './generator-source.js'
 import { runningGenerators } from './own-generators.js'
-import { type Block, contains } from './try-statements.js'
+import { contains, type TryStatement } from './try-statements.js'
 import type { Step } from './types.js'
 import { framesOf, type Settled } from './unwinding.js'
 
@@ -37,7 +37,8 @@ export class PendingStop {
   /** What was thrown in place of an effect. */
   thrown: Error | undefined
   #throws = 0
-  readonly #caught: unknown[] = []
+  /** Whether a `finally` block of the clean-up has a `throw` statement. */
+  #mayFail = false
   readonly #steps: Step<unknown>
   /** Those within `finally` blocks that the stop interrupts. */
   #interrupted: readonly Position[] = []
@@ -109,19 +110,20 @@ export class PendingStop {
     return this.#waitingCleanUp?.delegate
   }
 
-  /** Notes an error of what the clean-up waits for. Returns whether a `catch` block within the clean-up takes it. */
-  catches(error: unknown): boolean {
+  /** Notes the end of what the clean-up waits for. Returns false for an error that no `catch` block within the clean-up takes. */
+  admitsResult(result: Settled): boolean {
     const position = this.#waitingCleanUp!
-    const { start } = this.#cleanUpAt(position)!
-    this.#caught.push(error)
+    const { start, hasThrow } = this.#cleanUpAt(position)!
+    this.#mayFail ||= hasThrow
+    if (result.ok) return true
     return position.source.statements.some(
       one => one.catch !== undefined && one.try.start > start && contains(one.try, position.offset),
     )
   }
 
-  /** Whether the clean-up has caught an error and thrown it again, by itself or as a cause. */
-  isRethrown(error: unknown): boolean {
-    return this.#caught.some(one => one === error || one === (error as Error | undefined)?.cause)
+  /** An error does not show where it was thrown. If the clean-up may have thrown it, it is kept, so that no failed refund is hidden. */
+  isOfCleanUp(error: unknown): boolean {
+    return this.#mayFail && (this.thrown === undefined || (error as Error | undefined)?.cause !== this.thrown)
   }
 
   get #waitingCleanUp(): Waiting | undefined {
@@ -129,7 +131,7 @@ export class PendingStop {
   }
 
   /** The outermost `finally` block around a position that the stop does not interrupt. */
-  #cleanUpAt({ generator, source, offset }: Position): Block | undefined {
+  #cleanUpAt({ generator, source, offset }: Position): TryStatement['finally'] {
     const stoppedAt = this.#interrupted.find(one => one.generator === generator)?.offset ?? -1
     const blocks = source.statements.flatMap(one => one.finally ?? [])
     const around = blocks.filter(block => contains(block, offset) && !contains(block, stoppedAt))

@@ -201,7 +201,7 @@ export class Scheduler {
     const { awaited } = stop
     const result = awaited === undefined ? how : resume(awaited, how)
     if ('request' in result) return result
-    if (!result.ok && !stop.catches(result.error)) return this.#unwind(branch, result)
+    if (awaited === undefined ? !result.ok : !stop.admitsResult(result)) return this.#unwind(branch, result)
     this.recorder.admitEffect = tool => this.#admitEffect(stop, tool)
     const progress = awaited === undefined ? resume(branch.steps, how) : leave(awaited, branch.steps, result)
     this.recorder.admitEffect = undefined
@@ -214,7 +214,7 @@ export class Scheduler {
     if (progress.ok && stop.thrown === undefined) branch.kept = progress
     if (progress.ok || (stop.thrown !== undefined && progress.error === stop.thrown))
       return stop.failure ?? ENDED
-    if (!stop.replacesError || stop.isRethrown(progress.error)) return progress
+    if (!stop.replacesError || stop.isOfCleanUp(progress.error)) return progress
     this.recorder.log({
       level: 'warn',
       fields: { error: toErrorValue(progress.error) },

@@ -10,7 +10,7 @@ export interface Block {
 export interface TryStatement {
   readonly try: Block
   catch?: Block
-  finally?: Block & { readonly hasReturn: boolean }
+  finally?: Block & { readonly hasReturn: boolean; readonly hasThrow: boolean }
 }
 
 export function contains(block: Block | undefined, offset: number): boolean {
@@ -23,7 +23,6 @@ interface Bracket {
   readonly after: string
   /** The statement that a `catch` or `finally` continues. */
   readonly statement: TryStatement | undefined
-  readonly returnsBefore: number
 }
 
 const IGNORED = /^(WhiteSpace|LineTerminatorSequence|\w+Comment)$/
@@ -35,7 +34,8 @@ export function tryStatementsIn(text: string): readonly TryStatement[] {
   /** The statement whose block or `catch` parameter ended last, while only its keywords have followed. */
   let statement: TryStatement | undefined
   let previous = ''
-  let returns = 0
+  let returnAt = -1
+  let throwAt = -1
   let end = 0
   for (const { type, value } of tokensOf(text)) {
     end += value.length
@@ -44,9 +44,9 @@ export function tryStatementsIn(text: string): readonly TryStatement[] {
     const [after, continued] = [previous, statement]
     previous = token
     statement = token === 'catch' || token === 'finally' ? continued : undefined
-    if (token === 'return') returns++
-    else if (value === '{' || value === '(')
-      open.push({ start: end - 1, after, statement: continued, returnsBefore: returns })
+    if (token === 'return') returnAt = end
+    else if (token === 'throw') throwAt = end
+    else if (value === '{' || value === '(') open.push({ start: end - 1, after, statement: continued })
     else if (value === '}' || value === ')') {
       const bracket = open.pop()
       if (bracket === undefined) continue
@@ -55,7 +55,11 @@ export function tryStatementsIn(text: string): readonly TryStatement[] {
         statement = { try: block }
         statements.push(statement)
       } else if (bracket.statement !== undefined && bracket.after === 'finally')
-        bracket.statement.finally = { ...block, hasReturn: returns > bracket.returnsBefore }
+        bracket.statement.finally = {
+          ...block,
+          hasReturn: returnAt > block.start,
+          hasThrow: throwAt > block.start,
+        }
       else if (bracket.statement !== undefined && bracket.after === 'catch') {
         statement = bracket.statement
         // After the parameter, the block follows as if the keyword came just before it.

@@ -2,7 +2,15 @@
  * What workflows must do, by an interpreter with explicit stacks. It shares no code with the product and uses no
  * generators.
  */
-import { type Answer, type Block, type Operation, type Program, ROUNDS, type Statement } from './programs.js'
+import {
+  type Answer,
+  type Block,
+  hasThrow,
+  type Operation,
+  type Program,
+  ROUNDS,
+  type Statement,
+} from './programs.js'
 
 /** What both the product and this interpreter offer to the test. */
 export interface System {
@@ -70,6 +78,8 @@ interface Finishing {
   /** The `finally` blocks that are no clean-up, since the stop came within them. */
   interrupted: { call: Call; statement: Try }[]
   replacesError: boolean
+  /** Whether a clean-up with a `throw` statement has waited for a step. Then the stop replaces no error. */
+  mayFail?: boolean
   /** Whether the stop was thrown in place of a log or a reply. */
   isThrown?: boolean
 }
@@ -475,6 +485,7 @@ class Actor {
     while (completion !== undefined) {
       if (thread.stack.length === cleanUpDepth) {
         cleanUpDepth = undefined
+        thread.finishing!.mayFail ||= hasThrow(firstCleanUp(thread)!.statement.finally!)
         if (completion.type === 'throw' && !isCaughtInCleanUp(thread)) {
           thread.failure = completion.error
           completion = stopHere(thread)
@@ -721,8 +732,8 @@ class Actor {
   #codeEnded(thread: Thread, given: Completion): void {
     if (thread.owner !== undefined && given.type === 'normal') this.#handOver(thread, given.events)
     const { finishing } = thread
-    if (finishing && given.type === 'throw' && given !== THROWN_STOP && !finishing.replacesError)
-      thread.failure = given.error
+    const keepsError = finishing && (finishing.mayFail || !finishing.replacesError)
+    if (keepsError && given.type === 'throw' && given !== THROWN_STOP) thread.failure = given.error
     if (finishing && given.type === 'normal' && !finishing.isThrown)
       thread.kept = { value: given.value, events: [] }
     const own: Completion = finishing ? { type: 'stop' } : given

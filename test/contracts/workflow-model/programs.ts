@@ -227,6 +227,10 @@ ${printBlock(block)}
 }`
 }
 
+export function hasThrow(block: Block): boolean {
+  return printBlock(block).includes('throw ')
+}
+
 function printBlock(block: Block): string {
   return block.map(printStatement).join('\n')
 }

@@ -212,6 +212,8 @@ test('a function that fails in a finally block after a shield fails the workflow
 for (const [how, passOn, status] of [
   ['as it is', (error: unknown) => error, 'error'],
   ['as a cause', (cause: unknown) => new Error('it is still rented', { cause }), 'error'],
+  ['as a text', (error: unknown) => new Error(`it is still rented: ${error}`), 'error'],
+  ['in a list', (error: unknown) => new AggregateError([error]), 'error'],
   ['not at all', undefined, 'stopped'],
 ] as const)
   test(`a workflow whose clean-up after a shield catches an error and passes it on ${how} ends as ${status}`, () => {
@@ -224,8 +226,8 @@ for (const [how, passOn, status] of [
           try {
             yield* shield(rent())
             emit({ type: 'RENTED' })
-          } catch {
-            throw new Error('the order has failed')
+          } catch (cause) {
+            throw new Error('the order has failed', { cause })
           }
         }
         try {
@@ -248,6 +250,49 @@ for (const [how, passOn, status] of [
     run.finish('release.2')
     assert.equal(run.snapshot.status, status)
   })
+
+test('a clean-up after a shield that throws at the result of a step fails the workflow, and one without a throw does not', () => {
+  const checked = workflow({
+    type: 'flow',
+    actors,
+    types,
+    *run({ rent, release, shield, emit, allSettled, log }) {
+      try {
+        yield* shield(rent())
+        emit({ type: 'RENTED' })
+      } catch {
+        log.warn('the order has failed')
+      } finally {
+        const [released] = yield* allSettled([release('vm-7')])
+        // biome-ignore lint/correctness/noUnsafeFinally: the subject of the test
+        if (released?.status === 'rejected') throw released.reason
+      }
+    },
+  })
+  const unchecked = workflow({
+    type: 'flow',
+    actors,
+    types,
+    *run({ rent, release, shield, emit, allSettled }) {
+      try {
+        yield* shield(rent())
+        emit({ type: 'RENTED' })
+      } catch {
+        throw new Error('the order has failed')
+      } finally {
+        yield* allSettled([release('vm-7')])
+      }
+    },
+  })
+  const statuses = [checked, unchecked].map(flow => {
+    const run = new SteppedWorkflow(flow)
+    run.cancel()
+    run.finish('rent', 'vm-7')
+    run.step({ type: 'error', id: 'release', error: { name: 'Error', message: 'the pool is away' } })
+    return run.snapshot.status
+  })
+  assert.deepEqual(statuses, ['error', 'stopped'])
+})
 
 type Steps = WorkflowSteps<typeof actors>
 
