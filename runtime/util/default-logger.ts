@@ -25,6 +25,11 @@ export function quietLogger(): HostLogger {
   }
 }
 
+/** A clock never goes back, so one that was kept would stay ahead after a line at a test's time. */
+function now(): number {
+  return new SystemClock().now()
+}
+
 function loaded(): HostLogger {
   shared ??= pinoLogger() ?? plainLogger()
   return shared
@@ -41,7 +46,6 @@ function pinoLogger(): HostLogger | undefined {
   } catch {
     return undefined
   }
-  const clock = new SystemClock()
   // Synchronous: it needs no thread, and a line that is logged just before the process ends is not lost.
   const direct = pino.destination({ dest: 2, sync: true })
   const stream = {
@@ -49,7 +53,7 @@ function pinoLogger(): HostLogger | undefined {
   }
   const common = {
     name: NAME,
-    timestamp: () => `,"time":${clock.now()}`,
+    timestamp: () => `,"time":${now()}`,
     serializers: { err: (value: unknown) => value },
   }
   const own = pino(
@@ -113,9 +117,8 @@ function isRedirected(): boolean {
 
 /** Writes the same lines as pino. */
 function plainLogger(): HostLogger {
-  const clock = new SystemClock()
   const at = (level: number) => (fields: object, msg: string) => {
-    const head = { level, time: clock.now(), pid: process.pid, hostname: hostname(), name: NAME }
+    const head = { level, time: now(), pid: process.pid, hostname: hostname(), name: NAME }
     process.stderr.write(visibleLines(`${jsonOf({ ...head, ...fields, msg })}\n`))
   }
   const levels = { info: at(30), warn: at(40), error: at(50) }

@@ -50,6 +50,17 @@ test('writes the same lines where pino cannot be loaded', async () => {
   assert.equal(comparable(without.stderr), comparable(usual.stderr))
 })
 
+test("a line at a test's time does not change the time of later lines", async () => {
+  const { stderr } = await run(`
+    performance.now = () => 0
+    for (const at of [9e12, 1e12]) {
+      Date.now = () => at
+      logger.warn({}, 'now')
+    }`)
+  const [first, second] = linesOf(stderr)
+  assert.deepEqual([first.time, second.time], [9e12, 1e12])
+})
+
 test('loses no line if the process is killed right afterwards', async () => {
   const program = `
     for (let n = 0; n < 2_000; n++) logger.warn({ n, text: 'x'.repeat(1_000) }, 'many')
