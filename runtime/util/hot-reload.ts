@@ -47,17 +47,14 @@ export async function reload<Runtime>(
   takeOver: (stopOldCode: () => number) => Promise<Runtime>,
 ): Promise<Runtime> {
   const [directory, keys] = [keyOf(locations[0]), locations.map(keyOf)]
-  const here = () => [...started].filter(({ location }) => keys.includes(location))
-  const previous = takeovers.get(directory)
-  const before = here()
   const stopOldCode = () => {
-    // Code that was still starting has begun its consumers and workers meanwhile.
-    const old = previous === undefined ? before : here()
+    // Only now, since code that was still starting has begun consumers and workers during the takeover.
+    const old = [...started].filter(({ location }) => keys.includes(location))
     if (!old.some(({ kind, location }) => kind === 'runtime' && location === directory)) return 0
     return old.reduce((sum, one) => sum + (started.delete(one) ? one.stop() : 0), 0)
   }
   const start = () => takeOver(stopOldCode)
-  const own = previous?.then(start, start) ?? start()
+  const own = takeovers.get(directory)?.then(start, start) ?? start()
   takeovers.set(directory, own)
   try {
     return await own

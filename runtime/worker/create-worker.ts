@@ -22,6 +22,7 @@ import { checkServedNames } from '../engine/step/activity-names.js'
 import { taskSource } from '../engine/step/policies.js'
 import { EngineObserver, tracingFor } from '../observe/engine-observer.js'
 import { CONNECTION_NAMES } from '../transports/cluster/connection-options.js'
+import { mayChangeOwner } from '../transports/control/socket-path.js'
 import { Reconnecting } from '../transports/remote/reconnecting.js'
 import { inEmptyContext } from '../util/async-context.js'
 import { mintCommandId } from '../util/command-id.js'
@@ -119,7 +120,7 @@ async function startWorker(options: WorkerOptions): Promise<{ stop(how?: StopOpt
   const clock = new SystemClock()
   const limits = limitsWith(options.limits, logger)
   const { tracing } = await tracingFor(options, logger)
-  const { api, close, isCluster } = await connectionTo(options, clock, limits)
+  const { api, close, waitsAtStart } = await connectionTo(options, clock, limits)
   const worker = new QueueWorker({
     api,
     blobs: api.blobs,
@@ -137,8 +138,7 @@ async function startWorker(options: WorkerOptions): Promise<{ stop(how?: StopOpt
     graceMs,
   })
   try {
-    // In a cluster, members may be starting and shards moving.
-    await (isCluster ? new Reconnecting(clock, limits).retry(() => worker.announce()) : worker.announce())
+    await (waitsAtStart ? new Reconnecting(clock, limits).retry(() => worker.announce()) : worker.announce())
     // A proxy before the runtime may admit only the verbs of workers.
     const { types } = await api.describe().catch(() => ({ types: [] }))
     checkServedNames(
@@ -178,7 +178,8 @@ function sourcesOf({ activities }: WorkerOptions): Map<string, ActivitySource> {
 
 interface Connection {
   readonly api: WorkerApi & Pick<Api, 'describe'> & { readonly blobs: BlobStore }
-  readonly isCluster?: true
+  /** Whether no response is normal for a moment: while members start, shards move, or a directory changes its owner. */
+  readonly waitsAtStart?: boolean
   close?(): void | Promise<void>
 }
 
@@ -196,7 +197,7 @@ async function connectionTo(options: WorkerOptions, clock: Clock, limits: Limits
       limits,
       isWorker: true,
     })
-    return { api, close: api.close }
+    return { api, close: api.close, waitsAtStart: mayChangeOwner(path) }
   }
   const [{ openCluster }, { clusterApi }] = await Promise.all([
     import('../transports/cluster/connect-cluster.js'),
@@ -208,5 +209,5 @@ async function connectionTo(options: WorkerOptions, clock: Clock, limits: Limits
     limits,
     mintId: mintCommandId,
   })
-  return { api: clusterApi(client, { limits, mintId: mintCommandId }), close, isCluster: true }
+  return { api: clusterApi(client, { limits, mintId: mintCommandId }), close, waitsAtStart: true }
 }

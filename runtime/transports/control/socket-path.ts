@@ -91,6 +91,11 @@ export function runningHolder(path: string): Holder | undefined {
   return undefined
 }
 
+/** Whether runtimes with `ifHeld` use the directory. It has no socket while one of them hands over to another. */
+export function mayChangeOwner(path: string): boolean {
+  return existsSync(join(path, 'election.db'))
+}
+
 function isAlive(pid: number): boolean {
   try {
     return process.kill(pid, 0)

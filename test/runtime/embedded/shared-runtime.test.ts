@@ -56,6 +56,14 @@ function directory() {
       }
       return Object.assign(runtime, { runningCode })
     },
+    startWorker: (code: string) =>
+      createWorker({
+        path,
+        queue: 'names',
+        activities: { name: activity(async () => code, { queue: 'names' }) },
+        limits: { remoteAwayMsMax: TIMEOUT_MS, remoteReplyMsMax: TIMEOUT_MS },
+        logger: { warn() {}, error() {} },
+      }),
     async [Symbol.asyncDispose]() {
       await Promise.all(started.map(runtime => runtime[Symbol.asyncDispose]()))
       rmSync(path, { recursive: true, force: true })
@@ -128,12 +136,29 @@ suite("ifHeld: 'take'", () => {
   test('in a hot reload, stops a worker of the old code that is still starting', async () => {
     await using data = directory()
     await data.start('old', 'take')
-    const activities = { name: activity(async () => 'old', { queue: 'names' }) }
-    const logger = { warn() {}, error() {} }
-    const starting = createWorker({ path: data.path, queue: 'names', activities, logger })
-    await data.start('new', 'take')
-    await using _worker = await starting
+    const [, worker] = await Promise.all([data.start('new', 'take'), data.startWorker('old')])
+    await using _worker = worker
     assert.equal(data.logged.filter(message => message.includes('hot reload')).length, 1)
+  })
+
+  test('lets a worker that starts between two owners wait for the second', async () => {
+    await using data = directory()
+    const job = workflow({
+      type: 'job',
+      version: '1',
+      actors: { name: activity(async () => 'none', { queue: 'names' }) },
+      *run({ name }) {
+        return yield* name()
+      },
+    })
+    await (await data.start('old', 'take')).stop()
+    const [worker, runtime] = await Promise.all([
+      data.startWorker('worker'),
+      data.start('new', 'take', { actors: [job], queues: 'elsewhere' }),
+    ])
+    await using _worker = worker
+    await runtime.actor(job, 'j').start()
+    assert.equal(await runtime.actor(job, 'j').output(), 'worker')
   })
 
   test('runs the new code, while waits, subscriptions, consumers and workers of the old runtime go on in production', async t => {
