@@ -32,11 +32,17 @@ const ASCII_MAX = 0x7e
  * @throws UnserialisableError when the value holds what cannot be stored.
  */
 export function digest(value: unknown): string {
+  hex.write(sha256Of(value, 'hex'), 'latin1')
+  return hex.toString('latin1', 0, DIGEST_CHARS)
+}
+
+/** The SHA-256 of the canonical form, with which `digest` begins. */
+export function sha256Of(value: unknown, encoding: 'hex' | 'base64url'): string {
   end = 0
   putValue(value)
-  hex.write(hash('sha256', bytes.subarray(0, end), 'hex'), 'latin1')
+  const text = hash('sha256', bytes.subarray(0, end), encoding)
   if (bytes.length > KEPT_BYTES_MAX) bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES)
-  return hex.toString('latin1', 0, DIGEST_CHARS)
+  return text
 }
 
 /** Writes the canonical form, which is unambiguous: each part is typed and delimited. */

@@ -5,7 +5,7 @@
  * The entry holds them too. So a replay needs no identity, and gives a call its key also if changed code computes another input.
  */
 
-import { digest } from '../../../actors/codec/digest.js'
+import { sha256Of } from '../../../actors/codec/digest.js'
 import type { Invocation } from '../../../actors/model/record.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 
@@ -16,11 +16,17 @@ export const HASH_CHARS = 8
 const NUMBER_MIN = 1e14
 
 export function keyHashesOf(storeId: string, { src, tasks }: Invocation): string {
+  const items = itemsOf(tasks)
+  if (items.length === 1) return shortHash([storeId, src, 0, 0, items[0]?.input])
   const hashes = new Set<string>()
-  for (const [index, { input }] of itemsOf(tasks).entries())
+  for (const [index, { input }] of items.entries())
     for (let collisions = 0; hashes.size <= index; collisions++)
-      hashes.add(digest([storeId, src, index, collisions, input]).slice(0, HASH_BYTES * 2))
-  return Buffer.from([...hashes].join(''), 'hex').toString('base64url')
+      hashes.add(shortHash([storeId, src, index, collisions, input]))
+  return [...hashes].join('')
+}
+
+function shortHash(parts: readonly unknown[]): string {
+  return sha256Of(parts, 'base64url').slice(0, HASH_CHARS)
 }
 
 /** The last number of a task's key: its hash, or in an invocation without hashes its index. */
