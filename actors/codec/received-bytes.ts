@@ -32,6 +32,7 @@ const FIXED_EXTENSION_4 = 0xd6
 const FIRST_RECORD = 0x40
 /** The ids from here on may have a second byte, which counts in steps of 32. */
 const FIRST_LONG_RECORD = 0x60
+const PROTO_KEY = Buffer.from('\xa9__proto__', 'latin1')
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 interface RecordShape {
@@ -77,10 +78,11 @@ export class ReceivedBytes {
     const type = this.#number(1)
     if (type < FIRST_RECORD || type >= 0xe0) return
     if (type < 0x80) return this.#records.size === 0 ? undefined : this.#recordOrInteger(type, depth)
-    if (type < 0x90) return this.#values(2 * (type - 0x80), depth)
+    if (type < 0x90) return this.#entries(type - 0x80, depth)
     if (type < 0xa0) return this.#values(type - 0x90, depth)
     if (type < 0xc0) return this.#skip(type - 0xa0)
-    if (type >= 0xdc) return this.#values(this.#number(type % 2 === 0 ? 2 : 4) * (type < 0xde ? 1 : 2), depth)
+    if (type >= 0xde) return this.#entries(this.#number(type === 0xde ? 2 : 4), depth)
+    if (type >= 0xdc) return this.#values(this.#number(type === 0xdc ? 2 : 4), depth)
     if (type === 0xc1) throw new Error('the byte 0xc1, which MessagePack does not use')
     if (type >= FIXED_EXTENSION_1 && type <= 0xd8)
       return this.#extension(type, 1 << (type - FIXED_EXTENSION_1), depth)
@@ -93,6 +95,20 @@ export class ReceivedBytes {
 
   #values(count: number, depth: number): void {
     for (let index = 0; index < count; index++) this.#value(depth + 1)
+  }
+
+  #entries(count: number, depth: number): void {
+    for (let index = 0; index < count; index++) {
+      this.#checkKey()
+      this.#values(2, depth)
+    }
+  }
+
+  /** msgpackr would rename it to `__proto_`. Perdure itself sends such an object as a list of entries. */
+  #checkKey(): void {
+    if (this.#bytes[this.#at] !== PROTO_KEY[0] || this.#bytes[this.#at + 1] !== PROTO_KEY[1]) return
+    if (PROTO_KEY.equals(this.#bytes.subarray(this.#at, this.#at + PROTO_KEY.length)))
+      throw new Error("the key '__proto__', which can be sent only in JSON")
   }
 
   #extension(type: number, length: number, depth: number): void {
@@ -171,6 +187,7 @@ export class ReceivedBytes {
 
   #strings(count: number): void {
     for (let index = 0; index < count; index++) {
+      this.#checkKey()
       const type = this.#number(1)
       if (type >= 0xa0 && type < 0xc0) this.#skip(type - 0xa0)
       else if (type >= 0xd9 && type <= 0xdb) this.#skip(this.#number(1 << (type - 0xd9)))

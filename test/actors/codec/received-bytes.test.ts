@@ -66,3 +66,11 @@ test('records with ids of two bytes are read', () => {
   const value = [...shapes, ...shapes]
   assert.deepEqual(decodeReceived(new Packr({ maxOwnStructures: 200 }).pack(value)), value)
 })
+
+test('the key __proto__ from another encoder is refused, and not renamed', () => {
+  const value = JSON.parse('{"a":{"b":"__proto__","__proto__":1}}')
+  for (const packr of [new Packr({ useRecords: false }), new Packr()])
+    assert.throws(() => decodeReceived(packr.pack(value)), /the key '__proto__'/)
+  assert.deepEqual(decodeReceived(cloning.pack({ b: '__proto__' })), { b: '__proto__' })
+  assert.deepEqual(decodeReceived(encode(value)), value)
+})
