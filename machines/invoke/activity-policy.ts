@@ -152,9 +152,16 @@ function throttleOf({
       `a function as limitKey with it (for one common limit, write limitKey: '${group}')`,
       key ?? 'none',
     )
+  const isLimited = concurrency !== undefined || perSecond !== undefined
+  if (group !== undefined && !isLimited)
+    refuseOption(
+      'limitGroup',
+      'concurrency or perSecond with it, since a group has no limits of its own',
+      'neither',
+    )
   // In a queue, computed keys take turns even without limits of their own.
   const takesTurns = typeof key === 'function' && queue !== undefined
-  if (concurrency !== undefined || perSecond !== undefined || takesTurns)
+  if (isLimited || takesTurns)
     return { throttle: { concurrency, perSecond, key, ...(group !== undefined && { group }) } }
   if (key !== undefined) refuseOption('limitKey', 'concurrency or perSecond with it', 'neither')
   return {}

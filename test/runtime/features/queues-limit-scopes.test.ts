@@ -59,6 +59,14 @@ test('the activities of a group share the limit of each key', async () => {
   assert.throws(() => activity(async () => {}, { concurrency: 1, limitGroup: 'crm' }), /limitKey: 'crm'/)
 })
 
+test('an activity in a group must have a limit, also in a queue', () => {
+  for (const queue of [undefined, 'crm'])
+    assert.throws(() => activity(async () => {}, { queue, limitKey: () => 'acme', limitGroup: 'crm' }), {
+      code: 'InvalidDefinition',
+      message: /limitGroup.*concurrency or perSecond/,
+    })
+})
+
 test('an activity counts together with those of its name in other versions of the type', () => {
   const { limited } = tenants()
   const previous = [caller('order', limited('old'))]
