@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
-import { decode, encode } from '../../actors/codec/codec.js'
+import { copyKnown, decode, encode } from '../../actors/codec/codec.js'
 import { assertQueueSettings, type QueueSettings, refuseOption } from '../../actors/contract/queues.js'
 import { InvalidEventError } from '../../actors/errors/errors.js'
 import { type LimitOptions, type Limits, limitsWith } from '../../actors/limits/limits.js'
@@ -181,7 +181,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     this.#activityNames = activityNames(options.actors)
     const replaced = (source: ActivitySource, name: string) => {
       const own = withReplacement(source, options.activities?.[name])
-      return instruments?.activity(own) ?? own
+      return instruments?.activity(this.#noting(own)) ?? own
     }
     this.directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
     this.engine = new EmbeddedRuntime({
@@ -195,7 +195,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       mintId: sequentialIds('test'),
       storeId: 'test',
       openJournal: () => this.#openJournal(limits),
-      onAttempt: request => this.#noteCall(request),
+      onAttempt: instruments === undefined ? request => this.#noteCall(request) : undefined,
     })
     this.actor = (definition, key) => this.engine.actor(this.#schemas.attach(definition), key)
     this.list = this.engine.list.bind(this.engine)
@@ -312,6 +312,18 @@ export class VirtualTimeRuntime implements TestRuntime {
     if ([SCHEDULE_TYPE, BATCH_TYPE].includes(typeOf(token.actor))) return
     const input = decode(encode(task.input))
     this.#calls.push({ src, input, idempotencyKey, attempt: token.attempt })
+  }
+
+  /** `explore` runs the function of an attempt twice or not at all, so it is the function that notes its calls. */
+  #noting(source: ActivitySource): ActivitySource {
+    return {
+      ...source,
+      run: call => {
+        const { activity: src, input, idempotencyKey, attempt } = call
+        this.#calls.push({ src, input: copyKnown(input), idempotencyKey, attempt })
+        return source.run(call)
+      },
+    }
   }
 
   /** As `#untilIdle`, and waits for workers as for running activities. */

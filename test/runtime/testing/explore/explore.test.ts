@@ -457,3 +457,12 @@ suite('says what is wrong with a scenario that', () => {
     )
   })
 })
+
+test('calls lists an attempt as often as its function has run', async () => {
+  const counts: Record<string, number> = {}
+  const check: Exploration['check'] = (runtime, { disturbance }) => {
+    counts[disturbance?.kind ?? 'none'] = runtime.calls('step').length
+  }
+  await explore(() => oneStep(nothing, { check }), of('repeat', 'fail'))
+  assert.deepEqual(counts, { none: 1, repeat: 2, fail: 0 })
+})
