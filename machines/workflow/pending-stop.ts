@@ -39,6 +39,8 @@ export class PendingStop {
   #throws = 0
   /** Whether a `finally` block of the clean-up has a `throw` statement. */
   #mayFail = false
+  /** The errors of the clean-up's steps, which a plain function may throw again. */
+  readonly #caught: unknown[] = []
   readonly #steps: Step<unknown>
   /** Those within `finally` blocks that the stop interrupts. */
   #interrupted: readonly Position[] = []
@@ -116,6 +118,7 @@ export class PendingStop {
     const { start, hasThrow } = this.#cleanUpAt(position)!
     this.#mayFail ||= hasThrow
     if (result.ok) return true
+    this.#caught.push(result.error)
     return position.source.statements.some(
       one => one.catch !== undefined && one.try.start > start && contains(one.try, position.offset),
     )
@@ -123,7 +126,9 @@ export class PendingStop {
 
   /** An error does not show where it was thrown. If the clean-up may have thrown it, it is kept, so that no failed refund is hidden. */
   isOfCleanUp(error: unknown): boolean {
-    return this.#mayFail && (this.thrown === undefined || (error as Error | undefined)?.cause !== this.thrown)
+    const cause = (error as Error | undefined)?.cause
+    if (this.#caught.some(one => one === error || one === cause)) return true
+    return this.#mayFail && (this.thrown === undefined || cause !== this.thrown)
   }
 
   get #waitingCleanUp(): Waiting | undefined {

@@ -251,6 +251,34 @@ for (const [how, passOn, status] of [
     assert.equal(run.snapshot.status, status)
   })
 
+test('a clean-up after a shield that passes the error of its step to a function that throws it fails the workflow', () => {
+  const run = new SteppedWorkflow(
+    workflow({
+      type: 'flow',
+      actors,
+      types,
+      *run({ rent, release, shield, emit }) {
+        try {
+          yield* shield(rent())
+          emit({ type: 'RENTED' })
+        } catch (cause) {
+          throw new Error('the order has failed', { cause })
+        } finally {
+          try {
+            yield* release('vm-7')
+          } catch (error) {
+            assert.fail(error as Error)
+          }
+        }
+      },
+    }),
+  )
+  run.cancel()
+  run.finish('rent', 'vm-7')
+  run.step({ type: 'error', id: 'release', error: { name: 'Error', message: 'the pool is away' } })
+  assert.equal(run.snapshot.status, 'error')
+})
+
 test('a clean-up after a shield that throws at the result of a step fails the workflow, and one without a throw does not', () => {
   const checked = workflow({
     type: 'flow',
