@@ -46,6 +46,8 @@ const DROPPED_EFFECT =
 const NO_SOURCE = "a stop has dropped the result of a shield, since Perdure cannot read the function's source"
 const RAN_TO_END =
   'stopped code has run to its end after a shield, so its finally blocks ran as after a success: if one of them must undo its work, put a step such as sleep(0) after the shield'
+const CANCELLED_RESTART =
+  'the workflow was canceled while continueAsNew waited, so it does not restart and the finally blocks of run are skipped: check what it still holds'
 
 interface Restart {
   readonly input: unknown
@@ -140,6 +142,7 @@ export class Scheduler {
 
   /** A cancelled workflow does not continue as new. */
   cancel(): void {
+    if (this.#deferred !== undefined && this.#stoppedWith === undefined) this.#warn(CANCELLED_RESTART)
     this.#stoppedWith ??= ENDED
     if (this.#next === undefined) this.stop(this.#main)
     else this.#result = this.#stoppedWith

@@ -40,3 +40,27 @@ test('the error of a clean-up is not lost when another clean-up continues as new
 test('a run of format 5 that has lost such an error still continues as new', () => {
   assert.equal(afterRestart(5).snapshot.status, 'active')
 })
+
+test('a cancellation warns that the finally blocks of run are skipped only if it comes while continueAsNew waits', () => {
+  const renewing = workflow({
+    type: 'w',
+    types: { events: {} as { type: 'RENEW' | 'NEVER' | 'CLEANED' } },
+    *run({ begin, continueAsNew, receive }) {
+      yield* begin(function* () {
+        try {
+          yield* receive('NEVER')
+        } finally {
+          yield* receive('CLEANED')
+        }
+      })
+      yield* receive('RENEW')
+      yield* continueAsNew()
+    },
+  })
+  assert.deepEqual(new SteppedWorkflow(renewing).cancel().logs, [])
+  const run = new SteppedWorkflow(renewing)
+  run.send('RENEW')
+  assert.match(JSON.stringify(run.cancel().logs), /the finally blocks of run are skipped/)
+  assert.deepEqual(run.send('CLEANED').logs, [])
+  assert.equal(run.snapshot.status, 'stopped')
+})
