@@ -32,7 +32,10 @@ const FIXED_EXTENSION_4 = 0xd6
 const FIRST_RECORD = 0x40
 /** The ids from here on may have a second byte, which counts in steps of 32. */
 const FIRST_LONG_RECORD = 0x60
-const PROTO_KEY = Buffer.from('\xa9__proto__', 'latin1')
+/** The string `__proto__` with each header that it can have, by its first byte. */
+const PROTO_KEYS: (Buffer | undefined)[] = Array.from({ length: 256 })
+for (const header of ['\xa9', '\xd9\x09', '\xda\0\x09', '\xdb\0\0\0\x09'])
+  PROTO_KEYS[header.charCodeAt(0)] = Buffer.from(`${header}__proto__`, 'latin1')
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 interface RecordShape {
@@ -106,8 +109,9 @@ export class ReceivedBytes {
 
   /** msgpackr would rename it to `__proto_`. Perdure itself sends such an object as a list of entries. */
   #checkKey(): void {
-    if (this.#bytes[this.#at] !== PROTO_KEY[0] || this.#bytes[this.#at + 1] !== PROTO_KEY[1]) return
-    if (PROTO_KEY.equals(this.#bytes.subarray(this.#at, this.#at + PROTO_KEY.length)))
+    const key = PROTO_KEYS[this.#bytes[this.#at] ?? 0]
+    if (key === undefined || this.#bytes[this.#at + key.length - 1] !== key.at(-1)) return
+    if (key.equals(this.#bytes.subarray(this.#at, this.#at + key.length)))
       throw new Error("the key '__proto__', which can be sent only in JSON")
   }
 

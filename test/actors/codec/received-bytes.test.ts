@@ -71,6 +71,10 @@ test('the key __proto__ from another encoder is refused, and not renamed', () =>
   const value = JSON.parse('{"a":{"b":"__proto__","__proto__":1}}')
   for (const packr of [new Packr({ useRecords: false }), new Packr()])
     assert.throws(() => decodeReceived(packr.pack(value)), /the key '__proto__'/)
+  assert.throws(
+    () => decodeReceived(Buffer.from('\x81\xd9\x09__proto__\x01', 'latin1')),
+    /the key '__proto__'/,
+  )
   assert.deepEqual(decodeReceived(cloning.pack({ b: '__proto__' })), { b: '__proto__' })
   assert.deepEqual(decodeReceived(encode(value)), value)
 })
