@@ -131,7 +131,7 @@ export const FORMAT_OF = {
   dateConstructors: 6,
   /**
    * Also in the rules 6: code gets the result of a `shield` before its stop, and a failed task leaves no caller waiting. The
-   * operation `overflow`, and a workflow's reserve above `recordBytesMax`.
+   * operation `overflow`, and a workflow's reserve above `recordBytesMax`. A restart that is called off runs the `finally` blocks.
    */
   endings: 6,
   /** `ActorRecord.failedTask`, also in restore points, and `RecordIndex.hasFailedTask`. */

@@ -27,7 +27,7 @@ export type BranchState =
   | { readonly is: 'finishing'; readonly stop: PendingStop }
   /** It runs its `finally` blocks, which a further stop does not interrupt. */
   | { readonly is: 'unwinding'; readonly unwinding: Unwinding }
-  /** Stopped by `continueAsNew`: like `stopping`, but none of its code runs anymore. */
+  /** Stopped by `continueAsNew`: like `stopping`, but none of its code runs. If the restart is called off, it is reopened. */
   | { readonly is: 'abandoned' }
   /** Its generator has ended. The result is passed on when its tasks have ended too. */
   | { readonly is: 'ended'; readonly result: Settled }
@@ -43,7 +43,7 @@ export class Branch {
   /** Set for a single step without code of the workflow: the nearest branch with code, which owns the tasks that the step begins. */
   readonly codeBranch: Branch | undefined
   /** Passes its result to the join, the task or the body that it belongs to. */
-  readonly ended: (result: Settled, claims: readonly Claim[]) => void
+  ended: (result: Settled, claims: readonly Claim[]) => void
   readonly #turns: Turns
   state: BranchState = RUNNING
   /** Undefined while it has a turn or waits for one. */
@@ -63,6 +63,10 @@ export class Branch {
   isShielded = false
   /** Set if its result comes from a `shield`, so that a stop must not drop it. A stopped branch ends without a result otherwise. */
   kept: Kept | undefined = undefined
+  /** Whether `continueAsNew` has left code of the workflow suspended in it. */
+  isAbandoned = false
+  /** The result of a `shield` that has ended while the branch was abandoned. */
+  withheld: Settled | undefined = undefined
 
   /** The branch begins in its turn. */
   constructor(turns: Turns, steps: Step<unknown>, codeBranch: Branch | undefined, ended: Branch['ended']) {
@@ -81,6 +85,15 @@ export class Branch {
   get below(): readonly Branch[] {
     const begun = [...(this.tasks ?? [])].filter(({ result }) => result === undefined)
     return [...(this.waits instanceof Join ? this.waits.running : []), ...begun.map(({ branch }) => branch)]
+  }
+
+  /** Makes an abandoned branch that has passed on its result a stopped one. */
+  reopen(ended: Branch['ended']): void {
+    this.state = STOPPING
+    this.ended = ended
+    this.isAbandoned = false
+    this.withheld = undefined
+    this.tasks = undefined
   }
 
   /** Ends its wait: it is resumed so after the turns that are scheduled already. */

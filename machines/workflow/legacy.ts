@@ -3,7 +3,8 @@
  * or present, runs by such rules. They may change from one entry to the next.
  *
  * - Rules 5: inputs have no hashes, and a step that is yielded a second time ends at once with `undefined`. A stop drops the result
- *   of a `shield`, and the callers of a failed task wait.
+ *   of a `shield`, the callers of a failed task wait, and a restart that is called off skips the `finally` blocks of
+ *   `run`.
  * - Rules 1, besides: the events of stopped branches and the errors of their `finally` blocks are lost, and a stop reaches only
  *   the innermost generator that has a step in such a block.
  */
@@ -186,6 +187,10 @@ class LegacyScheduler extends Scheduler {
   }
 
   protected override get keepsShieldResults(): boolean {
+    return isFromRules6(this.recorder)
+  }
+
+  protected override get unwindsAbandoned(): boolean {
     return isFromRules6(this.recorder)
   }
 

@@ -31,7 +31,16 @@ import { PendingStop } from './pending-stop.js'
 import type { Recorder } from './recorder.js'
 import { Awaitable, isMadeStep, type Request, type StepMaker, WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
-import { ENDED, leave, type Progress, type Resumption, resume, type Settled, Unwinding } from './unwinding.js'
+import {
+  ENDED,
+  leave,
+  type Progress,
+  type Resumption,
+  resume,
+  type Settled,
+  STOPPED,
+  Unwinding,
+} from './unwinding.js'
 import type { Waits } from './waits.js'
 
 /** Maximum number of turns in one entry; each begins or ends a step. */
@@ -46,8 +55,6 @@ const DROPPED_EFFECT =
 const NO_SOURCE = "a stop has dropped the result of a shield, since Perdure cannot read the function's source"
 const RAN_TO_END =
   'stopped code has run to its end after a shield, so its finally blocks ran as after a success: if one of them must undo its work, put a step such as sleep(0) after the shield'
-const CANCELLED_RESTART =
-  'the workflow was canceled while continueAsNew waited, so it does not restart and the finally blocks of run are skipped: check what it still holds'
 
 interface Restart {
   readonly input: unknown
@@ -60,7 +67,8 @@ export class Scheduler {
   readonly #maker: StepMaker
   readonly #waits: Waits
   readonly #turns = new Turns()
-  readonly #main: Branch
+  /** The root of the tree: the branch of `run`, or the abandoned one that is being unwound. */
+  #main: Branch
   /** Tasks that the code has stopped in its present turn. */
   readonly #tasksToStop: BackgroundTask[] = []
   #turnsTaken = 0
@@ -73,17 +81,14 @@ export class Scheduler {
   #next: Restart | undefined
   /** Becomes `#next` when the work that `continueAsNew` waits for has ended. */
   #deferred: Restart | undefined
+  /** The abandoned branches that have passed on their results, so the innermost first. */
+  #abandoned: Branch[] | undefined
 
   constructor(steps: Step<unknown>, recorder: Recorder, maker: StepMaker, waits: Waits) {
     this.recorder = recorder
     this.#maker = maker
     this.#waits = waits
-    this.#main = new Branch(this.#turns, steps, undefined, result => {
-      if (result.ok && this.#stoppedWith?.ok === false) this.#result = this.#stoppedWith
-      else if (!result.ok || this.#deferred === undefined) this.#result = result
-      else if (this.#stoppedWith !== undefined) this.#result = ENDED
-      else this.#next = this.#deferred
-    })
+    this.#main = new Branch(this.#turns, steps, undefined, result => this.#endMain(result, []))
     // No code has a reference to this generator, so it needs no mark.
     this.#main.hasHadTurn = true
   }
@@ -142,7 +147,6 @@ export class Scheduler {
 
   /** A cancelled workflow does not continue as new. */
   cancel(): void {
-    if (this.#deferred !== undefined && this.#stoppedWith === undefined) this.#warn(CANCELLED_RESTART)
     this.#stoppedWith ??= ENDED
     if (this.#next === undefined) this.stop(this.#main)
     else this.#result = this.#stoppedWith
@@ -298,7 +302,7 @@ export class Scheduler {
   protected end(branch: Branch, result: Settled): void {
     branch.state = { is: 'ended', result }
     if (branch.tasks !== undefined) for (const task of branch.tasks) this.#stopUnasked(task.branch)
-    passOnResult(branch)
+    this.#passOnResult(branch)
   }
 
   #join(branch: Branch, request: JoinRequest): void {
@@ -344,11 +348,17 @@ export class Scheduler {
       }
       if (result.value !== undefined) this.#warn(isMadeStep(branch.steps) ? DROPPED_RESULT : NO_SOURCE)
     }
+    if (branch.state === ABANDONED && result.ok && result.value !== STOPPED && claims.length === 0)
+      branch.withheld = result
     this.#waits.release(claims)
     this.endJoin(branch, 'stop', NO_CLAIMS, result.ok ? failure : result)
   }
 
   protected get keepsShieldResults(): boolean {
+    return true
+  }
+
+  protected get unwindsAbandoned(): boolean {
     return true
   }
 
@@ -390,7 +400,7 @@ export class Scheduler {
       this.recorder.log({ level: 'warn', fields: {}, message: UNAWAITED_FAILURE, taskError })
     }
     task.end(result)
-    passOnResult(task.owner)
+    this.#passOnResult(task.owner)
   }
 
   /** The error of a task that no code has seen is thrown instead, since the restart would lose it. */
@@ -412,20 +422,50 @@ export class Scheduler {
       if (branch.state.is === 'ended') continue
       const isInterrupted = branch.state === RUNNING || branch === caller || branch.waits !== undefined
       branch.state = ABANDONED
+      branch.isAbandoned = !branch.isPlain
       if (isInterrupted) this.#interrupt(branch)
     }
   }
-}
 
-/** Does so once the branch and its tasks have ended. Without an error of its own, it fails with one that no code has seen. */
-function passOnResult(branch: Branch): void {
-  const { state, tasks } = branch
-  if (state.is !== 'ended') return
-  let { result } = state
-  if (tasks !== undefined)
-    for (const task of tasks) {
-      if (task.result === undefined) return
-      if (result.ok) result = task.result
+  /** Does so once the branch and its tasks have ended. Without an error of its own, it fails with one that no code has seen. */
+  #passOnResult(branch: Branch): void {
+    const { state, tasks } = branch
+    if (state.is !== 'ended') return
+    let { result } = state
+    if (tasks !== undefined)
+      for (const task of tasks) {
+        if (task.result === undefined) return
+        if (result.ok) result = task.result
+      }
+    if (branch.isAbandoned) {
+      this.#abandoned ??= []
+      this.#abandoned.push(branch)
     }
-  branch.ended(result, branch.claims)
+    branch.ended(result, branch.claims)
+  }
+
+  /**
+   * Ends or restarts the body. If a stop or an error has called off its restart, the abandoned branches are unwound first.
+   * @param toUnwind those that are left, the next one last
+   */
+  #endMain(result: Settled, toUnwind: Branch[]): void {
+    for (const branch of this.#abandoned?.splice(0).reverse() ?? []) toUnwind.push(branch)
+    const isCalledOff = !result.ok || this.#stoppedWith !== undefined
+    const branch = isCalledOff && this.unwindsAbandoned ? toUnwind.pop() : undefined
+    if (branch !== undefined)
+      this.#stopAbandoned(branch, own => this.#endMain(own.ok ? result : own, toUnwind))
+    else if (result.ok && this.#stoppedWith?.ok === false) this.#result = this.#stoppedWith
+    else if (!result.ok || this.#deferred === undefined) this.#result = result
+    else if (this.#stoppedWith !== undefined) this.#result = ENDED
+    else this.#next = this.#deferred
+  }
+
+  /** Its generators are as `continueAsNew` has left them, and all else has ended. */
+  #stopAbandoned(branch: Branch, ended: Branch['ended']): void {
+    const { withheld } = branch
+    this.#main = branch
+    branch.reopen(ended)
+    if (withheld === undefined) branch.schedule('stop')
+    else this.#endStoppedJoin(branch, withheld, NO_CLAIMS)
+  }
 }

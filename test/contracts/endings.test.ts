@@ -63,6 +63,8 @@ const ENDINGS = {
   'run: cancel in a shield': by('shield', inTurn(cancel, returns)),
   'run: terminate': by('run', ({ handle }) => handle.terminate('a test')),
   'run: continueAsNew': by('run that restarts', go),
+  'run: cancel in continueAsNew': by('shield in a run that restarts', inTurn(go, cancel, returns)),
+  'run: error in continueAsNew': by('shield in a run that restarts', inTurn(go, throws)),
   'run: upgrade by replay': by(
     'run',
     inTurn(({ handle }) => handle.upgrade(), returns),
@@ -144,6 +146,8 @@ const TABLE = `
   run: cancel in a shield      | stopped | runs    | canceled      | canceled        | unreceived       | returns                        | ended        | free | none              | none
   run: terminate               | stopped | skipped | terminated    | terminated      | unreceived       | is aborted                     | ended        | free | none              | none
   run: continueAsNew           | done    | skipped | NotHandled    | reply           | received         | is aborted                     | ended        | free | none              | none
+  run: cancel in continueAsNew | stopped | runs    | canceled      | canceled        | unreceived       | returns                        | ended        | free | none              | none
+  run: error in continueAsNew  | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | failed            | activity, actor
   run: upgrade by replay       | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
   run: upgrade by migrate      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none              | none
   run: reset                   | stopped | skipped | NotHandled    | NotHandled      | undone           | is aborted                     | ended        | free | none              | none

@@ -16,6 +16,7 @@ export type Shape =
   | 'run that returns'
   | 'run that restarts'
   | 'run that waits'
+  | 'shield in a run that restarts'
   | 'shield'
   | 'race'
   | 'all'
@@ -92,7 +93,7 @@ export class Subject {
         function* part(): Step<void> {
           try {
             if (shape !== 'task before its receive') asked ??= yield* receive('ASK')
-            yield* shape === 'shield' ? shield(work('held')) : work('held')
+            yield* shape.startsWith('shield') ? shield(work('held')) : work('held')
             if (shape === 'run that waits') yield* receive('GO')
             if (shape === 'task that restarts') yield* continueAsNew('next run')
           } finally {
@@ -128,7 +129,7 @@ export class Subject {
         } else if (shape === 'race') yield* race({ part: part(), other: onGo() })
         else if (shape === 'all') yield* caught(all([part(), onGo()]))
         else if (shape === 'branch') yield* caught(all([part()]))
-        else if (shape === 'loop' || shape === 'run that restarts') yield* all([part(), onGo()])
+        else if (shape === 'loop' || shape.endsWith('run that restarts')) yield* all([part(), onGo()])
         else if (shape !== 'next run') yield* part()
         if (shape.endsWith('returns')) return
 

@@ -127,6 +127,8 @@ interface Thread {
   kept?: { value: unknown; events: Event[] } | undefined
   /** Whether `continueAsNew` has dropped its code. */
   isDropped?: boolean
+  /** That code, and the result of a shield that it has not got. */
+  skipped?: { stack: Frame[]; result?: Completion } | undefined
   /** Whether its code has run since it was stopped. */
   isUnwinding?: boolean
   /** The task that it is, or belongs to. */
@@ -251,6 +253,11 @@ class Actor {
   #main!: Thread
   /** Whether the next round begins when the main thread has ended. */
   #isRestarting = false
+  /** The dropped threads that have ended with the present main thread, and those that are left from earlier ones. */
+  #skipped: Thread[] = []
+  #toUnwind: Thread[] = []
+  /** The last error since the restart was called off. */
+  #failure: Completion | undefined
   #isCancelled = false
   #isFull = false
   #sparesCleanUps = false
@@ -371,6 +378,7 @@ class Actor {
     this.#inputs = new Set()
     this.#round = round
     this.#isRestarting = false
+    this.#toUnwind = []
     this.#uses = new Map()
     this.#free = [...this.#unreceived]
     this.#ready = []
@@ -602,6 +610,7 @@ class Actor {
     for (let one: Thread | undefined = caller; one; one = one.owner ?? one.parent?.thread) path.add(one)
     const threads = [...dropped(this.#main, path)]
     for (const one of threads) {
+      if (one.stack.length > 0) one.skipped = { stack: one.stack }
       one.stack = []
       one.isDropped = true
       one.finishing = undefined
@@ -751,7 +760,23 @@ class Actor {
     this.#ended(thread, failure ?? completion)
   }
 
+  #mainEnded(completion: Completion): void {
+    if (!this.#isRestarting) return this.#end(completion)
+    if (completion.type === 'throw') this.#failure = completion
+    this.#toUnwind.unshift(...this.#skipped.splice(0))
+    if (!this.#failure && !this.#isCancelled && !this.#isFull) return this.#beginRound(this.#round + 1)
+    const next = this.#toUnwind.shift()
+    if (next === undefined) return this.#end(this.#failure ?? { type: 'stop' })
+    const { stack, result } = next.skipped!
+    this.#main = Object.assign(this.#thread({ kind: 'sleep' }, undefined, next.names), { stack })
+    this.#stop(this.#main)
+    if (result === undefined) return
+    finish(this.#main, finallyBlocksOf(stack))
+    this.#schedule(this.#main, result)
+  }
+
   #ended(thread: Thread, completion: Completion): void {
+    if (thread.skipped !== undefined) this.#skipped.push(thread)
     if (thread.owner !== undefined) {
       thread.end = completion
       if (completion.type === 'throw') {
@@ -764,12 +789,7 @@ class Actor {
       return this.#endAfterTasks(thread.owner)
     }
     const group = thread.parent
-    if (group === undefined) {
-      if (!this.#isRestarting || completion.type === 'throw') return this.#end(completion)
-      return this.#isCancelled || this.#isFull
-        ? this.#end({ type: 'stop' })
-        : this.#beginRound(this.#round + 1)
-    }
+    if (group === undefined) return this.#mainEnded(completion)
     const { kind, of } = group.operation
     group.ended.set(thread, completion)
     if (group.decision === undefined && (completion.type !== 'throw' || kind === 'allSettled'))
@@ -808,6 +828,9 @@ class Actor {
       finish(thread, finallyBlocksOf(thread.stack))
       return this.#schedule(thread, { ...result, events })
     }
+    const hasResult =
+      result?.type === 'normal' && !(operation.kind === 'shield' && group.members[0]!.isDropped)
+    if (thread.skipped && hasResult && events.length === 0) thread.skipped.result = result
     const isPassedOn = thread.parent !== undefined && !thread.isDropped && failure === undefined
     if (result?.type === 'normal' && isPassedOn) thread.kept = { value: result.value, events }
     else this.#free.push(...events)

@@ -1,7 +1,7 @@
 /** A branch ends once, however it is stopped. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../runtime/index.js'
+import { type Step, workflow } from '../../../runtime/index.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 const restarting = workflow({
@@ -41,26 +41,64 @@ test('a run of format 5 that has lost such an error still continues as new', () 
   assert.equal(afterRestart(5).snapshot.status, 'active')
 })
 
-test('a cancellation warns that the finally blocks of run are skipped only if it comes while continueAsNew waits', () => {
-  const renewing = workflow({
+/** Its task has called `continueAsNew`, which waits for a shield and then for the clean-up of another task. */
+function renewing(format: number): SteppedWorkflow {
+  const definition = workflow({
     type: 'w',
-    types: { events: {} as { type: 'RENEW' | 'NEVER' | 'CLEANED' } },
-    *run({ begin, continueAsNew, receive }) {
+    types: { events: {} as { type: 'RENEW' | 'NEVER' | 'LOCKED' } | { type: 'CLEANED' | 'FAIL' } },
+    context: { released: [] as string[] },
+    *run({ all, begin, context, continueAsNew, receive, shield, sleep }) {
+      function* holding(name: string, step: Step<unknown>): Step<void> {
+        try {
+          yield* step
+        } finally {
+          yield* receive('NEVER', { timeoutMs: 0 })
+          context.released.push(name)
+        }
+      }
+      function* lock(): Step<void> {
+        let held: string | undefined
+        try {
+          held = yield* shield(function* () {
+            yield* receive('LOCKED')
+            return 'lock'
+          })
+          yield* sleep('1d')
+        } finally {
+          if (held !== undefined) context.released.push(held)
+        }
+      }
       yield* begin(function* () {
         try {
           yield* receive('NEVER')
         } finally {
-          yield* receive('CLEANED')
+          assert.equal((yield* receive(['CLEANED', 'FAIL'])).type, 'CLEANED', 'the clean-up failed')
         }
       })
-      yield* receive('RENEW')
-      yield* continueAsNew()
+      yield* begin(function* () {
+        yield* receive('RENEW')
+        yield* holding('task', continueAsNew())
+      })
+      yield* holding('run', all([lock()]))
     },
   })
-  assert.deepEqual(new SteppedWorkflow(renewing).cancel().logs, [])
-  const run = new SteppedWorkflow(renewing)
+  const run = new SteppedWorkflow(definition, format)
   run.send('RENEW')
-  assert.match(JSON.stringify(run.cancel().logs), /the finally blocks of run are skipped/)
-  assert.deepEqual(run.send('CLEANED').logs, [])
-  assert.equal(run.snapshot.status, 'stopped')
-})
+  return run
+}
+
+for (const [format, isCancelled, last, status, released] of [
+  [6, false, 'CLEANED', 'active', []],
+  [6, true, 'CLEANED', 'stopped', ['task', 'lock', 'run']],
+  [6, false, 'FAIL', 'error', ['task', 'lock', 'run']],
+  [5, true, 'CLEANED', 'stopped', []],
+  [5, false, 'FAIL', 'error', []],
+] as const)
+  test(`format ${format}: a workflow that is ${status} after continueAsNew has waited releases ${released.join(', ') || 'nothing'}`, () => {
+    const run = renewing(format)
+    if (isCancelled) run.cancel()
+    run.send('LOCKED')
+    assert.deepEqual(run.snapshot.context, { released: [] })
+    run.send(last)
+    assert.deepEqual([run.snapshot.status, run.snapshot.context], [status, { released }])
+  })
