@@ -372,7 +372,7 @@ export const contract = {
     role: 'view',
     input: object({ address }),
     response: RetryPreview,
-    http: get(`${ACTOR}/retry-preview`),
+    http: get(`${ACTOR}/retry-preview`, withChild),
     servedBy: 'owner',
     isRead: true,
   },
