@@ -407,7 +407,8 @@ export class Scheduler {
   #continueAsNew(caller: Branch, input: unknown): void {
     const failed = failedTaskIn(this.#main)
     if (failed !== undefined) return failed.await(caller, true)
-    if (this.#deferred !== undefined || delaysRestart(this.#main)) {
+    const isCalledOff = this.#stoppedWith !== undefined && this.unwindsAbandoned
+    if (isCalledOff || this.#deferred !== undefined || delaysRestart(this.#main)) {
       this.#deferred ??= { input }
       return this.#abandon(caller)
     }

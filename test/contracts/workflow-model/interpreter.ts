@@ -595,10 +595,10 @@ class Actor {
         if (stopsAtStep(thread)) return stopHere(thread)
         const [task] = unobservedFailures(this.#main)
         if (task !== undefined) return this.#awaitTask({ thread, task, wantsResult: true })
-        if (this.#isRestarting || isProtected(this.#main)) return this.#restartLater(thread)
+        if (this.#isCancelled || this.#isFull || this.#isRestarting || isProtected(this.#main))
+          return this.#restartLater(thread)
         for (const wait of this.#waits.splice(0)) this.#cancelChild(wait)
-        if (this.#isCancelled || this.#isFull) this.#end({ type: 'stop' })
-        else this.#beginRound(this.#round + 1)
+        this.#beginRound(this.#round + 1)
         return undefined
       }
     }

@@ -102,3 +102,29 @@ for (const [format, isCancelled, last, status, released] of [
     run.send(last)
     assert.deepEqual([run.snapshot.status, run.snapshot.context], [status, { released }])
   })
+
+for (const [format, released] of [
+  [6, ['seat']],
+  [5, []],
+] as const)
+  test(`format ${format}: a canceled workflow that calls continueAsNew in a finally block releases ${released[0] ?? 'nothing'}`, () => {
+    const definition = workflow({
+      type: 'w',
+      context: { released: [] as string[] },
+      *run({ context, continueAsNew, sleep }) {
+        try {
+          try {
+            yield* sleep('30d')
+          } finally {
+            yield* continueAsNew()
+            context.released.push('too early')
+          }
+        } finally {
+          context.released.push('seat')
+        }
+      },
+    })
+    const run = new SteppedWorkflow(definition, format)
+    run.cancel()
+    assert.deepEqual([run.snapshot.status, run.snapshot.context], ['stopped', { released }])
+  })
