@@ -253,15 +253,20 @@ export function failedTaskIn({ tasks, below }: Branch): BackgroundTask | undefin
  * What `continueAsNew` abandons, from the top down: its caller, the branches above that, and those of their joins at any depth,
  * except shields and clean-ups in progress.
  */
-export function abandonedBy(caller: Branch, main: Branch): readonly Branch[] {
-  const path = pathTo(caller, main)
+export function abandonedBy(caller: Branch, root: Branch): readonly Branch[] {
+  const path = pathTo(caller, root)
   const from = (branch: Branch): readonly Branch[] => {
     const join = branch.waits instanceof Join && !branch.waits.isShield ? branch.waits : undefined
     const isAbandoned = (other: Branch) =>
       path.includes(other) || (join?.running.has(other) === true && other.state === RUNNING)
     return [branch, ...branch.below.filter(isAbandoned).flatMap(from)]
   }
-  return from(main)
+  return from(root)
+}
+
+/** The branch of the innermost task below `main` that `part` belongs to, or else `main`. */
+export function taskAround(part: Branch, main: Branch): Branch {
+  return pathTo(part, main).find(branch => branch === part.task?.branch) ?? main
 }
 
 /** `target` and the branches above it, up to `from`. Empty if it is not below `from`. */

@@ -21,6 +21,7 @@ import {
   STOPPING,
   type Turn,
   Turns,
+  taskAround,
   Wait,
 } from './branch.js'
 import { FailedTasks } from './failed-tasks.js'
@@ -410,16 +411,19 @@ export class Scheduler {
     const isCalledOff = this.#stoppedWith !== undefined && this.unwindsAbandoned
     if (isCalledOff || this.#deferred !== undefined || delaysRestart(this.#main)) {
       this.#deferred ??= { input }
-      return this.#abandon(caller)
+      return this.#abandon(caller, isCalledOff ? taskAround(caller, this.#main) : this.#main)
     }
     this.#waits.clear()
     this.#next = { input }
     if (this.#stoppedWith !== undefined) this.cancel()
   }
 
-  /** Ends the body without running its code. Like any stop, that waits for shields and awaited attempts, and then stops the tasks. */
-  #abandon(caller: Branch): void {
-    for (const branch of abandonedBy(caller, this.#main)) {
+  /**
+   * Ends a branch without running its code. Like any stop, that waits for shields and awaited attempts, and then stops the tasks.
+   * @param root the body, or in a stopped one only the calling task, which must not interrupt the clean-up
+   */
+  #abandon(caller: Branch, root: Branch): void {
+    for (const branch of abandonedBy(caller, root)) {
       if (branch.state.is === 'ended') continue
       const isInterrupted = branch.state === RUNNING || branch === caller || branch.waits !== undefined
       branch.state = ABANDONED

@@ -608,7 +608,8 @@ class Actor {
     this.#isRestarting = true
     const path = new Set<Thread>()
     for (let one: Thread | undefined = caller; one; one = one.owner ?? one.parent?.thread) path.add(one)
-    const threads = [...dropped(this.#main, path)]
+    const task = this.#isCancelled || this.#isFull ? [...path].find(one => one.owner) : undefined
+    const threads = [...dropped(task ?? this.#main, path)]
     for (const one of threads) {
       if (one.stack.length > 0) one.skipped = { stack: one.stack }
       one.stack = []

@@ -128,3 +128,36 @@ for (const [format, released] of [
     run.cancel()
     assert.deepEqual([run.snapshot.status, run.snapshot.context], ['stopped', { released }])
   })
+
+test('a task that calls continueAsNew does not interrupt the clean-up of a canceled workflow', () => {
+  const run = new SteppedWorkflow(
+    workflow({
+      type: 'w',
+      types: { events: {} as { type: 'RENEW' | 'REFUNDED' } },
+      context: { released: [] as string[] },
+      *run({ begin, context, continueAsNew, receive, sleep }) {
+        yield* begin(function* () {
+          try {
+            yield* receive('RENEW')
+            yield* continueAsNew(undefined)
+          } finally {
+            context.released.push('task')
+          }
+        })
+        try {
+          yield* sleep('30d')
+        } finally {
+          yield* receive('REFUNDED')
+          context.released.push('payment')
+        }
+      },
+    }),
+  )
+  run.cancel()
+  run.send('RENEW')
+  run.send('REFUNDED')
+  assert.deepEqual(
+    [run.snapshot.status, run.snapshot.context],
+    ['stopped', { released: ['payment', 'task'] }],
+  )
+})
