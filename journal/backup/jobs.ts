@@ -95,6 +95,11 @@ function restore({ from, to }: BackupJob): BackedUp {
     const end = endOf(segments.newest())
     assertChainIntact(db, end)
     writeMark(target, end)
+  } catch (error) {
+    // SQLite's general error: a damaged schema may still parse, and then lacks a table or a column.
+    if ((error as { code?: unknown }).code !== 'SQLITE_ERROR') throw error
+    const message = `${source.journal} is damaged: ${(error as Error).message}`
+    throw new SetupError('JournalCorrupt', message, { file: source.journal }, error)
   } finally {
     db.close()
   }

@@ -1,6 +1,7 @@
 /** Backup and restore of a journal: each succeeds completely or leaves nothing behind. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
@@ -220,6 +221,19 @@ describe('a restore', () => {
     }
     flipByte(join(at('backup'), 'backup.json'), 0)
     await assert.rejects(restore(), refusal('JournalCorrupt', /not a valid backup manifest/))
+    assert.equal(existsSync(at('restored')), false)
+  })
+
+  it('refuses a backup whose schema was damaged before its checksum was taken', async () => {
+    const [file, manifest] = [join(at('backup'), 'journal.db'), join(at('backup'), 'backup.json')]
+    const bytes = Buffer.from(
+      readFileSync(file, 'latin1').replaceAll('entries_hash', 'Xntries_hash'),
+      'latin1',
+    )
+    writeFileSync(file, bytes)
+    const sha256 = createHash('sha256').update(bytes).digest('hex')
+    writeFileSync(manifest, JSON.stringify({ ...JSON.parse(readFileSync(manifest, 'utf8')), sha256 }))
+    await assert.rejects(restore(), refusal('JournalCorrupt', /is damaged: no such column/))
     assert.equal(existsSync(at('restored')), false)
   })
 
