@@ -5,6 +5,7 @@
  */
 
 import { UnserialisableError } from '../errors/errors.js'
+import { limits } from '../limits/limits.js'
 import { Reference } from '../model/address.js'
 import { isError, NativeDate, prototypeHere, setOwn } from '../util/objects.js'
 import { stackless } from '../util/stackless.js'
@@ -192,18 +193,21 @@ function errorParts(error: Error): ErrorParts {
   }
 }
 
-function isStorable(value: unknown, parents: readonly object[]): boolean {
+/** Looks at each object once. The size of the whole is checked when it is encoded. */
+function isStorable(value: unknown, parents: readonly object[], checked = new Set<object>()): boolean {
   if (typeof value === 'function' || typeof value === 'symbol') return false
   if (typeof value !== 'object' || value === null) return true
-  if (parents.includes(value)) return false
+  if (parents.length > limits.payloadDepthMax || parents.includes(value)) return false
+  if (checked.has(value)) return true
+  checked.add(value)
   const path = [...parents, value]
-  const areStorable = (parts: unknown[]) => parts.every(part => isStorable(part, path))
+  const areStorable = (parts: unknown[]) => parts.every(part => isStorable(part, path, checked))
   const isData: boolean = Array.isArray(value) || isPlainObject(value)
   if (isData) return areStorable(Object.values(value))
   if (opaqueFormOf(value) !== undefined || ArrayBuffer.isView(value)) return true
   if (isError(value)) return areStorable([value.cause, read(value, 'errors'), ...Object.values(value)])
   const special = dismantle(value)
-  return special !== undefined && isStorable(special.parts, path)
+  return special !== undefined && areStorable([special.parts])
 }
 
 function restoredParts(instance: Error, original: Error): ErrorParts {

@@ -12,6 +12,9 @@ const huge: Record<string, unknown> = {
   'an array with a huge index': Object.assign([], { 4000000000: 1 }),
   'an array of holes after a date': Object.assign([new Date(0)], { 200000000: 1 }),
   'a graph of objects': graphOf(inner => ({ a: inner, b: inner })),
+  "a graph in an error's errors": Object.assign(new Error('no'), {
+    errors: graphOf(inner => ({ a: inner, b: inner })),
+  }),
   'a graph of maps': graphOf(inner => new Map([1, 2].map(key => [key, inner]))),
 }
 
