@@ -18,8 +18,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import { Wakeup } from '../../actors/util/listeners.js'
 import { inEmptyContext } from '../util/async-context.js'
 import type { ActorCache } from './commit/actor-cache.js'
-import type { Extension } from './commit/extension.js'
-import { hasStepHooks } from './commit/extension.js'
+import { type Chooser, chooserOf, type Extension, hasStepHooks } from './commit/extension.js'
 import {
   abandon,
   abandonSent,
@@ -35,7 +34,6 @@ import { Stepper } from './commit/stepper.js'
 import type { Dispatcher } from './dispatch/dispatcher.js'
 import type { CommandSources } from './inbox/command-sources.js'
 import type { ShardOptions } from './ports/shard-options.js'
-import type { PoisonDetector } from './recovery/poison-detector.js'
 
 export interface LoopOptions extends ShardOptions {
   /** Groups the commits of a member's shards under load. If absent, each commit is sent immediately. */
@@ -47,8 +45,6 @@ interface LoopParts {
   readonly cache: ActorCache
   readonly dispatcher: Dispatcher
   readonly extensions: readonly Extension[]
-  /** Only after a kill. While it is active, it chooses the commands. */
-  readonly poisonDetector: PoisonDetector | undefined
   /** The commands of the journal that are to be stepped first. */
   readonly pending: readonly Command[]
   /** Called once if the loop fails, after it has ended. */
@@ -74,6 +70,7 @@ export class Loop {
   readonly #options: LoopOptions
   readonly #parts: LoopParts
   readonly #stepExtensions: readonly Extension[]
+  readonly #chooser: Chooser | undefined
   #durable: Base
   /** The commit that is being written. */
   #writing: SentCommit | undefined
@@ -92,6 +89,7 @@ export class Loop {
     this.#options = options
     this.#parts = parts
     this.#stepExtensions = parts.extensions.filter(hasStepHooks)
+    this.#chooser = chooserOf(parts.extensions)
     const state = durableState(journal, (address, now) => parts.cache.get(address, now))
     this.#durable = { position: journal.position, pending: parts.pending, state }
     this.#isJournalFull = storage?.has('journal') === true
@@ -122,8 +120,8 @@ export class Loop {
 
   /** Steps a slice of the waiting commands into the open commit, and sends that if it can. */
   #turn(): void {
-    const { sources, extensions, poisonDetector } = this.#parts
-    if (poisonDetector?.isActive === true) return this.#turnAfterKill(poisonDetector)
+    const { sources, extensions } = this.#parts
+    if (this.#chooser?.isActive === true) return this.#chosenTurn(this.#chooser)
     const now = this.#options.clock.now()
     this.#findWork(now)
     const open = this.#commitToFill(now)
@@ -141,14 +139,14 @@ export class Loop {
     if (!expectsMore || from > 0) this.#sendIfReady()
   }
 
-  /** The detector steps only on what is durable, and each of its commits is sent at once. */
-  #turnAfterKill(detector: PoisonDetector): void {
+  /** A turn whose commands an extension chooses. */
+  #chosenTurn(chooser: Chooser): void {
     if (this.#writing !== undefined) return
     const now = this.#options.clock.now()
     this.#findWork(now)
     if (this.#isBlocked) return
     const open = this.#commitToFill(now)
-    detector.fill(new Stepper(open, this.#stepExtensions), this.#parts.sources)
+    chooser.fill(new Stepper(open, this.#stepExtensions), this.#parts.sources)
     open.observer?.paused()
     this.#send(open)
   }
@@ -196,7 +194,7 @@ export class Loop {
       open,
       commit: open.toCommit(),
       after: { position: open.position, pending: open.pending.toArray(), state: this.#durable.state },
-      // A command that the poison detector has only marked is still due, and must not be fetched twice.
+      // A command that a chooser has stored but not stepped is still due, and must not be fetched twice.
       hasAllDue: sources.areDueTaken && (open.size > 0 || open.taken.length === 0),
     }
     this.#open = undefined
@@ -281,7 +279,7 @@ export class Loop {
     const { clock, limits } = this.#options
     this.#timer.cancel()
     if (this.#writing !== undefined || this.#pace.isWaiting === true) {
-      const hasRoom = this.#open === undefined ? !this.#parts.poisonDetector?.isActive : !this.#open.isFull
+      const hasRoom = this.#open === undefined ? !this.#chooser?.isActive : !this.#open.isFull
       if (hasRoom && this.#hasMore) this.wake()
     } else if (this.#open !== undefined) this.wake()
     else if (this.#hasMore) {
@@ -317,9 +315,8 @@ export class Loop {
     return at
   }
 
-  /** Whether the poison detector waits for that of another shard. */
   get #isBlocked(): boolean {
-    return this.#parts.poisonDetector?.isBlocked(() => this.wake()) === true
+    return this.#chooser?.isBlocked(() => this.wake()) === true
   }
 
   #materialize(): void {

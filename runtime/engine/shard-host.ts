@@ -110,7 +110,6 @@ export class ShardHost implements Host {
       cache: this.cache,
       dispatcher: new Dispatcher(options, this, this.runner, extensions),
       extensions,
-      poisonDetector,
       pending,
       onFailed: error => {
         this.runner.abort('the runtime failed')

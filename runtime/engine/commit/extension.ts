@@ -1,14 +1,15 @@
 /**
  * How a feature attaches to a shard. `ShardHost` lists the extensions; loop, stepper and dispatcher call them in that
- * order. The members are in the order in which a command meets them. Only `PoisonDetector` is also known by name: after a kill it chooses
- * the loop's commands.
+ * order. The members are in the order in which a command meets them.
  */
 
-import type { PerdureError } from '../../../actors/errors/errors.js'
+import type { ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { Delivery } from '../../../actors/ports/inbox.js'
+import { invariant } from '../../../actors/util/invariant.js'
+import type { CommandSources, Taken } from '../inbox/command-sources.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Application } from '../step/application.js'
 import type { OpenCommit } from './open-commit.js'
@@ -18,6 +19,8 @@ export interface Extension {
   readonly canAdvance?: boolean
   /** Does a little work at the beginning of each turn, unless the shard is stopping. @param isQuiet whether no internal command waits */
   advance?(isQuiet: boolean): void
+  /** Chooses the commands of each turn in place of the loop, as `PoisonDetector` does after a kill. At most one extension has it. */
+  readonly chooser?: Chooser
 
   /** Returns true if it has held or refused the command, which then is not stepped. */
   hold?(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean
@@ -60,9 +63,31 @@ export function hasStepHooks(one: Extension): boolean {
   )
 }
 
-/** What an extension that intercepts a command may ask of `Stepper`. */
+export interface Chooser {
+  readonly isActive: boolean
+  /** Whether it must wait. If so, it calls `wake` afterwards. */
+  isBlocked(wake: () => void): boolean
+  /** Fills a new commit, which is sent at once. No other commit is being written. */
+  fill(steps: Steps, sources: CommandSources): void
+}
+
+export function chooserOf(extensions: readonly Extension[]): Chooser | undefined {
+  const [chooser, other] = extensions.flatMap(one => one.chooser ?? [])
+  invariant(other === undefined, 'at most one extension chooses commands')
+  return chooser
+}
+
+/** What extensions may ask of `Stepper`, which explains each member. */
 export interface Steps {
   readonly open: OpenCommit
+  released: Command[] | undefined
+  readonly isPostponed: boolean
+  takePending(max: number): void
+  forward(taken: Taken): boolean
+  take(command: Command, delivery?: Delivery): void
+  hold(command: Command, delivery: Delivery | undefined): boolean
+  reject(delivery: Delivery, error: PerdureError): void
+  abandon(command: Command, error: ErrorValue): void
   prepare(command: Command): void
   observe(command: Command): Command
   step(command: Command): Application

@@ -22,9 +22,9 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Delivery } from '../../../actors/ports/inbox.js'
 import { required } from '../../../actors/util/invariant.js'
-import type { Extension } from '../commit/extension.js'
+import type { Chooser, Extension, Steps } from '../commit/extension.js'
 import { ENDED, failWithUnknownOutcome } from '../commit/lost-commits.js'
-import { type Stepper, withoutDeployFields } from '../commit/stepper.js'
+import { withoutDeployFields } from '../commit/stepper.js'
 import type { CommandSources } from '../inbox/command-sources.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type PoisonLetters, poisonError } from './poison-letters.js'
@@ -46,7 +46,8 @@ interface Progress {
   readonly deliveries: Map<Command, Delivery>
 }
 
-export class PoisonDetector implements Extension {
+export class PoisonDetector implements Extension, Chooser {
+  readonly chooser: Chooser = this
   readonly #limits: Limits
   readonly #lock: PoisonLock
   readonly #letters: PoisonLetters
@@ -88,7 +89,7 @@ export class PoisonDetector implements Extension {
   }
 
   /** Fills a new commit, which either marks commands or steps marked ones. It must be sent at once. */
-  fill(stepper: Stepper, sources: CommandSources): void {
+  fill(stepper: Steps, sources: CommandSources): void {
     this.#lock.take(this)
     this.#before = { ...this.#progress, deliveries: new Map(this.#progress.deliveries) }
     if (this.#progress.suspects > 0) this.#stepSuspect(stepper)
@@ -118,7 +119,7 @@ export class PoisonDetector implements Extension {
   }
 
   /** Commits commands as pending, marked, before any of them is stepped. */
-  #admit(stepper: Stepper, sources: CommandSources): void {
+  #admit(stepper: Steps, sources: CommandSources): void {
     const { open } = stepper
     const { pending, taken } = open
     const { commitCommandsMax, pendingBytesMax, soloCommandsMax } = this.#limits
@@ -156,7 +157,7 @@ export class PoisonDetector implements Extension {
   }
 
   /** Steps as many as fit in one commit. The rest stay pending and marked, ahead of newly sent commands. */
-  #stepMarked(stepper: Stepper): void {
+  #stepMarked(stepper: Steps): void {
     const { open } = stepper
     clearPending(stepper)
     let count = 0
@@ -172,7 +173,7 @@ export class PoisonDetector implements Extension {
   }
 
   /** Marks the first suspect; or steps or abandons it, and marks the next. */
-  #stepSuspect(stepper: Stepper): void {
+  #stepSuspect(stepper: Steps): void {
     const { open } = stepper
     const progress = this.#progress
     open.changesPending = true
@@ -227,7 +228,7 @@ export class PoisonDetector implements Extension {
 }
 
 /** Makes the commit as if nothing had been pending; the detector puts back what stays. */
-function clearPending({ open }: Stepper): void {
+function clearPending({ open }: Steps): void {
   open.pending.replace([])
   open.sizeMax = open.options.limits.commitCommandsMax
   open.changesPending = true
