@@ -113,12 +113,9 @@ export class ActorIndex {
       ...this.#pathsByStart(filter, Math.min(sizeMax, STARTS_MAX)),
     ]
     for (const path of paths) if (path.size < best.size) best = path
-    // Rows with a prefix are in address order, so they are read only until the page is full.
-    if (
-      filter.prefix !== undefined &&
-      best.size < sizeMax &&
-      this.#hasFewer(filter, best.size / INDEX_ENTRIES_PER_ROW)
-    )
+    // In rows: the index is read completely, and then the actors that it names, until the page is full.
+    const cost = best.size / INDEX_ENTRIES_PER_ROW + Math.min(limit, best.size)
+    if (filter.prefix !== undefined && best.size < sizeMax && this.#hasFewer(filter, cost))
       return this.#all(filter)
     return best.source
   }
@@ -142,8 +139,11 @@ export class ActorIndex {
   }
 
   #hasFewer(filter: ListFilter, rows: number): boolean {
-    const limit = Math.ceil(rows) + 1
-    return this.#addressesAfter(this.#addressStarts(filter), '', limit).length < limit
+    const sql = 'SELECT count(*) FROM (SELECT 1 FROM actor WHERE address >= ? AND address < ? LIMIT ?)'
+    let left = Math.ceil(rows) + 1
+    for (const start of this.#addressStarts(filter))
+      left -= this.#db.value<number>(sql, start, `${start}\x7f`, left) ?? 0
+    return left > 0
   }
 
   /** What the addresses begin with, in order. */

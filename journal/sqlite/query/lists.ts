@@ -205,6 +205,7 @@ export class Lists {
 
   /** The actor as it is now, if it matches. */
   #matching(filter: Filter, address: Address): ListedActor | undefined {
+    if (filter.prefix !== undefined && !hasKeyPrefix(address, filter.prefix)) return undefined
     const actor = this.#current(address)
     if (actor === undefined || !matches(filter, actor)) return undefined
     if (filter.withTimes !== true && !hasStartBounds(filter)) return actor

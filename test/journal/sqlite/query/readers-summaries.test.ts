@@ -102,6 +102,21 @@ test('each view reads about as many pages of 10,000 actors as of 1,000', async t
   t.diagnostic(names.join('\n'))
 })
 
+test('a count by key prefix does not look at other actors', async t => {
+  const journal = openForTest(directory(t))
+  const slicesAfterAdding = async (prefix: string, length: number) => {
+    const orders = Array.from({ length }, (_, n) => ({ address: `order/${prefix}${n}` }))
+    await journal.append(new CommitMaker(journal.position).make(orders))
+    journal.materialize()
+    const counting = () => journal.counting({ roots: true, type: 'order', prefix: 'eu-' })
+    assert.equal(runToCompletion(counting()), 100)
+    return [...counting()].length
+  }
+  const [few, many] = [await slicesAfterAdding('eu-', 100), await slicesAfterAdding('us-', 2_000)]
+  journal.close()
+  assert.equal(many, few)
+})
+
 test('a journal of the previous release gives the same answers at rest, and before and after it is indexed', async t => {
   const path = directory(t)
   const model = new MemoryJournal()
