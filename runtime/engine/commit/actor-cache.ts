@@ -15,16 +15,24 @@ import { foldOnto } from '../step/history.js'
 import { withoutCode } from '../step/without-code.js'
 
 interface CacheEntry {
+  readonly address: Address
   /** Cleared on removal, so that the old tables of a resized map do not retain the instance. */
   instance: ActorInstance | undefined
   usedAt: number
   /** The value of `usedAt` when the entry was last moved to the end of the eviction order. */
   queuedAt: number
+  earlier: CacheEntry | undefined
+  later: CacheEntry | undefined
 }
 
 export class ActorCache {
-  /** In eviction order. An entry that was used since it was queued gets a second chance. */
   readonly #entries = new Map<Address, CacheEntry>()
+  /**
+   * The ends of the eviction order. An entry that was used since it was queued gets a second chance. The map's own order would be slow:
+   * each new iterator first passes the places of all deleted entries.
+   */
+  #first: CacheEntry | undefined
+  #last: CacheEntry | undefined
   readonly #journal: Journal
   readonly #bindings: Bindings
   readonly #limits: Limits
@@ -88,7 +96,9 @@ export class ActorCache {
       cached.usedAt = now
       return
     }
-    this.#entries.set(address, { instance, usedAt: now, queuedAt: now })
+    const entry = { address, instance, usedAt: now, queuedAt: now, earlier: undefined, later: undefined }
+    this.#entries.set(address, entry)
+    this.#append(entry)
     // Up to two evictions per insertion, so that an oversized cache shrinks.
     for (let evictions = 0; evictions < 2 && this.#entries.size > this.#capacity; evictions++) this.#evict()
   }
@@ -104,6 +114,7 @@ export class ActorCache {
     const cached = this.#entries.get(address)
     if (cached === undefined) return
     cached.instance = undefined
+    this.#unlink(cached)
     this.#entries.delete(address)
   }
 
@@ -111,22 +122,19 @@ export class ActorCache {
   sweep(now: number): void {
     this.#capacity = this.#currentCapacity()
     const usedSince = now - this.#limits.idleMsMax
-    for (const [address, cached] of this.#entries) {
-      if (cached.queuedAt >= usedSince) return
-      this.#entries.delete(address)
-      if (cached.usedAt >= usedSince) this.#requeue(address, cached)
-    }
+    for (let first = this.#first; first !== undefined && first.queuedAt < usedSince; first = this.#first)
+      if (first.usedAt >= usedSince) this.#requeue(first)
+      else this.forgetState(first.address)
   }
 
   /** Evicts the first entry not used since it was queued, or else the least recently used of those examined. */
   #evict(): void {
     let examined = 0
-    let victim: { readonly address: Address; readonly usedAt: number } | undefined
-    for (const [address, cached] of this.#entries) {
-      this.#entries.delete(address)
-      if (cached.usedAt === cached.queuedAt) return
-      this.#requeue(address, cached)
-      if (victim === undefined || cached.usedAt < victim.usedAt) victim = { address, usedAt: cached.usedAt }
+    let victim: CacheEntry | undefined
+    for (let first = this.#first; first !== undefined; first = this.#first) {
+      if (first.usedAt === first.queuedAt) return this.forgetState(first.address)
+      this.#requeue(first)
+      if (victim === undefined || first.usedAt < victim.usedAt) victim = first
       if (++examined >= this.#limits.evictionLooksMax) break
     }
     if (victim !== undefined) this.forgetState(victim.address)
@@ -136,9 +144,27 @@ export class ActorCache {
     return Math.max(1, Math.floor(this.#limits.activeActorsMax / Math.max(1, this.#hosts())))
   }
 
-  #requeue(address: Address, cached: CacheEntry): void {
-    cached.queuedAt = cached.usedAt
-    this.#entries.set(address, cached)
+  #requeue(entry: CacheEntry): void {
+    entry.queuedAt = entry.usedAt
+    this.#unlink(entry)
+    this.#append(entry)
+  }
+
+  #append(entry: CacheEntry): void {
+    entry.earlier = this.#last
+    if (this.#last === undefined) this.#first = entry
+    else this.#last.later = entry
+    this.#last = entry
+  }
+
+  #unlink(entry: CacheEntry): void {
+    const { earlier, later } = entry
+    if (earlier === undefined) this.#first = later
+    else earlier.later = later
+    if (later === undefined) this.#last = earlier
+    else later.earlier = earlier
+    entry.earlier = undefined
+    entry.later = undefined
   }
 
   get size(): number {
