@@ -4,6 +4,7 @@
  *
  * Invariant: hashes are stored, so a value must have the same hash in every release.
  */
+import { codeAt } from '../../actors/codec/plain-writer.js'
 import { dismantle } from '../../actors/codec/special.js'
 import { prototypeHere } from '../../actors/util/objects.js'
 
@@ -58,7 +59,7 @@ function ofFields(object: object): number {
 
 function ofText(kind: number, text: string): number {
   let hash = mixed(0, kind)
-  for (let index = 0; index < text.length; index++) hash = mixed(hash, text.charCodeAt(index))
+  for (let index = 0, { length } = text; index < length; index++) hash = mixed(hash, codeAt(text, index))
   return hash
 }
 
