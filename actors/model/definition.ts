@@ -16,7 +16,7 @@ import type {
   Stimulus,
 } from './logic.js'
 import type { ActorRecord, PlainRecord } from './record.js'
-import type { StartInput } from './revision.js'
+import type { Archive, StartInput } from './revision.js'
 
 /** The property of a public definition that holds its behavior. */
 export const behavior: unique symbol = Symbol.for('perdure.behaviour')
@@ -73,6 +73,10 @@ export interface Behavior {
   readonly readsInput?: boolean
   /** Of a built-in type: the field of an input that members before a format would ignore, if it has one. */
   newerInput?(input: unknown): { readonly field: string; readonly format: number } | undefined
+  /** The same for an event. */
+  newerEvent?(event: ActorEvent): { readonly field: string; readonly format: number } | undefined
+  /** The ended children that belong to a state, for a fork. @param stateOf reads a child */
+  archive?(state: Uint8Array, stateOf: (id: string) => Uint8Array | undefined): Archive | undefined
   /** Turn the large parts of what a caller sends into Blobs, before its size is checked. */
   packInput?(input: unknown): unknown
   packEvent?(event: ActorEvent): ActorEvent

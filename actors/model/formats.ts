@@ -160,6 +160,10 @@ export const FORMAT_OF = {
   passedReasons: 6,
   /** The operation `cancel` of a batch. */
   batchCancels: 6,
+  /** In agents: `input` of an approval, `schemaInput` of a call, answer tools, and an error for a sub-agent that has not finished. */
+  agentCalls: 6,
+  /** `RestorePoint.archive`. */
+  forkedArchives: 6,
 } as const
 
 export const FIRST_FORMAT = 1

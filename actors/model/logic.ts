@@ -130,9 +130,9 @@ export interface ActorLogic<State = unknown> {
   replayProblem?(state: State, self: Address): ReplayProblem | undefined
   /** Absent if a call may get another input than it was recorded with. */
   readonly calls?: RecordedCalls<State> | undefined
-  /** Why an event must not be stored, if so. Not asked in a replay. Only a logic with this method takes calls. */
+  /** Why an event must not be stored, if so. Not asked in a replay. */
   refusal?(state: State, stimulus: EventStimulus, context: StepContext): PerdureError | undefined
-  /** A call that the state keeps, by its command id. Runs no user code. */
+  /** A call that the state keeps, by its command id. Runs no user code. Only a logic with this method takes calls. */
   findCall?(state: State, id: string): CallState | undefined
   /** Only for an `each` of children: the ids of those that have failed, and the step that resumes them. */
   readonly items?: {

@@ -40,6 +40,15 @@ export interface RestorePoint
   readonly children: readonly (Child & { readonly start?: StartInput & { readonly syncSnapshot: boolean } })[]
   /** For a later `migrate` of a fork. Absent in a reset, and if the first entry is not kept. */
   readonly start?: StartInput
+  /** Absent in a reset, whose actor still has those children. */
+  readonly archive?: Archive
+}
+
+/** Parts of a state that are kept in children that end at once, such as the older messages of an agent. A fork gets copies of its own. */
+export interface Archive {
+  /** The state of a fork that gets them. */
+  readonly state: Uint8Array
+  readonly children: readonly (Pick<Child, 'id' | 'src'> & StartInput)[]
 }
 
 /** An operation as it was requested, without the state that a revision carries. Equal for each repetition of the request. */

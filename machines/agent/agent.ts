@@ -15,6 +15,7 @@ import type {
   StepContext,
   Stimulus,
 } from '../../actors/model/logic.js'
+import type { Archive } from '../../actors/model/revision.js'
 import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
 import { WORKFLOW_OPTIONS, workflow } from '../define/workflow.js'
 import { activity } from '../invoke/activity.js'
@@ -25,6 +26,7 @@ import { assertNotRunning } from '../statechart/migration/resume-machine.js'
 import { RecordedSteps } from '../workflow/recorded-steps.js'
 import { isWorkflowState, readWorkflowState, workflowReader } from '../workflow/stored-workflow.js'
 import type { WorkflowState } from '../workflow/workflow-data.js'
+import { checkEdit } from './edited-input.js'
 import { storedBytes } from './files.js'
 import { rewind } from './history.js'
 import {
@@ -37,9 +39,9 @@ import {
 } from './inputs.js'
 import * as legacy from './legacy.js'
 import { runLoop } from './legacy.js'
-import { inPresentForm, modelCallFor, toolRecorderFor, transitionFor } from './legacy-format-4.js'
+import { inPresentForm, modelCallFor, newerEvent, toolRecorderFor, transitionFor } from './legacy-formats.js'
 import { streamedParts } from './live-text.js'
-import { pageDefinition } from './messages.js'
+import { pageDefinition, pagesFrom } from './messages.js'
 import { callModel } from './model-call.js'
 import { REJECTED } from './model-error.js'
 import { type Rules, TOOL_SOURCE } from './open-calls.js'
@@ -100,6 +102,8 @@ export function agent(settings: object): AnyDefinition {
     logic,
     migration: agentMigration,
     create: () => undefined,
+    archive: (state, stateOf) => archiveOf(logic as Logic, state, stateOf),
+    newerEvent,
     // What fits stays as it is, so that it can be sent to a cluster in which large values are not available yet.
     packInput: input => (fits(input, checked) ? input : packInput(input)),
     packEvent: event => (fits(event, checked) ? event : packEvent(event)),
@@ -111,6 +115,23 @@ export function agent(settings: object): AnyDefinition {
   }
   const machine = tagged({ ...base.machine }, { kind: 'child', logic }, sourceStructure(base.machine)!)
   return { ...base, machine, [behavior]: own } as never
+}
+
+/** The pages of messages, newest first, since a model call needs those. */
+function archiveOf(
+  logic: Logic,
+  bytes: Uint8Array,
+  stateOf: (id: string) => Uint8Array | undefined,
+): Archive | undefined {
+  const state = logic.decode(bytes)
+  const data = state.data.context as Partial<AgentData>
+  const pages = [...pagesFrom(data.archive?.newestPage, stateOf)]
+  const copiedFrom = pages.at(-1)?.[1].first
+  if (copiedFrom === undefined) return undefined
+  return {
+    state: logic.encode({ ...state, data: { ...state.data, context: { ...data, copiedFrom } } }),
+    children: pages.map(([id, input]) => ({ id, src: 'messages', input })),
+  }
 }
 
 function fits(value: unknown, { messageBytesMax }: Settings): boolean {
@@ -184,6 +205,8 @@ class AgentActorLogic implements Logic {
   readonly decode: Logic['decode'] = bytes => this.#workflow.decode(bytes)
   readonly snapshot: Logic['snapshot'] = state => this.#workflow.snapshot(state)
   readonly canonical: Logic['canonical'] = (state, formats) => this.#workflow.canonical(state, formats)
+  readonly refusal: Logic['refusal'] = (state, { event }, { self }) =>
+    state.recorded.length > 0 ? legacy.refusalOf(event, self) : undefined
   readonly reader = workflowReader
   readonly #workflow: Logic
   readonly #rules: Rules
@@ -231,6 +254,8 @@ class AgentActorLogic implements Logic {
 
   /** A tool that was removed from the settings still has a source, for the calls that are recorded. */
   source(src: string): Source | undefined {
+    if (src === 'edit')
+      return { kind: 'activity', run: call => checkEdit(this.#rules, call), policy: activityPolicy() }
     const known = SOURCES.get(src) ?? this.#workflow.source(src)
     if (known !== undefined || !src.startsWith(TOOL_SOURCE)) return known
     return toolSource(this.#rules, src.slice(TOOL_SOURCE.length), toolRecorderFor)

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { getToolName, isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
 import type { Block, LiveTextEvent, LiveToolEvent } from './live-text.js'
-import { asJson, type Part, piecesOf, recordOf, type ToolPart } from './messages.js'
+import { asJson, type Part, piecesOf, recordOf, type StoredToolPart, type ToolPart } from './messages.js'
 import type { OpenCall } from './state.js'
 
 /** How much of a tool call was sent. */
@@ -174,7 +174,7 @@ export class AnswerChunks {
   }
 
   /** The page runs a tool when it gets `tool-input-available`. Where it must not, it gets the input as a delta. */
-  #tool(part: ToolPart, calls: readonly OpenCall[]): UIMessageChunk[] {
+  #tool(part: StoredToolPart, calls: readonly OpenCall[]): UIMessageChunk[] {
     const { toolCallId, approval, state } = part
     const stage = this.#stages.get(toolCallId) ?? NOTHING
     if (stage === RESULT) return []
@@ -194,7 +194,7 @@ export class AnswerChunks {
     const isQuiet = !part.providerExecuted && (hasResult || isForPage)
     const available: UIMessageChunk = { ...headOf(part), type: 'tool-input-available', input: part.input }
     if (stage < INPUT && !isQuiet) chunks.push(available)
-    else if (stage < INPUT && !(isDue && approval === undefined))
+    else if (stage < INPUT ? !(isDue && approval === undefined) : stage < DECIDED && part.isEdited)
       chunks.push(
         { ...headOf(part), type: 'tool-input-start' },
         { type: 'tool-input-delta', toolCallId, inputTextDelta: JSON.stringify(part.input) ?? '' },

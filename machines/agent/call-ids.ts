@@ -102,6 +102,11 @@ export function isOwnId(id: string): boolean {
   return /^call_[0-9a-f]{32}$/.test(id)
 }
 
+/** Whether the agent's output is the result of another one's tool call. */
+export function isSubAgent(agent: Address): boolean {
+  return parentOf(agent) !== undefined && isOwnId(childIdOf(agent))
+}
+
 /** The nearest agent on whose tool call the actor works, directly or below a workflow or machine. */
 export function callerOf(
   actor: Address,

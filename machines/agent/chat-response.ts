@@ -1,8 +1,10 @@
 /** The one route for `useChat`: turns the requests of its default transport into events, and responds with the answer's stream. */
+import { isDeepStrictEqual } from 'node:util'
 import { createUIMessageStreamResponse, isToolUIPart, type UIMessage } from 'ai'
 import { toErrorValue } from '../../actors/codec/codec.js'
-import { type ErrorValue, PerdureError } from '../../actors/errors/errors.js'
+import { PerdureError } from '../../actors/errors/errors.js'
 import { OptionNames } from '../../actors/options/option-names.js'
+import { forgeryProblem } from '../../actors/util/forged-requests.js'
 import {
   type Chat,
   chatMessages,
@@ -14,33 +16,36 @@ import {
   streamOf,
 } from './chat.js'
 import { packEvent } from './inputs.js'
+import { asJson } from './messages.js'
+import { type ChatViewOptions, VIEW_OPTIONS } from './page-view.js'
 import type { AgentData } from './state.js'
 import type { AgentEvent, ToolResponse, WaitingCall } from './types.js'
 
-export interface ChatResponseOptions<CallOptions = unknown> {
+export interface ChatResponseOptions<CallOptions = unknown> extends ChatViewOptions {
   /**
    * Whether this caller may approve a tool call with `addToolApprovalResponse`. Default: false, since a browser must not approve
    * its own refund. Every caller may deny.
    */
   readonly mayApprove?: boolean | ((call: WaitingCall) => boolean | PromiseLike<boolean>)
+  /** Whether this caller may change the `input` of a call that it approves. `mayApprove` is asked for both inputs. Default: false. */
+  readonly mayEdit?: boolean
   /** Who the caller is. It is stored with approvals and denials. */
   readonly by?: string
   /** Keeps the stream open while a call waits for an approval, for approvals that are given elsewhere. */
   readonly waitForApprovals?: boolean
   /** The call options for `prepareCall`. Unlike a message's metadata, they do not come from the browser. */
   readonly options?: CallOptions
-  /** The text that the browser gets for an error. Default: only its code, since a provider's message may contain secrets. */
-  readonly onError?: (error: ErrorValue) => string
   /** Maximum size of a request's body. The default transport posts all messages with their files. Default: 128 MiB. */
   readonly requestBytesMax?: number
 }
 
 const OPTIONS = new OptionNames<ChatResponseOptions>('chatResponse', {
   mayApprove: true,
+  mayEdit: true,
   by: true,
   waitForApprovals: true,
   options: true,
-  onError: true,
+  ...VIEW_OPTIONS,
   requestBytesMax: true,
 })
 
@@ -107,11 +112,13 @@ class ChatRequest {
   readonly #chat: Conversation
   readonly #request: Request
   readonly #options: ChatResponseOptions
+  readonly #view: ChatViewOptions
 
   constructor(chat: Conversation, request: Request, options: ChatResponseOptions) {
     this.#chat = chat
     this.#request = request
     this.#options = options
+    this.#view = { onError: options.onError, messageMetadata: options.messageMetadata }
   }
 
   async respond(): Promise<Response> {
@@ -123,7 +130,10 @@ class ChatRequest {
     if (last === null) return this.#resume()
     if (!/^([1-9]\d*)?$/.test(last))
       throw new Refusal(400, `messages: expected a positive integer, found '${last}'`)
-    const messages = await chatMessages(this.#chat, last === '' ? {} : { last: Number(last) })
+    const messages = await chatMessages(this.#chat, {
+      ...this.#view,
+      ...(last !== '' && { last: Number(last) }),
+    })
     return Response.json(messages, { headers: { 'cache-control': 'no-store' } })
   }
 
@@ -220,13 +230,37 @@ class ChatRequest {
         403,
         `not allowed to approve ${forbidden.join(', ')} (see the option mayApprove of chatResponse)`,
       )
-    for (const event of allowed) snapshot = (await this.#ask(event)).snapshot
+    for (const event of allowed) snapshot = await this.#apply(event)
     return this.#stream({ snapshot: snapshot!, answers: [message.id], continues: message })
+  }
+
+  /** Waits until an edited input is checked. */
+  async #apply(event: ToolResponse): Promise<Snapshot> {
+    let { snapshot } = await this.#ask(event)
+    if (!('input' in event)) return snapshot
+    const call = () => dataOf(snapshot)?.answer?.calls.find(one => one.toolCallId === event.toolCallId)
+    if (call()?.edit !== undefined)
+      for await (snapshot of this.#chat.changes({ afterSeq: snapshot.seq, signal: this.#request.signal }))
+        if (call()?.edit === undefined) break
+    const message = call()?.editError
+    if (message === undefined) return snapshot
+    const code = 'InvalidToolInput'
+    throw new Refusal(400, this.#options.onError?.({ name: code, code, message }) ?? message)
+  }
+
+  async #mayApprove(call: WaitingCall, edit: { readonly input: unknown } | undefined): Promise<boolean> {
+    const { mayApprove, mayEdit } = this.#options
+    const allows = async (one: WaitingCall) =>
+      (typeof mayApprove === 'function' ? await mayApprove(one) : mayApprove) === true
+    return (
+      (await allows(call)) &&
+      (edit === undefined || (mayEdit === true && (await allows({ ...call, ...edit }))))
+    )
   }
 
   /** Only for calls that wait, and only of the kind that they wait for. */
   async #responsesIn({ parts }: UIMessage) {
-    const { mayApprove = false, by } = this.#options
+    const { by } = this.#options
     const snapshot = await this.#chat.getSnapshot()
     const allowed: ToolResponse[] = []
     const forbidden: string[] = []
@@ -239,14 +273,19 @@ class ChatRequest {
         allowed.push({ type: 'TOOL_OUTPUT', toolCallId, errorText: String(part.errorText) })
       const { approved, reason } = part?.approval ?? {}
       if (call.for !== 'approval' || typeof approved !== 'boolean') continue
-      const isAllowed =
-        !approved || (typeof mayApprove === 'function' ? await mayApprove(call) : mayApprove) === true
-      if (!isAllowed) forbidden.push(call.toolName)
+      const input = part?.input
+      const edit =
+        approved && input !== undefined && !isDeepStrictEqual(input, asJson(call.input))
+          ? { input }
+          : undefined
+      if (approved && !(await this.#mayApprove(call, edit)))
+        forbidden.push(edit ? `${call.toolName} with this input, which also needs mayEdit` : call.toolName)
       else
         allowed.push({
           type: 'TOOL_APPROVAL',
           toolCallId,
           approved,
+          ...edit,
           ...(reason && { reason }),
           ...(by && { by }),
         })
@@ -269,9 +308,9 @@ class ChatRequest {
   }
 
   #stream(plan: Omit<StreamPlan, 'endsFor'>): Response {
-    const { onError, waitForApprovals } = this.#options
+    const { waitForApprovals } = this.#options
     const endsFor: StreamPlan['endsFor'] = waitForApprovals ? ['output'] : ['approval', 'output']
-    const stream = streamOf(this.#chat, { signal: this.#request.signal, onError }, () => ({
+    const stream = streamOf(this.#chat, { signal: this.#request.signal, ...this.#view }, () => ({
       ...plan,
       endsFor,
     }))
@@ -292,7 +331,14 @@ function answerTo(
   return next.role === 'assistant' ? next.id : undefined
 }
 
+function assertNotForged({ url, headers }: Request): void {
+  const isJson = /^application\/json\s*(;|$)/i.test(headers.get('content-type') ?? '')
+  const problem = forgeryProblem({ host: new URL(url).host, ...Object.fromEntries(headers) }, isJson)
+  if (problem !== undefined) throw new Refusal(403, problem)
+}
+
 async function readPosted(request: Request, bytesMax = REQUEST_BYTES_MAX): Promise<Posted> {
+  assertNotForged(request)
   if (request.bodyUsed)
     throw new TypeError("chatResponse: the request's body was read before; read request.clone() instead")
   const chunks: Uint8Array[] = []

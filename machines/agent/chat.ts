@@ -1,6 +1,6 @@
 /** Reads an agent's messages, and its answers as a UI message stream, for `useChat`. Works through any handle. */
 
-import { isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
+import type { UIMessage, UIMessageChunk } from 'ai'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { STORED_NAME } from '../../actors/model/stored-names.js'
@@ -10,16 +10,8 @@ import { AnswerChunks } from './answer-chunks.js'
 import { filesAsJson } from './files.js'
 import { DELIVERED } from './inputs.js'
 import { LIVE_TEXT, type LiveTextEvent, type LiveToolEvent } from './live-text.js'
-import {
-  joinPieces,
-  type Page,
-  type Part,
-  pageDefinition,
-  recentPage,
-  recordOf,
-  type StoredToolPart,
-  withUpdate,
-} from './messages.js'
+import { joinPieces, type Page, pageDefinition, recentPage, recordOf } from './messages.js'
+import { type ChatViewOptions, forPage, metadataOf, redacted, VIEW_OPTIONS } from './page-view.js'
 import type { AgentData, Answer, EndedAnswer } from './state.js'
 
 export interface Snapshot<Message = unknown> {
@@ -40,13 +32,11 @@ export interface Chat<Message = unknown> {
   ): { getSnapshot(): Promise<object | undefined>; waitFor(until: 'done'): Promise<object> }
 }
 
-export interface ChatStreamOptions {
+export interface ChatStreamOptions extends ChatViewOptions {
   /** Ends the stream. The answer continues. */
   readonly signal?: AbortSignal
   /** When no answer is in progress, replays the last one: it may have ended while the browser was not connected. */
   readonly replay?: boolean
-  /** The text that the browser gets for an error. Default: only its code, since a provider's message may contain secrets. */
-  readonly onError?: (error: ErrorValue) => string
 }
 
 /** What a stream shows. */
@@ -64,11 +54,12 @@ export interface StreamPlan {
 const STREAM_OPTIONS = new OptionNames<ChatStreamOptions>('chatStream', {
   signal: true,
   replay: true,
-  onError: true,
+  ...VIEW_OPTIONS,
 })
 const MESSAGES_OPTIONS = new OptionNames<Parameters<typeof chatMessages>[1]>('chatMessages', {
   last: true,
   atSeq: true,
+  ...VIEW_OPTIONS,
 })
 
 /**
@@ -78,7 +69,7 @@ const MESSAGES_OPTIONS = new OptionNames<Parameters<typeof chatMessages>[1]>('ch
  */
 export async function chatMessages<Message>(
   chat: Chat<Message>,
-  options: { readonly last?: number; readonly atSeq?: number } = {},
+  options: ChatViewOptions & { readonly last?: number; readonly atSeq?: number } = {},
 ): Promise<Message[]> {
   MESSAGES_OPTIONS.assertForSetup(options)
   const { last = Number.POSITIVE_INFINITY, atSeq } = options
@@ -101,25 +92,7 @@ export async function chatMessages<Message>(
     messages.push(message)
     unanswered = answerId
   }
-  return filesAsJson(messages.slice(-last).map(forPage)) as Promise<Message[]>
-}
-
-/** Without what only the agent needs, and with later results and versions of data parts where they belong. */
-function forPage(message: UIMessage): UIMessage {
-  let parts: Part[] = []
-  for (const part of message.parts) {
-    for (const { late } of recordOf([part])?.results ?? []) if (late) parts = withUpdate(parts, late)
-    const isEarlier = (one: Part) =>
-      one.type === part.type && 'id' in one && one.id === (part as { id?: string }).id
-    const earlier = isDataUIPart(part) ? parts.findIndex(isEarlier) : -1
-    const { providerCallId: _, ...shown } = part as StoredToolPart
-    if (earlier !== -1) parts[earlier] = part
-    else
-      parts.push(
-        part.type === 'step-start' ? { type: part.type } : isToolUIPart(part) ? (shown as Part) : part,
-      )
-  }
-  return { ...message, parts }
+  return filesAsJson(messages.slice(-last).map(one => forPage(one, options))) as Promise<Message[]>
 }
 
 /**
@@ -231,6 +204,7 @@ class AnswerReader {
       const last = yield* this.#follow(id, chunks, endsFor)
       all.shift()
       if (last === undefined) return
+      yield* this.#metadata(id)
       if (last === 'waiting') return yield { type: 'finish', finishReason: 'tool-calls' }
       // A page with `sendAutomaticallyWhen` would post the same message again and again.
       const isRepeat =
@@ -285,12 +259,21 @@ class AnswerReader {
     for (const [index, piece] of pieces.entries()) {
       if (first + index < from || piece.id !== id) continue
       const isSent = first + index - question - 1 < chunks.steps
-      const parts = await filesAsJson(
-        isSent ? piece.parts.filter(part => chunks.mayChange(part)) : piece.parts,
-      )
+      const due = isSent ? piece.parts.filter(part => chunks.mayChange(part)) : piece.parts
+      const parts = await filesAsJson(due.map(part => redacted(part, this.#options)))
       all.push(...(isSent ? chunks.update(parts, calls) : chunks.step(parts, calls)))
     }
     return all
+  }
+
+  async *#metadata(id: string): AsyncGenerator<UIMessageChunk> {
+    const data = this.#snapshot.context as AgentData
+    const answer = findAnswer(data, id)
+    if (answer === undefined) return
+    const { pieces } = await readBack(this.#chat, data, page => page.first <= answer.question + 1)
+    const parts = pieces.flatMap(one => (one.id === id ? one.parts : []))
+    const messageMetadata = metadataOf(parts, this.#options)
+    if (messageMetadata !== undefined) yield { type: 'message-metadata', messageMetadata }
   }
 
   async *#liveUntil(change: Promise<unknown>, chunks: AnswerChunks): AsyncGenerator<UIMessageChunk> {
@@ -320,8 +303,8 @@ class AnswerReader {
 
 /** Whether a call waits for one of these, and no other call makes progress. */
 export function isBlocked({ calls, isInterrupted }: Answer, kinds: StreamPlan['endsFor']): boolean {
-  const waitsFor = calls.map(({ state, runner, nested = {} }) => {
-    if (state === 'approval') return 'approval'
+  const waitsFor = calls.map(({ state, runner, edit, nested = {} }) => {
+    if (state === 'approval') return edit === undefined && 'approval'
     return runner === 'event' ? 'output' : Object.keys(nested).length > 0 && 'nested'
   })
   return !isInterrupted && waitsFor.every(Boolean) && kinds.some(kind => waitsFor.includes(kind))

@@ -5,7 +5,6 @@
 import { isToolUIPart, type ModelMessage, type ToolSet, type UIMessage } from 'ai'
 import { encodedLength } from '../../actors/codec/codec.js'
 import { childAddress } from '../../actors/model/address.js'
-import { behavior } from '../../actors/model/definition.js'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'
 import { unpackFiles } from './files.js'
@@ -13,7 +12,7 @@ import {
   joinPieces,
   type Page,
   type Part,
-  pageDefinition,
+  pagesFrom,
   recentPage,
   type StoredToolPart,
   type Window,
@@ -62,15 +61,15 @@ class Pages {
   /** @param from a page's id; by default the messages in the state come first */
   *newestFirst(from?: string): Generator<[id: string | undefined, page: Page]> {
     if (from === undefined) yield [undefined, recentPage(this.data)]
-    const { logic } = pageDefinition[behavior]
-    for (let id = from ?? this.data.archive.newestPage; id !== undefined; ) {
-      const bytes = this.#call.storedState!(childAddress(actorOf(this.#call), id))
-      // A fork has no pages.
-      if (bytes === undefined) return
-      const page = logic.snapshot(logic.decode(bytes)).context as Page
+    const { archive, copiedFrom = Number.POSITIVE_INFINITY } = this.data
+    const stateOf = (id: string) => this.#call.storedState?.(childAddress(actorOf(this.#call), id))
+    let oldest = archive.pieces
+    for (const [id, page] of pagesFrom(from ?? archive.newestPage, stateOf)) {
       yield [id, page]
-      id = page.previous
+      oldest = page.first
     }
+    // A call that a fork runs again may begin before the commit of the last copy. It is retried.
+    if (oldest > copiedFrom) throw new Error('the older messages of this fork are still being copied')
   }
 
   *pieces(from?: string): Generator<StoredPiece> {

@@ -3,6 +3,7 @@ export { agent } from './agent.js'
 export { type ChatStreamOptions, chatMessages, chatStream } from './chat.js'
 export { type ChatResponseOptions, chatResponse } from './chat-response.js'
 export { type EventTool, eventTools } from './event-tools.js'
+export type { ChatViewOptions } from './page-view.js'
 export { toolScope } from './tool-call.js'
 export type {
   AgentContext,
@@ -12,5 +13,6 @@ export type {
   AgentOutput,
   AgentScope,
   AgentSettings,
+  AnswerMetadata,
   ToolScope,
 } from './types.js'

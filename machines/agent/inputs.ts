@@ -76,6 +76,13 @@ export function newFieldsProblem(event: ActorEvent, limits: Limits): string | un
   ].find(one => one !== undefined)
 }
 
+/** Whether the event approves a call with an input of its own. */
+export function editsInput(event: unknown): boolean {
+  const { type, approved, input, responses } = Object(event)
+  if (type === 'MESSAGE') return Array.isArray(responses) && responses.some(editsInput)
+  return type === 'TOOL_APPROVAL' && approved === true && input !== undefined
+}
+
 function isRecord(value: unknown): boolean {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
@@ -189,7 +196,7 @@ export const DESCRIBED_INPUTS = {
     {
       type: 'TOOL_APPROVAL',
       schema: fields(
-        { toolCallId: TEXT, approved: { type: 'boolean' }, reason: TEXT },
+        { toolCallId: TEXT, approved: { type: 'boolean' }, reason: TEXT, input: {} },
         'toolCallId',
         'approved',
       ),

@@ -15,12 +15,16 @@ import {
   type ToolSet,
 } from 'ai'
 import type { PromiseActorLogic } from 'xstate'
+import { InvalidEventError } from '../../actors/errors/errors.js'
+import type { Address } from '../../actors/model/address.js'
+import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import { STORED_NAME } from '../../actors/model/stored-names.js'
 import type { ActivityOptions } from '../invoke/activity-policy.js'
 import type { NoEvent, Step, WorkflowSteps } from '../workflow/types.js'
 import { withOwnIds } from './call-ids.js'
 import { generateStep, mismatchOf } from './generate-step.js'
+import { editsInput } from './inputs.js'
 import { ToolProgress } from './live-text.js'
 import { asJson, toolPart } from './messages.js'
 import { ModelCallError } from './model-error.js'
@@ -54,6 +58,16 @@ class AgentError extends Error {
     this.name = code
     this.code = code
   }
+}
+
+/** Their steps would run the tool with the model's input. */
+export function refusalOf(event: ActorEvent, self: Address): InvalidEventError | undefined {
+  if (!editsInput(event)) return undefined
+  return new InvalidEventError(
+    self,
+    "no 'input' for an agent that was started before format 4",
+    'an edited input',
+  )
 }
 
 export function* runLoop(
@@ -331,7 +345,7 @@ export async function callTool(settings: Settings, attempt: ActivityCall): Promi
   const progress = new ToolProgress(attempt, call.toolCallId)
   try {
     const scope = { actor, services, log, metadata: undefined, messages: [] }
-    const output = await executeTool(settings, attempt, scope, progress)
+    const output = await executeTool(settings, attempt, call, scope, progress)
     return (
       (await settings.tools?.[call.toolName]?.toModelOutput?.({ ...call, output })) ?? modelOutput(output)
     )

@@ -15,6 +15,7 @@ import {
 } from 'ai'
 import { createMachine } from 'xstate'
 import { encodedLength } from '../../actors/codec/codec.js'
+import { behavior } from '../../actors/model/definition.js'
 import type { AnyDefinition } from '../common/definition-types.js'
 import { defineActor } from '../define/define-actor.js'
 
@@ -22,8 +23,19 @@ export type Part = UIMessage['parts'][number]
 export type ToolPart = ToolUIPart | DynamicToolUIPart
 
 export type DataPart = DataUIPart<UIDataTypes>
-/** The provider gets its own id of a call back. */
-export type StoredToolPart = ToolPart & { readonly providerCallId?: string }
+export type StoredToolPart = ToolPart &
+  Pick<StoredInput, 'schemaInput'> & {
+    /** The provider gets its own id of a call back. */
+    readonly providerCallId?: string
+    /** Whether its input is that of an approver. */
+    readonly isEdited?: true
+  }
+
+export interface StoredInput {
+  readonly input: unknown
+  /** What the tool's schema was given, if its result cannot be stored. Then `input` is that result as JSON. */
+  readonly schemaInput?: unknown
+}
 
 /** What is kept of a step besides its parts. It is the field `record` of the part `step-start`. */
 export interface StepRecord
@@ -35,6 +47,8 @@ export interface StepRecord
   readonly results?: readonly ProviderResult[]
   /** Those that a tool search of this step may find, if `prepareStep` has chosen them. */
   readonly activeTools?: readonly string[]
+  /** The ids of its calls of answer tools. */
+  readonly answerCalls?: readonly string[]
 }
 
 /** Where the result of a provider's own tool came. The provider must get it back there. */
@@ -84,6 +98,8 @@ export interface Transcript {
   }
   /** Absent until the first model call in format 5. */
   window?: Window
+  /** In a fork: the number of the oldest piece that it gets a copy of. */
+  copiedFrom?: number
 }
 
 export interface Page {
@@ -106,6 +122,21 @@ export const pageDefinition: AnyDefinition = defineActor({
     states: { stored: { type: 'final' } },
   }),
 })
+
+/** A page and those before it, as far as they are stored. @param stateOf reads a child of the agent */
+export function* pagesFrom(
+  newest: string | undefined,
+  stateOf: (id: string) => Uint8Array | undefined,
+): Generator<[id: string, page: Page]> {
+  const { logic } = pageDefinition[behavior]
+  for (let id = newest; id !== undefined; ) {
+    const bytes = stateOf(id)
+    if (bytes === undefined) return
+    const page = logic.snapshot(logic.decode(bytes)).context as Page
+    yield [id, page]
+    id = page.previous
+  }
+}
 
 export function piecesOf(messages: readonly UIMessage[]): UIMessage[] {
   const pieces: UIMessage[] = []
@@ -169,7 +200,7 @@ export function recordOf([first]: readonly Part[]): StepRecord | undefined {
   return first?.type === 'step-start' ? (first as { record?: StepRecord }).record : undefined
 }
 
-export function toolPart(parts: readonly Part[], toolCallId: string): ToolPart | undefined {
+export function toolPart(parts: readonly Part[], toolCallId: string): StoredToolPart | undefined {
   return parts.findLast((part): part is ToolPart => isToolUIPart(part) && part.toolCallId === toolCallId)
 }
 

@@ -7,14 +7,14 @@ import { isDeepStrictEqual } from 'node:util'
 import {
   getChunkTimeoutMs,
   getFirstChunkTimeoutMs,
-  isStepCount,
+  isToolUIPart,
   type LanguageModelUsage,
   type ModelMessage,
   NoObjectGeneratedError,
 } from 'ai'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import { STORED_NAME } from '../../actors/model/stored-names.js'
-import { resolveModel, withOwnIds } from './call-ids.js'
+import { isSubAgent, resolveModel, withOwnIds } from './call-ids.js'
 import { Prompt } from './compaction.js'
 import { offeredTools } from './event-tools.js'
 import { generateStep, mismatchOf } from './generate-step.js'
@@ -23,9 +23,10 @@ import { contentProblem } from './inputs.js'
 import { LiveText } from './live-text.js'
 import type { Window } from './messages.js'
 import { isPromptTooLong, ModelCallError, REJECTED } from './model-error.js'
-import { forgetCall, prepareCall, STEPS_MAX, scopeOf } from './prepare-call.js'
+import { forgetCall, prepareCall, scopeOf } from './prepare-call.js'
 import { notify, type Settings } from './settings.js'
 import {
+  actorOf,
   addUsage,
   type Compacted,
   type ModelResult,
@@ -35,7 +36,9 @@ import {
   stepIdOf,
 } from './state.js'
 import { recordFullStep, restoreStep, type SdkStep } from './step-parts.js'
+import { answersIn, isStopped, isStoppedBy, withAnswers } from './stop-conditions.js'
 import { summaryOf } from './summary.js'
+import { storedInputOf } from './tool-input.js'
 import { foundIn, isToolSearch, withFound } from './tool-search.js'
 
 /** How much of `historyTokens` is filled after the window has moved. */
@@ -117,22 +120,34 @@ export class ModelCall {
   async #next(live: LiveText | undefined): Promise<Outcome> {
     const history = this.#history
     const { settings, messages } = await prepareCall(this.settings, this.#call, history)
-    const { onStepEnd, stopWhen = isStepCount(STEPS_MAX), historyTokens } = settings
+    const { historyTokens } = settings
     this.settings = settings
     this.#replacement = messages
     // Format 4 stores no window. What it has dropped stays dropped.
     if (history.data.window === undefined) history.slide(historyTokens)
     this.#restore()
+    return (
+      (await this.#endStep()) ??
+      this.generateWithinWindow(await Prompt.of(history, historyTokens, this.#steps.length), live)
+    )
+  }
+
+  /** A step ends when its tool results are recorded. Returns an outcome if the answer ends with it. */
+  async #endStep(): Promise<Outcome | undefined> {
+    const { settings } = this
     const steps = this.#steps
-    if (steps.length > 0 && history.answer.repeat === undefined) {
-      // A step ends when its tool results are recorded.
-      if (this.#isFirstAttempt) await notify(onStepEnd, steps.at(-1)!)
-      if ((await Promise.all([stopWhen].flat().map(isMet => isMet({ steps })))).some(Boolean)) {
-        await this.#notifyEnd(steps, 'stop-condition')
-        return { end: 'tool-calls' }
-      }
-    }
-    return this.generateWithinWindow(await Prompt.of(history, historyTokens, steps.length), live)
+    const last = steps.at(-1)
+    if (last === undefined || this.#history.answer.repeat !== undefined) return undefined
+    if (this.#isFirstAttempt) await notify(settings.onStepEnd, last)
+    const parts = this.#history.steps.at(-1)?.parts ?? []
+    const toolCalls = answersIn(last, parts)
+    if (toolCalls === undefined && !(await isStopped(settings, steps))) return undefined
+    await this.#notifyEnd(steps, 'stop-condition')
+    if (toolCalls !== undefined) return { end: 'tool-calls', toolCalls }
+    // The calling agent takes `tool-calls` for a limit.
+    const isFinished =
+      isSubAgent(actorOf(this.#call)) && (await isStoppedBy(settings, steps.slice(0, -1), last, parts))
+    return { end: isFinished ? 'stop' : 'tool-calls' }
   }
 
   protected async generateWithinWindow(prompt: Prompt, live: LiveText | undefined): Promise<Outcome> {
@@ -217,7 +232,7 @@ export class ModelCall {
       earlier: steps,
       live,
     })
-    const recorded = this.record(step, prompt)
+    const recorded = await this.resolveCalls(step, this.record(step, prompt))
     const message = contentProblem("the model's answer", [recorded.parts, recorded.record], this.settings)
     if (message !== undefined) return { error: { name: 'TooLarge', code: 'TooLarge', message } }
     const { window, data } = this.#history
@@ -247,6 +262,23 @@ export class ModelCall {
     const searches =
       activeTools !== undefined && step.toolCalls.some(one => isToolSearch(settings.tools?.[one.toolName]))
     return searches ? { ...recorded, record: { ...recorded.record!, activeTools } } : recorded
+  }
+
+  /** Makes the inputs of the step's calls storable, and closes the calls of answer tools. */
+  protected async resolveCalls(step: SdkStep, recorded: RecordedStep): Promise<RecordedStep> {
+    const valid = step.toolCalls.filter(one => one.invalid !== true)
+    const inputs = new Map(valid.map(one => [one.toolCallId, storedInputOf(one)]))
+    const parts = recorded.parts.map(one => {
+      const stored = isToolUIPart(one) ? inputs.get(one.toolCallId) : undefined
+      return stored?.schemaInput === undefined ? one : { ...one, ...stored }
+    })
+    return withAnswers(
+      this.settings,
+      this.#steps,
+      step,
+      { ...recorded, parts },
+      this.#history.data.isConversation,
+    )
   }
 
   protected compacted(prompt: Prompt): Compacted | null | undefined {

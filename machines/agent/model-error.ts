@@ -1,4 +1,5 @@
 /** What a failed model call means: whether the same call may succeed later, and how long the provider asks to wait. */
+import { stripVTControlCharacters } from 'node:util'
 import {
   AISDKError,
   APICallError,
@@ -36,7 +37,7 @@ export class ModelCallError extends Error {
 
   constructor(thrown: unknown) {
     const call = callIn(thrown)
-    const message = thrown instanceof Error ? thrown.message : String(thrown)
+    const message = stripVTControlCharacters(thrown instanceof Error ? thrown.message : String(thrown)).trim()
     super(call?.statusCode === undefined ? message : `${message} (status ${call.statusCode})`)
     this.code = isTransient(thrown, call) ? 'ModelCallFailed' : REJECTED
     const waitMs = retryAfterMs(call?.responseHeaders)
@@ -71,6 +72,8 @@ function isTransient(thrown: unknown, call: APICallError | undefined): boolean {
     return isRetryable || (statusCode !== undefined && statusCode < 300)
   }
   if (StreamProviderError.isInstance(thrown)) return thrown.isRetryable || thrown.statusCode === undefined
+  // Outside of production the SDK replaces the gateway's 401 by a plain error.
+  if (thrown instanceof Error && thrown.name === 'GatewayAuthenticationError') return false
   if (thrown instanceof UnserialisableError) return false
   return !AISDKError.isInstance(thrown) || RESPONSE_ERRORS.some(one => one.isInstance(thrown))
 }

@@ -3,8 +3,9 @@ import type { JSONValue, ModelMessage, ToolResultPart, ToolSet, UIMessage, UserC
 import { isOwnId } from './call-ids.js'
 import { blobsAsBytes } from './files.js'
 import { PROMPT_PART } from './inputs.js'
-import { asJson, type Part } from './messages.js'
+import { asJson, type Part, toolPart } from './messages.js'
 import { type Content, contentOf } from './step-parts.js'
+import { restoredInput } from './tool-input.js'
 
 type Parts<Role> = Exclude<Extract<ModelMessage, { role: Role }>['content'], string>
 
@@ -21,7 +22,7 @@ export async function modelMessages(
     if (content.type === 'tool-approval-response') results.push(...decisionOf(content))
     else if (content.type !== 'tool-result' && content.type !== 'tool-error')
       assistant.push(...assistantContent(content))
-    else (content.providerExecuted ? assistant : results).push(await resultOf(content, tools))
+    else (content.providerExecuted ? assistant : results).push(await resultOf(content, parts, tools))
   }
   const isResult = (part: { type: string }) => part.type === 'tool-result'
   const messages: ModelMessage[] = [
@@ -86,12 +87,19 @@ function decisionOf(content: Extract<Content, { type: 'tool-approval-response' }
 
 async function resultOf(
   content: Extract<Content, { type: 'tool-result' | 'tool-error' }>,
+  parts: readonly Part[],
   tools: ToolSet | undefined,
 ): Promise<ToolResultPart> {
   const { toolCallId, toolName } = content
   const result = { type: 'tool-result', toolCallId, toolName, ...optionsOf(content) } as const
-  if (content.type === 'tool-result')
-    return { ...result, output: await modelOutput(tools?.[toolName], content) }
+  if (content.type === 'tool-result') {
+    const tool = tools?.[toolName]
+    // The schema may have changed since the call.
+    const input =
+      tool?.toModelOutput &&
+      (await restoredInput({ tools }, toolName, toolPart(parts, toolCallId)).catch(() => content.input))
+    return { ...result, output: await modelOutput(tool, { ...content, input }) }
+  }
   return content.providerExecuted
     ? { ...result, output: { type: 'error-json', value: content.error as JSONValue } }
     : { ...result, output: { type: 'error-text', value: content.error as string } }

@@ -3,22 +3,24 @@
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
+import { FORMAT_OF } from '../../actors/model/formats.js'
 import type { Effect } from '../../actors/model/logic.js'
+import { defined } from '../../actors/util/defined.js'
 import { required } from '../../actors/util/invariant.js'
 import { largestFileBytes } from './files.js'
-import { contentProblem } from './inputs.js'
+import { contentProblem, editsInput } from './inputs.js'
 import {
   asJson,
   type DataPart,
   type Part,
   piecesOf,
-  type ToolPart,
+  type StoredToolPart,
   type ToolUpdate,
   toolPart,
   withUpdate,
 } from './messages.js'
 import type { Settings } from './settings.js'
-import { type AgentData, answerOf, type OpenCall, type ToolResult, WITH_RECORDS } from './state.js'
+import { type AgentData, answerOf, type CheckedEdit, type OpenCall, type ToolResult } from './state.js'
 import type { AgentOutput, ToolResponse, WaitingCall } from './types.js'
 
 /** The name of a tool's source is this and the tool's name. */
@@ -33,10 +35,19 @@ export interface Rules extends Settings {
 }
 
 export type ToolOutput = Extract<ToolResponse, { type: 'TOOL_OUTPUT' }>
+export type ToolApproval = Extract<ToolResponse, { type: 'TOOL_APPROVAL' }>
+
+/** By finish reason: why the text of a sub-agent is no result. */
+const UNFINISHED: Readonly<Record<string, string>> = {
+  'tool-calls': 'it reached its limit (stopWhen)',
+  length: 'it reached its limit of output tokens',
+  'content-filter': 'its model refused',
+  stopped: 'it was stopped',
+}
 
 export class OpenCalls {
-  /** Added to the inputs of activities. */
-  readonly mark: Partial<typeof WITH_RECORDS> = WITH_RECORDS
+  /** Added to the inputs of activities: the format that their results may have. */
+  readonly mark: Pick<OpenCall, 'format'> = { format: FORMAT_OF.agentCalls }
   readonly #rules: Rules
   readonly #data: AgentData
   readonly #effects: Effect[]
@@ -52,13 +63,16 @@ export class OpenCalls {
   }
 
   get waiting(): WaitingCall[] {
-    return this.open.flatMap(({ toolCallId, toolName, state, runner, nested = {} }): WaitingCall[] => {
-      if (state !== 'approval' && runner !== 'event') return Object.values(nested).flat()
-      const { input, approval } = this.#partOf(toolCallId)
-      if (state !== 'approval') return [{ toolCallId, toolName, input, for: 'output' }]
-      const reason = approval?.requestReason
-      return [{ toolCallId, toolName, input, for: 'approval', ...(reason !== undefined && { reason }) }]
-    })
+    return this.open.flatMap(
+      ({ toolCallId, toolName, state, runner, edit, editError: error, nested = {} }): WaitingCall[] => {
+        if (edit !== undefined) return []
+        if (state !== 'approval' && runner !== 'event') return Object.values(nested).flat()
+        const { input, approval } = this.#partOf(toolCallId)
+        if (state !== 'approval') return [{ toolCallId, toolName, input, for: 'output' }]
+        const reason = approval?.requestReason
+        return [{ toolCallId, toolName, input, for: 'approval', ...defined({ reason, error }) }]
+      },
+    )
   }
 
   startReady(): void {
@@ -95,9 +109,36 @@ export class OpenCalls {
       this.open.flatMap(one => Object.entries(one.nested ?? {})).find(([, calls]) => calls.some(isTarget)) ??
       []
     if (subAgent !== undefined) this.#effects.push({ type: 'send', to: subAgent, event })
-    else if (event.type === 'TOOL_APPROVAL') this.#decide(toolCallId, event.approved, event.reason)
+    else if (event.type === 'TOOL_APPROVAL') this.takeApproval(event)
     else this.takeOutput(event)
     return true
+  }
+
+  protected takeApproval(event: ToolApproval): void {
+    const { toolCallId, approved, reason, input } = event
+    if (!editsInput(event)) return this.#decide(toolCallId, approved, reason)
+    const toolName = this.#find(toolCallId)?.toolName
+    this.#effects.push({
+      type: 'invoke',
+      id: toolCallId,
+      src: 'edit',
+      input: { toolCallId, toolName, input },
+    })
+    this.#change(toolCallId, { edit: reason ? { reason: cut(reason) } : {}, editError: undefined })
+  }
+
+  /** If the input is refused, the call waits for another decision. */
+  #endEdit({ toolCallId, edit }: OpenCall, checked: CheckedEdit): void {
+    this.#change(toolCallId, { edit: undefined })
+    if ('problem' in checked) return this.#change(toolCallId, { editError: cut(checked.problem) })
+    const before = this.#partOf(toolCallId)
+    const { schemaInput: _, ...kept } = before
+    this.#setParts(
+      this.#parts.map(one =>
+        one === before ? ({ ...kept, ...checked, isEdited: true } as StoredToolPart) : one,
+      ),
+    )
+    this.#decide(toolCallId, true, edit?.reason)
   }
 
   protected takeOutput({ toolCallId, errorText, output }: ToolOutput): void {
@@ -122,12 +163,14 @@ export class OpenCalls {
   complete(toolCallId: string, result: unknown): void {
     const call = this.#find(toolCallId)
     if (call === undefined) return
+    if (call.edit !== undefined) return this.#endEdit(call, result as CheckedEdit)
     const isActivity = call.runner === 'execute'
-    const isWrapped = isActivity || this.#rules.subAgents.has(call.toolName)
-    let output = isWrapped ? (result as ToolResult | AgentOutput<unknown>).output : result
+    let output = isActivity ? (result as ToolResult).output : result
     if (isActivity) this.#addData((result as ToolResult).parts)
     try {
-      if (call.runner !== 'execute' && largestFileBytes(output) === 0) output = asJson(output)
+      if (!isActivity && this.#rules.subAgents.has(call.toolName))
+        output = this.resultOf(result as AgentOutput<unknown>)
+      if (!isActivity && largestFileBytes(output) === 0) output = asJson(output)
     } catch (error) {
       return this.fail(toolCallId, toErrorValue(error).message)
     }
@@ -137,11 +180,21 @@ export class OpenCalls {
     else this.fail(toolCallId, problem)
   }
 
+  /** @throws Error if the sub-agent has not finished */
+  protected resultOf({ text, output, finishReason = 'stop', toolCalls }: AgentOutput<unknown>): unknown {
+    if (toolCalls !== undefined)
+      return toolCalls.length === 1 ? toolCalls[0]?.input : toolCalls.map(one => one.input)
+    const why = UNFINISHED[finishReason]
+    if (why === undefined) return output
+    throw new Error(`the sub-agent did not finish: ${why}${text && `. Its last text was: ${text}`}`)
+  }
+
   /** The error of an activity or an actor. */
   failWith(toolCallId: string, { name, message, details }: ErrorValue): void {
+    const call = this.#find(toolCallId)
+    if (call?.edit !== undefined) return this.#endEdit(call, { problem: message })
     const { parts } = Object(details)
-    if (name === 'ToolFailed' && this.#find(toolCallId)?.runner === 'execute' && Array.isArray(parts))
-      this.#addData(parts)
+    if (name === 'ToolFailed' && call?.runner === 'execute' && Array.isArray(parts)) this.#addData(parts)
     this.fail(toolCallId, message)
   }
 
@@ -150,14 +203,19 @@ export class OpenCalls {
       this.#close({ toolCallId, state: 'output-error', errorText: cut(message) })
   }
 
-  denyUnapproved(reason: string): void {
-    for (const { toolCallId, state } of this.open)
+  denyUnapproved(reason: string, calls = this.open): void {
+    for (const { toolCallId, state, edit } of calls) {
+      if (edit !== undefined) this.#effects.push({ type: 'stop', id: toolCallId })
       if (state === 'approval') this.#decide(toolCallId, false, reason)
+    }
   }
 
   /** Ends the calls that wait for a person, also in a sub-agent. Others continue. */
   dismissWaiting(reason: string): void {
-    this.denyUnapproved(reason)
+    this.denyUnapproved(
+      reason,
+      this.open.filter(one => one.edit === undefined || one.runner === 'event'),
+    )
     for (const { toolCallId, runner, nested = {} } of this.open) {
       const isNested = Object.keys(nested).length > 0
       if (isNested) this.#effects.push({ type: 'stop', id: toolCallId })
@@ -217,7 +275,7 @@ export class OpenCalls {
     )
   }
 
-  #partOf(toolCallId: string): ToolPart {
+  #partOf(toolCallId: string): StoredToolPart {
     return required(toolPart(this.#parts, toolCallId), 'an open call is in the last step')
   }
 

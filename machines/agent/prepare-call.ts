@@ -2,14 +2,17 @@
  * The settings of one answer: those of the agent, as `prepareCall` changes them. Models and functions cannot be stored, so the
  * result is kept in memory, and `prepareCall` runs again in a process that does not have it.
  */
-import { asSchema, InvalidArgumentError, isStepCount, type ModelMessage } from 'ai'
+import { asSchema, InvalidArgumentError, type ModelMessage } from 'ai'
 import type { ActivityCall } from '../../actors/model/logic.js'
+import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
+import { callerOf } from './call-ids.js'
 import type { History } from './history.js'
+import { toolPart } from './messages.js'
 import { callSettings, refusalOf, type Settings } from './settings.js'
-import { actorOf } from './state.js'
+import { type AgentData, actorOf } from './state.js'
+import { DEFAULT_STOP } from './stop-conditions.js'
 import type { AgentScope } from './types.js'
 
-export const STEPS_MAX = 20
 /** Answers that wait for a person leave the cache when others push them out. */
 const CACHED_MAX = 1_000
 
@@ -32,7 +35,7 @@ export function scopeOf({ actor, services, log }: ActivityCall, { metadata }: Hi
   return { actor, services, log, metadata }
 }
 
-/** Converts the history, with the tools of this answer. */
+/** Converts the history, with the tools of this answer. To be called before the activity's first `await`. */
 export async function prepareCall(
   given: Settings,
   call: ActivityCall,
@@ -52,8 +55,9 @@ export async function prepareCall(
   const isFirstCall = steps.length === 0 && call.attempt === 1 && repeat === undefined
   const isMiss = cached?.answerId !== answerId || isStale || isFirstCall
   if (cached === undefined || isMiss) {
+    const { options = inheritedOptions(call) } = history.answer
     await history.convert(given.tools)
-    cached = { ...(await run(given, call, history)), answerId, windowStart }
+    cached = { ...(await run(given, call, history, options)), answerId, windowStart }
   }
   const { settings } = cached
   if (steps.length > 0) cached = { settings, answerId, windowStart }
@@ -69,15 +73,43 @@ export function forgetCall(given: Settings, call: ActivityCall): void {
   caches.get(given)?.delete(actorOf(call))
 }
 
-async function run(given: Settings, call: ActivityCall, history: History): Promise<PreparedCall> {
-  const checked = await checkedOptions(given, history.answer.options)
+/** The call options of the nearest calling agent that has some. They are read from its state, since a workflow in between knows none. */
+function inheritedOptions(call: ActivityCall, actor = actorOf(call)): unknown {
+  const caller = callerOf(actor)
+  const state = caller && call.storedState?.(caller.agent)
+  if (!caller || !state || !isWorkflowState(state)) return undefined
+  const {
+    messages = [],
+    answer,
+    lastAnswer,
+  }: Partial<AgentData> = Object(readWorkflowState(state).data.context)
+  // The cleanup of a stopped workflow may outlast the answer, and the next one may be for another user.
+  const id = messages.findLast(one => toolPart(one.parts, caller.toolCallId))?.id
+  const known = [answer, lastAnswer].filter(one => one !== undefined)
+  const calling = known.find(one => one.id === id)
+  if (calling === undefined && known.some(one => one.options !== undefined))
+    throw new InvalidArgumentError({
+      parameter: 'options',
+      value: undefined,
+      message: `${caller.agent} no longer has those of the answer that called this agent`,
+    })
+  return calling?.options === undefined ? inheritedOptions(call, caller.agent) : calling.options
+}
+
+async function run(
+  given: Settings,
+  call: ActivityCall,
+  history: History,
+  callOptions: unknown,
+): Promise<PreparedCall> {
+  const checked = await checkedOptions(given, callOptions)
   if (!checked.success)
     throw new InvalidArgumentError({ parameter: 'options', value: undefined, message: checked.error.message })
   const initial = history.initialMessages
   const [question] = history.entries.find(one => one.number === history.answer.question)?.parts ?? []
   const prompt = !history.data.isConversation && question?.type === 'text' ? question.text : initial
   const count = initial.length
-  const passed = { ...callSettings(given), stopWhen: given.stopWhen ?? isStepCount(STEPS_MAX) }
+  const passed = { ...callSettings(given), stopWhen: given.stopWhen ?? DEFAULT_STOP }
   const options = { ...passed, ...scopeOf(call, history), prompt, options: checked.value }
   const result: Partial<typeof options> & { messages?: ModelMessage[] } =
     ((await given.prepareCall!(options as never)) as object | undefined) ?? options

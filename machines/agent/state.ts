@@ -4,13 +4,12 @@ import type { FinishReason, LanguageModelUsage, ModelMessage, UIMessage } from '
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
-import { FORMAT_OF } from '../../actors/model/formats.js'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import { STORED_NAME } from '../../actors/model/stored-names.js'
 import { required } from '../../actors/util/invariant.js'
-import type { DataPart, Part, StepRecord, ToolUpdate, Transcript, Window } from './messages.js'
+import type { DataPart, Part, StepRecord, StoredInput, ToolUpdate, Transcript, Window } from './messages.js'
 import type { Settings } from './settings.js'
-import type { WaitingCall } from './types.js'
+import type { AgentOutput, WaitingCall } from './types.js'
 
 /** The context of the actor; `AgentContext` is its public part. */
 export interface AgentData extends Transcript {
@@ -110,8 +109,12 @@ export interface OpenCall {
   readonly nested?: Readonly<Record<Address, readonly WaitingCall[]>>
   /** Whether a page was asked to run it. Absent in format 4. */
   readonly isDelivered?: boolean
-  /** Set if its activity returns a `ToolResult`, and not just the output. */
-  readonly format?: typeof WITH_RECORDS.format
+  /** The format in which its activity was invoked. */
+  readonly format?: number
+  /** An approval with another input, while the activity `edit` checks that. */
+  readonly edit?: { readonly reason?: string }
+  /** Why the last such input was refused. */
+  readonly editError?: string
 }
 
 export interface RecordedStep {
@@ -132,6 +135,7 @@ export interface ModelResult {
   readonly end?: FinishReason
   /** Structured output. */
   readonly output?: unknown
+  readonly toolCalls?: AgentOutput<unknown>['toolCalls']
   /** Why the text does not match the `output` schema. The name is stored. */
   readonly [STORED_NAME.invalidOutput]?: string
   readonly error?: ErrorValue
@@ -146,6 +150,9 @@ export interface ToolResult {
   readonly parts: readonly DataPart[]
 }
 
+/** The result of the activity `edit`. */
+export type CheckedEdit = StoredInput | { readonly problem: string }
+
 /** The result of the activity `rewind`. */
 export type Rewound = Pick<Transcript, 'messages' | 'window'> & Omit<Transcript['archive'], 'storing'>
 
@@ -153,14 +160,6 @@ export interface ToolInput {
   readonly toolCallId: string
   readonly toolName: string
   readonly input: unknown
-}
-
-/** Added to the input of a model call or a tool call whose result may have what format 4 lacks. */
-export const WITH_RECORDS = { format: FORMAT_OF.agentRecords } as const
-
-/** Whether the input of an activity, or an open call, has `WITH_RECORDS`. */
-export function hasRecords(marked: unknown): boolean {
-  return (marked as { format?: number } | undefined)?.format === WITH_RECORDS.format
 }
 
 export function answerOf({ answer }: AgentData): Answer {

@@ -183,7 +183,7 @@ export function restoreStep(
   const content = contentOf(parts)
   const toolCalls = content.filter(one => one.type === 'tool-call')
   const toolResults = content.filter(one => one.type === 'tool-result')
-  const { results: _, activeTools: __, response, ...record } = recordOf(parts) ?? {}
+  const { results: _, activeTools: __, answerCalls: ___, response, ...record } = recordOf(parts) ?? {}
   const step = {
     stepNumber,
     content,

@@ -2,6 +2,7 @@
 import { asSchema, getToolTimeoutMs, type ModelMessage, type ToolSet } from 'ai'
 import { normalize } from '../../actors/codec/codec.js'
 import type { ActivityCall, ActivitySource } from '../../actors/model/logic.js'
+import { required } from '../../actors/util/invariant.js'
 import { activityPolicy } from '../invoke/activity-policy.js'
 import { Prompt } from './compaction.js'
 import { offeredTools } from './event-tools.js'
@@ -9,13 +10,14 @@ import { INLINE_BYTES_MAX, largestFileBytes, packFiles, withoutFiles } from './f
 import { History } from './history.js'
 import { contentProblem } from './inputs.js'
 import { ToolProgress } from './live-text.js'
-import { asJson, recordOf } from './messages.js'
+import { asJson, type Part, recordOf, toolPart } from './messages.js'
 import { modelOutput } from './model-messages.js'
 import { prepareCall, scopeOf } from './prepare-call.js'
 import { notify, type Settings } from './settings.js'
 import type { ToolInput, ToolResult } from './state.js'
 import { errorText } from './step-parts.js'
 import { costOf } from './tokens.js'
+import { restoredInput } from './tool-input.js'
 import { isToolSearch, search } from './tool-search.js'
 import type { ToolScope } from './types.js'
 
@@ -67,16 +69,30 @@ export function toolSource(
   return { kind: 'activity', run: call => callTool(settings, call, recorderFor(call.input)), policy }
 }
 
-async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecorder): Promise<unknown> {
+/** What the tool calls of the last step work with. To be called before the activity's first `await`. */
+export async function lastStepOf(
+  given: Settings,
+  call: ActivityCall,
+): Promise<{ history: History; settings: Settings; parts: readonly Part[]; messages: ModelMessage[] }> {
   const history = new History(call, given.historyTokens)
   const { answer } = history
   const settings = { ...(await prepareCall(given, call, history)).settings, ...answer.prepared }
   if (history.data.window === undefined) history.slide(settings.historyTokens)
   const prompt = await Prompt.of(history, settings.historyTokens, answer.steps.length - 1)
-  const messages = prompt.messages(settings.tools)
+  const { parts } = required(history.steps.at(-1), 'a tool is called by a step')
+  return { history, settings, parts, messages: prompt.messages(settings.tools) }
+}
+
+async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecorder): Promise<unknown> {
+  const { history, settings, parts, messages } = await lastStepOf(given, call)
   const { toolCallId, toolName, input } = call.input as ToolInput
   const toolCall = { type: 'tool-call', toolCallId, toolName, input }
-  const event = { callId: answer.id, toolCall, messages, toolContext: settings.toolsContext?.[toolName] }
+  const event = {
+    callId: history.answer.id,
+    toolCall,
+    messages,
+    toolContext: settings.toolsContext?.[toolName],
+  }
   await notify(settings.onToolExecutionStart, event)
   const began = performance.now()
   const notifyEnd = (result: object) =>
@@ -86,11 +102,12 @@ async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecor
       toolExecutionMs: performance.now() - began,
     })
   const progress = new ToolProgress(call, toolCallId)
-  const activeTools = recordOf(history.steps.at(-1)!.parts)?.activeTools ?? settings.activeTools
+  const activeTools = recordOf(parts)?.activeTools ?? settings.activeTools
   try {
     const scope = { ...scopeOf(call, history), messages }
-    const output = await executeTool({ ...settings, activeTools }, call, scope, progress)
-    const result = recorder.result(await endedCall(settings, call, output, progress))
+    toolCall.input = await restoredInput(settings, toolName, { ...toolPart(parts, toolCallId), input })
+    const output = await executeTool({ ...settings, activeTools }, call, toolCall, scope, progress)
+    const result = recorder.result(await endedCall(settings, toolCall, output, progress))
     await notifyEnd({ type: 'tool-result', output })
     return result
   } catch (error) {
@@ -106,11 +123,10 @@ async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecor
 
 async function endedCall(
   settings: Settings,
-  call: ActivityCall,
+  { toolCallId, toolName, input }: ToolInput,
   returned: unknown,
   { parts }: ToolProgress,
 ): Promise<EndedCall> {
-  const { toolCallId, toolName, input } = call.input as ToolInput
   const tool = settings.tools![toolName]!
   const mayHaveFiles = tool.toModelOutput !== undefined || returned instanceof Blob
   const output = mayHaveFiles ? storable(returned) : asJson(returned)
@@ -153,10 +169,10 @@ function storable(output: unknown): unknown {
 export async function executeTool(
   { tools = {}, toolsContext, activeTools }: Settings,
   call: ActivityCall,
+  { toolCallId, toolName, input }: ToolInput,
   scope: Omit<ToolScope, 'writer'> & { readonly messages: ModelMessage[] },
   progress: ToolProgress,
 ): Promise<unknown> {
-  const { toolCallId, toolName, input } = call.input as ToolInput
   const tool = tools[toolName]
   const abortSignal = call.signal
   if (tool?.execute === undefined) throw new Error(`tool '${toolName}' is no longer available`)
@@ -175,7 +191,8 @@ export async function executeTool(
   return last
 }
 
-async function checkedContext({ contextSchema }: ToolSet[string], context: unknown): Promise<unknown> {
+export async function checkedContext(tool: ToolSet[string] | undefined, context: unknown): Promise<unknown> {
+  const contextSchema = tool?.contextSchema
   const checked = contextSchema && (await asSchema(contextSchema).validate?.(context))
   if (checked?.success === false) throw checked.error
   return checked ? checked.value : context

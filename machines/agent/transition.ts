@@ -260,7 +260,7 @@ export class Transition {
   }
 
   #modelResult(result: ModelResult): void {
-    const { usage, step, prepared, end, output, error, window, compacted, repeat } = result
+    const { usage, step, prepared, end, error, window, compacted, repeat } = result
     const mismatch = result[STORED_NAME.invalidOutput]
     const answer = answerOf(this.data)
     this.#count(usage)
@@ -275,7 +275,7 @@ export class Transition {
     if (error !== undefined) this.#fail(error)
     else if (mismatch !== undefined && answer[STORED_NAME.invalidOutputs] === INVALID_OUTPUTS_MAX)
       this.#fail(failure('NoOutput', mismatch))
-    else if (end !== undefined) this.#end(end, output)
+    else if (end !== undefined) this.#end(end, result)
   }
 
   #addStep({ parts, calls, updates, tokens, record }: RecordedStep): void {
@@ -304,11 +304,11 @@ export class Transition {
       this.#failActor(failure('BudgetSpent', `${used} tokens are used, of ${tokenBudget}`))
   }
 
-  #end(end: EndedAnswer['end'], output?: unknown): void {
+  #end(end: EndedAnswer['end'], { output, toolCalls }: Partial<ModelResult> = {}): void {
     this.#closeAnswer({ end })
     if (this.data.isConversation) return
     if (output !== undefined) this.#succeed(output)
-    else if (this.rules.output === undefined) this.#succeed(this.#lastText)
+    else if (this.rules.output === undefined) this.#succeed(this.#lastText, toolCalls)
     else this.#failActor(failure('NoOutput', `the answer ended with '${end}' before there was an output`))
   }
 
@@ -324,8 +324,8 @@ export class Transition {
     this.#result = { status: 'error', error }
   }
 
-  #succeed(output: unknown): void {
-    this.#result = { status: 'done', output: this.outputWith(output) }
+  #succeed(output: unknown, toolCalls?: ModelResult['toolCalls']): void {
+    this.#result = { status: 'done', output: { ...this.outputWith(output), ...(toolCalls && { toolCalls }) } }
   }
 
   protected outputWith(output: unknown): Record<string, unknown> {

@@ -9,6 +9,7 @@ import type {
   OutputInterface,
   PrepareStepFunction,
   PrepareStepResult,
+  StaticToolCall,
   ToolApprovalConfiguration,
   ToolCallRepairFunction,
   ToolInputRefinement,
@@ -48,7 +49,15 @@ export type AgentEvent<CallOptions = never> =
   | { type: 'STOP' }
 
 export type ToolResponse =
-  | { type: 'TOOL_APPROVAL'; toolCallId: string; approved: boolean; by?: string; reason?: string }
+  /** With `input`, the tool runs with that in place of the model's. */
+  | {
+      type: 'TOOL_APPROVAL'
+      toolCallId: string
+      approved: boolean
+      by?: string
+      reason?: string
+      input?: unknown
+    }
   /** The result of a tool that has neither `execute` nor an actor: its output, or why it failed. */
   | { type: 'TOOL_OUTPUT'; toolCallId: string; output?: unknown; errorText?: string }
 
@@ -73,6 +82,17 @@ export interface WaitingCall<Name extends string = string> {
   for: 'approval' | 'output'
   /** Why it needs approval, as `toolApproval` says. */
   reason?: string
+  /** Why the `input` of the last approval was refused. */
+  error?: string
+}
+
+/** The `metadata` of an assistant's message. */
+export interface AnswerMetadata {
+  /** The id of the model that wrote its last step. */
+  model: string
+  provider: string
+  /** Of all its steps; without failed attempts, summaries and sub-agents. */
+  usage: LanguageModelUsage
 }
 
 export type AgentContext<Tools extends ToolSet = ToolSet> = {
@@ -86,7 +106,7 @@ export type AgentContext<Tools extends ToolSet = ToolSet> = {
   error?: { name: string; message: string; code?: string }
 }
 
-export interface AgentOutput<Output> {
+export interface AgentOutput<Output, Call = StaticToolCall<ToolSet>> {
   text: string
   output: Output
   usage: LanguageModelUsage
@@ -95,11 +115,13 @@ export interface AgentOutput<Output> {
    * ended it. `stopped`: STOP did. Absent if the agent ended before format 5.
    */
   finishReason?: FinishReason | 'stopped'
+  /** The calls of answer tools with which the model has ended. The answer is their `input`. */
+  toolCalls?: Call[]
 }
 
 export type AgentLogic<Tools extends ToolSet, Output, CallOptions = never> = WorkflowLogic<
   AgentInput<CallOptions> | undefined,
-  AgentOutput<Output>,
+  AgentOutput<Output, StaticToolCall<Tools>>,
   AgentEvent<CallOptions>,
   AgentContext<Tools>
 >

@@ -52,7 +52,7 @@ export class OwnerRevisions {
     const reason = admitReason(address, request.reason, this.#service.limits)
     assertSeq(address, 'toSeq', toSeq)
     const { incarnation } = this.#record(address)
-    const { start: _, ...point } = await this.restorePoint({ address, atSeq: toSeq, rerun })
+    const { start: _, ...point } = await this.#pointAt({ address, atSeq: toSeq, rerun })
     if (typeof newKeys !== 'boolean')
       throw new InvalidEventError(address, "true or false for 'newKeys'", typeof newKeys)
     await this.#assertKeepsCancellation(address, toSeq, request.id)
@@ -103,11 +103,18 @@ export class OwnerRevisions {
     const { address, key, atSeq, rerun = false } = request
     const target = addressOf(typeOf(address), key)
     const point = request.point ?? (await this.restorePoint(request))
-    return this.#submit(
+    const applied = await this.#submit(
       target,
       { type: 'fork', of: address, ...defined({ atSeq }), rerun, ...carried(point) },
       request,
     )
+    // A long archive takes several commits.
+    const last = point.archive?.children.at(-1)
+    const copy = last && childAddress(target, last.id)
+    const { journal, limits } = this.#service
+    if (copy !== undefined && journal.pending().some(one => one.target === copy))
+      await this.#nextStep(copy, limits.askTimeoutMs)
+    return applied
   }
 
   /** While work is in progress that the new version cannot take over, it is tried again after each step of the actor. */
@@ -163,7 +170,18 @@ export class OwnerRevisions {
     })
   }
 
-  async restorePoint({ address, atSeq, rerun = false }: Input<'restorePoint'>): Promise<RestorePoint> {
+  async restorePoint(request: Input<'restorePoint'>): Promise<RestorePoint> {
+    const point = await this.#pointAt(request)
+    const { address, version, state } = point
+    const { journal, bindings } = this.#service
+    const archive = bindings.find(typeOf(address), version, [], address).behavior.archive?.(state, id => {
+      const child = journal.read(childAddress(address, id))
+      return child && joined(child.record.state)
+    })
+    return { ...point, ...defined({ archive }) }
+  }
+
+  async #pointAt({ address, atSeq, rerun = false }: Input<'restorePoint'>): Promise<RestorePoint> {
     if (atSeq !== undefined) assertSeq(address, 'atSeq', atSeq)
     if (typeof rerun !== 'boolean')
       throw new InvalidEventError(address, "true or false for 'rerun'", typeof rerun)

@@ -1,6 +1,7 @@
 /**
  * `ToolLoopAgent` judges the agent. Both hold the same generated conversation through a real provider package, and must send the
- * same request bodies, though the agent's requests fail and its runtime crashes. The agent is driven through `chatResponse`.
+ * same request bodies, also from their sub-agents, and show a page the same answers, though the agent's requests fail and its
+ * runtime crashes. The agent is driven through `chatResponse`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,22 +9,33 @@ import { forwardAnthropicContainerIdFromLastStep } from '@ai-sdk/anthropic'
 import {
   convertToModelMessages,
   type FileUIPart,
+  hasToolCall,
+  isStepCount,
   isToolUIPart,
   type LanguageModel,
   type ModelMessage,
   type PrepareStepFunction,
   pruneMessages,
+  readUIMessageStream,
+  type StepResult,
   type ToolContent,
   ToolLoopAgent,
   type ToolSet,
   tool,
   toolSearch,
+  type UIMessage,
   wrapLanguageModel,
 } from 'ai'
 import fc from 'fast-check'
 import { z } from 'zod'
-import { type Answer, startModelServer } from '../../examples/agents/model-server.js'
-import { chatMessages, chatResponse } from '../../machines/agent/index.js'
+import {
+  type Answer,
+  callsTools,
+  modelAt,
+  says,
+  startModelServer,
+} from '../../examples/agents/model-server.js'
+import { type AgentContext, agent, chatMessages, chatResponse } from '../../machines/agent/index.js'
 import { agentFixture } from '../support/agent-fixture.js'
 import { ChatPage } from '../support/chat-page.js'
 import { isFull, isSoak } from '../support/effort.js'
@@ -72,6 +84,11 @@ const CALLS = {
   approved: ['pay', { cents: 10 }],
   denied: ['pay', { cents: 11 }],
   browser: ['locate', {}],
+  url: ['open', { url: 'https://example.com' }],
+  subAgent: ['delegate', { prompt: 'add say' }],
+  subAgentAnswers: ['delegate', { prompt: 'answer' }],
+  subAgentAtLimit: ['delegate', { prompt: 'add add add' }],
+  subAgentDelegates: ['delegate', { prompt: 'delegate say' }],
 } as const
 /** After these the SDK begins a new call, and forgets what `prepareStep` and tool searches did. */
 const WAITING = ['approved', 'denied', 'browser', 'mcp']
@@ -104,12 +121,14 @@ const step = (kinds: string[]) =>
 const conversations = fc.boolean().chain(waits => {
   const kinds = [...Object.keys(CALLS), 'mcp'].filter(one => !(waits ? SPANNING : WAITING).includes(one))
   const turn = fc.record({
+    tenant: fc.constantFrom('acme', 'globex'),
     files: fc.subarray([0, 1, 2, 3], { maxLength: 2 }),
     steps: fc.array(step(kinds), { minLength: 1, maxLength: 4 }),
   })
   return fc.record({
     stream: fc.constantFrom(true, true, false),
     store: fc.boolean(),
+    hidesErrors: fc.boolean(),
     prepare: waits ? fc.constant(undefined) : fc.constantFrom(undefined, ...Object.keys(PREPARE)),
     turns: fc.array(turn, { minLength: 1, maxLength: 3 }),
   })
@@ -155,6 +174,58 @@ function scriptOf({ turns, prepare }: Conversation, provider: string) {
   })
 }
 
+const FOR_TENANT = {
+  callOptionsSchema: z.object({ tenant: z.string() }),
+  prepareCall: ({ options, ...settings }: { options: { tenant: string } }) => ({
+    ...settings,
+    instructions: `Work for ${options.tenant}`,
+  }),
+} as object
+const delegate = { inputSchema: z.object({ prompt: z.string() }) }
+
+/** Its model takes the steps that the words of its prompt name. */
+async function startSubAgent(tools: ToolSet) {
+  const requests = new Set<string>()
+  const server = await startModelServer(body => {
+    requests.add(JSON.stringify(body))
+    const [system, prompt, ...steps] = body.messages
+    const next = prompt!.content!.split(' ')[steps.length / 2]!
+    if (next === 'say') return says(`${system!.content}: ${steps.at(-1)!.content}`)
+    return callsTools([next, { a: 1, b: 2, prompt: 'add say' }])
+  })
+  const settings = {
+    ...FOR_TENANT,
+    model: modelAt(server.url),
+    tools: { add: tools.add!, delegate, answer: { inputSchema: z.object({ a: z.number() }) } } as ToolSet,
+    stopWhen: [isStepCount(3), hasToolCall('answer')],
+  }
+  return { requests, settings, [Symbol.asyncDispose]: server[Symbol.asyncDispose] }
+}
+
+/** A sub-agent as one writes it with the SDK. */
+function delegating(
+  settings: Awaited<ReturnType<typeof startSubAgent>>['settings'],
+  options: never,
+): ToolSet[string] {
+  return tool({
+    ...delegate,
+    async execute({ prompt }) {
+      const tools: ToolSet = { ...settings.tools, delegate: delegating(settings, options) }
+      const {
+        text,
+        toolCalls: [call],
+      } = (await new ToolLoopAgent({ ...settings, tools }).generate({ prompt, options })).finalStep
+      if (call === undefined) return text
+      if (call.toolName === 'answer') return call.input
+      throw 'the sub-agent did not finish: it reached its limit (stopWhen)'
+    },
+  })
+}
+
+function errorOptions({ hidesErrors }: Conversation) {
+  return hidesErrors ? { onError: () => 'Something went wrong' } : {}
+}
+
 function settingsOf({ store, prepare }: Conversation, format: Format, beforeAdd: () => unknown = () => {}) {
   const none = z.object({})
   const tools = {
@@ -166,6 +237,12 @@ function settingsOf({ store, prepare }: Conversation, format: Format, beforeAdd:
         if (a < 0) throw new RangeError('no negative numbers')
         return { sum: a + b, at: new Date(0) }
       },
+    }),
+    delegate,
+    open: tool({
+      inputSchema: z.object({ url: z.string().transform(url => new URL(url)) }),
+      execute: ({ url }) => url.hostname,
+      toModelOutput: ({ input, output }) => ({ type: 'text', value: `${input.url.protocol} ${output}` }),
     }),
     log: tool({ inputSchema: none, execute: () => {} }),
     screenshot: tool({
@@ -189,7 +266,7 @@ function settingsOf({ store, prepare }: Conversation, format: Format, beforeAdd:
   const pay = ({ cents }: { cents: number }) =>
     cents === 1 ? 'approved' : cents === 1_000 ? { type: 'denied', reason: 'too much' } : 'user-approval'
   return {
-    instructions: 'Be brief',
+    ...FOR_TENANT,
     tools,
     toolApproval: { pay } as never,
     providerOptions: { openai: { store } },
@@ -235,58 +312,140 @@ function withResultsInCallOrder(model: Exclude<LanguageModel, string>): Language
   })
 }
 
-async function requestsOfSdk(conversation: Conversation, provider: keyof typeof FORMATS): Promise<unknown[]> {
+/** What `addToolOutput` and `addToolApprovalResponse` do to the page's message. */
+function respondIn({ parts }: UIMessage): void {
+  for (const part of parts.filter(isToolUIPart))
+    if (part.type === 'tool-locate') Object.assign(part, { state: 'output-available', output: 'Oslo' })
+    else if (part.state === 'approval-requested')
+      Object.assign(part, {
+        state: 'approval-responded',
+        approval: { ...part.approval, ...decisionOn(part.input) },
+      })
+}
+
+/** Without ids, which are the agent's own, the text of inputs that came as deltas, and the SDK's copy of a call's metadata in its result. */
+function shown(parts: UIMessage['parts']): unknown {
+  const omitted = ['id', 'toolCallId', 'sourceId', 'rawInput']
+  const own = parts.map(one =>
+    isToolUIPart(one) && !one.providerExecuted ? { ...one, resultProviderMetadata: undefined } : one,
+  )
+  return JSON.parse(JSON.stringify(own, (key, value) => (omitted.includes(key) ? undefined : value)))
+}
+
+function repliesTo(part: StepResult<ToolSet>['content'][number]): ToolContent {
+  if (part.type === 'tool-approval-request' && !part.isAutomatic) {
+    const { input, providerExecuted } = part.toolCall
+    return [
+      {
+        type: 'tool-approval-response',
+        approvalId: part.approvalId,
+        providerExecuted,
+        ...decisionOn(input),
+      },
+    ]
+  }
+  if (part.type !== 'tool-call' || part.toolName !== 'locate') return []
+  return [
+    {
+      type: 'tool-result',
+      toolCallId: part.toolCallId,
+      toolName: 'locate',
+      output: { type: 'text', value: 'Oslo' },
+    },
+  ]
+}
+
+async function runSdk(conversation: Conversation, provider: keyof typeof FORMATS) {
   const format = FORMATS[provider]
   const script = scriptOf(conversation, provider)
   await using server = await startModelServer(
     script.map((one, index) => respond(format, one.items, index, conversation.stream)),
   )
-  const agent = new ToolLoopAgent({
+  const settings = {
     ...settingsOf(conversation, format),
     model: withResultsInCallOrder(format.model(server.url)),
-  })
+  }
+  await using sub = await startSubAgent(settings.tools)
+  const answers: { message: UIMessage; tokens: number }[] = []
   const history: ModelMessage[] = []
-  for (const { files } of conversation.turns) {
+  for (const { files, tenant } of conversation.turns) {
+    const options = { tenant } as never
+    const agent = new ToolLoopAgent({
+      ...settings,
+      tools: { ...settings.tools, delegate: delegating(sub.settings, options) } as ToolSet,
+    })
+    const answer = { message: { id: '', role: 'assistant', parts: [] } as UIMessage, tokens: 0 }
+    answers.push(answer)
     const parts = [...files.map(index => FILES[index]!), { type: 'text' as const, text: 'Go on' }]
     history.push(...(await convertToModelMessages([{ role: 'user', parts }])))
     for (let replies: ToolContent = []; ; history.push({ role: 'tool', content: replies })) {
       // A chat loads its messages for each request, so `annotate` does not change the stored ones.
       const messages = history.map(one => ({ ...one }))
       const result = conversation.stream
-        ? await agent.stream({ messages })
-        : await agent.generate({ messages })
+        ? await agent.stream({ messages, options })
+        : await agent.generate({ messages, options })
+      if ('toUIMessageStream' in result) {
+        const stream = result
+          .toUIMessageStream({ sendSources: true, ...errorOptions(conversation) })
+          .pipeThrough(
+            new TransformStream({
+              transform: (chunk, out) => out.enqueue(JSON.parse(JSON.stringify(chunk))),
+            }),
+          )
+        for await (const message of readUIMessageStream({
+          message: answer.message,
+          stream,
+          terminateOnError: true,
+        }))
+          answer.message = message
+        respondIn(answer.message)
+      }
+      answer.tokens += (await result.usage).totalTokens!
       history.push(...(await result.responseMessages).map(({ providerOptions: _, ...one }) => one))
-      replies = (await result.finalStep).content.flatMap((part): ToolContent => {
-        if (part.type === 'tool-approval-request' && !part.isAutomatic) {
-          const { input, providerExecuted } = part.toolCall
-          return [
-            {
-              type: 'tool-approval-response',
-              approvalId: part.approvalId,
-              providerExecuted,
-              ...decisionOn(input),
-            },
-          ]
-        }
-        if (part.type !== 'tool-call' || part.toolName !== 'locate') return []
-        return [
-          {
-            type: 'tool-result',
-            toolCallId: part.toolCallId,
-            toolName: 'locate',
-            output: { type: 'text', value: 'Oslo' },
-          },
-        ]
-      })
+      replies = (await result.finalStep).content.flatMap(repliesTo)
       if (replies.length === 0) break
     }
   }
   assert.equal(server.requests.length, script.length)
-  return server.requests.map(one => one.body)
+  return { requests: server.requests.map(one => one.body), subRequests: sub.requests, answers }
 }
 
+function assertSameAnswers(
+  messages: UIMessage[],
+  expected: { message: UIMessage; tokens: number }[],
+  isStreamed: boolean,
+): void {
+  const answers = messages.filter(one => one.role === 'assistant')
+  assert.deepEqual(
+    answers.map(one => Object(one.metadata).usage.totalTokens),
+    expected.map(one => one.tokens),
+  )
+  // The SDK gives a page only what it streams.
+  if (isStreamed)
+    assert.deepEqual(
+      answers.map(one => shown(one.parts)),
+      expected.map(one => shown(one.message.parts)),
+    )
+}
+
+async function respondOn(page: ChatPage, waiting: AgentContext['waiting']): Promise<void> {
+  for (const { toolCallId, input, for: kind } of waiting) {
+    const part = page.lastMessage!.parts.filter(isToolUIPart).findLast(one => one.toolCallId === toolCallId)!
+    if (kind === 'output') await page.addToolOutput({ tool: 'locate', toolCallId, output: 'Oslo' })
+    else await page.addToolApprovalResponse({ id: part.approval!.id, ...decisionOn(input) })
+  }
+}
+
+// The page numbers its reasoning parts, and keeps the text of an input that it got as a delta.
+const comparable = (messages: unknown) =>
+  JSON.parse(
+    JSON.stringify(messages, (key, value) =>
+      key === 'rawInput' ? undefined : value?.type === 'reasoning' ? { ...value, id: undefined } : value,
+    ),
+  )
+
 async function compare(conversation: Conversation, provider: keyof typeof FORMATS): Promise<void> {
-  const expected = await requestsOfSdk(conversation, provider)
+  const expected = await runSdk(conversation, provider)
   const format = FORMATS[provider]
   const script = scriptOf(conversation, provider)
   const hasFaults = script.some(one => one.faults.length > 0)
@@ -299,14 +458,8 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
     const fault = faults.shift()
     due = fault && (fault === 'crash' ? 'crash' : 'retry')
     if (fault === undefined) return respond(format, items, next++, conversation.stream)
-    if (fault === 'cut')
-      return respond(
-        format,
-        [{ type: 'text', id: 'lost', text: 'Half an answer' }, ...items],
-        next,
-        conversation.stream,
-        true,
-      )
+    const lost: Item = { type: 'text', id: 'lost', text: 'Half an answer' }
+    if (fault === 'cut') return respond(format, [lost, ...items], next, conversation.stream, true)
     return response => fault === 'status' && response.writeHead(529).end('{}')
   })
   const beforeAdd = () => {
@@ -319,13 +472,20 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
     ...settingsOf(conversation, format, beforeAdd),
     stream: conversation.stream,
     historyTokens: 1e6,
+    model: format.model(server.url),
   }
-  await using fixture = await agentFixture([], () => ({ ...settings, model: format.model(server.url) }), {
-    patienceMs: 0,
-  })
+  await using sub = await startSubAgent(settings.tools)
+  const inner = agent({ type: 'inner', ...sub.settings })
+  const actors = { delegate: agent({ type: 'outer', ...sub.settings, actors: { delegate: inner } }) }
+  let options: unknown
+  await using fixture = await agentFixture([], () => ({ ...settings, actors }), { patienceMs: 0 })
   const streams: Promise<string>[] = []
   const page = new ChatPage(async request => {
-    const response = await chatResponse(fixture.actor, request, { mayApprove: true })
+    const response = await chatResponse(fixture.actor, request, {
+      mayApprove: true,
+      options,
+      ...errorOptions(conversation),
+    })
     streams.push(response.clone().text())
     return response
   })
@@ -346,36 +506,43 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
     )
     assert.equal(page.error, undefined)
   }
-  for (const { files } of conversation.turns) {
+  for (const { files, tenant } of conversation.turns) {
+    options = { tenant }
     await finish(page.sendMessage({ text: 'Go on', files: files.map(index => FILES[index]!) }))
     for (;;) {
       const { waiting } = (await fixture.actor.getSnapshot())!.context
       if (waiting.length === 0) break
-      for (const { toolCallId, input, for: kind } of waiting) {
-        const part = page
-          .lastMessage!.parts.filter(isToolUIPart)
-          .findLast(one => one.toolCallId === toolCallId)!
-        if (kind === 'output') await page.addToolOutput({ tool: 'locate', toolCallId, output: 'Oslo' })
-        else await page.addToolApprovalResponse({ id: part.approval!.id, ...decisionOn(input) })
-      }
+      await respondOn(page, waiting)
       await finish(page.sendMessage())
     }
   }
   assert.equal(next, script.length)
-  for (const [index, body] of sent) assert.deepEqual(body, expected[index])
-  // The page numbers its reasoning parts, and keeps the text of an input that it got as a delta.
-  const comparable = (messages: unknown) =>
-    JSON.parse(
-      JSON.stringify(messages, (key, value) =>
-        key === 'rawInput' ? undefined : value?.type === 'reasoning' ? { ...value, id: undefined } : value,
-      ),
-    )
-  assert.deepEqual(comparable(page.messages), comparable(await chatMessages(fixture.actor)))
+  for (const [index, body] of sent) assert.deepEqual(body, expected.requests[index])
+  assert.deepEqual(sub.requests, expected.subRequests)
+  assertSameAnswers(page.messages, expected.answers, conversation.stream)
+  assert.deepEqual(
+    comparable(page.messages),
+    comparable(await chatMessages(fixture.actor, errorOptions(conversation))),
+  )
   if (!hasFaults) assert.doesNotMatch((await Promise.all(streams)).join(), /"reset-step"/)
 }
 
+test('sub-agents work for the tenant of each message, across a crash, and their errors are hidden from the page', () => {
+  const calls = ['throws', 'url', ...Object.keys(CALLS).filter(one => one.startsWith('subAgent'))]
+  const one = {
+    reasoning: undefined,
+    provider: undefined,
+    text: '' as const,
+    calls,
+    faults: [],
+    crashesInTool: true,
+  }
+  const turns = (['acme', 'globex'] as const).map(tenant => ({ tenant, files: [], steps: [one, one] }))
+  return compare({ stream: true, store: false, hidesErrors: true, prepare: undefined, turns }, 'anthropic')
+})
+
 for (const provider of ['anthropic', 'openai', 'google'] as const)
-  test(`${provider}: the agent sends the requests of ToolLoopAgent, and the page shows what is stored`, () =>
+  test(`${provider}: the agent sends the requests of ToolLoopAgent, and the page shows its answers`, () =>
     fc.assert(
       fc.asyncProperty(conversations, conversation => compare(conversation, provider)),
       { numRuns: isSoak ? 150 : isFull ? 4 : 1, endOnFailure: true },

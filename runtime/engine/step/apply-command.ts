@@ -157,7 +157,7 @@ function refusalOf(draft: Draft, command: Command): PerdureError | undefined {
       false,
     )
   if (command.kind !== 'message') return undefined
-  if (command.isCall && logic.refusal === undefined)
+  if (command.isCall && logic.findCall === undefined)
     return new InvalidEventError(self, "a workflow for 'call'", "another kind of actor: use 'ask'")
   if (command.isCall && command.delayMs !== undefined)
     return new InvalidEventError(self, 'no delay with a call', `${command.delayMs} ms`)
@@ -173,10 +173,12 @@ function refusalOf(draft: Draft, command: Command): PerdureError | undefined {
 
 /** The name of what the command uses and the format of the step does not have. */
 function unavailableIn(draft: Draft, command: Command): string | undefined {
-  if (command.kind === 'start') {
-    const newer = draft.binding.behavior.newerInput?.(command.input)
-    return newer === undefined || draft.mayUse(newer.format) ? undefined : newer.field
-  }
+  const { newerInput, newerEvent } = draft.binding.behavior
+  const newer =
+    command.kind === 'start'
+      ? newerInput?.(command.input)
+      : command.kind === 'message' && newerEvent?.(command.event)
+  if (newer && !draft.mayUse(newer.format)) return newer.field
   if (isActorCall(command)) return draft.mayUse(FORMAT_OF.actorCalls) ? undefined : 'calls'
   const isCall = command.kind === 'message' && command.isCall === true
   const isCancel = command.kind === 'operator' && isExternalCancel(command.order)

@@ -9,7 +9,7 @@ import {
   QuarantinedError,
   UnavailableError,
 } from '../../../actors/errors/errors.js'
-import { typeOf } from '../../../actors/model/address.js'
+import { childAddress, typeOf } from '../../../actors/model/address.js'
 import type { OperationOf, RevisionOperation, UpgradeOperation } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import {
@@ -18,7 +18,7 @@ import {
   type PlainInvocation,
   type Task,
 } from '../../../actors/model/record.js'
-import { type RestorePoint, WorkInProgressError } from '../../../actors/model/revision.js'
+import { type Archive, type RestorePoint, WorkInProgressError } from '../../../actors/model/revision.js'
 import { required } from '../../../actors/util/invariant.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { type Relocated, readerOf, relocateMachine } from '../../../machines/index.js'
@@ -27,7 +27,7 @@ import { applyEffects, stop } from './apply-effects.js'
 import { resumeRoot } from './apply-resume.js'
 import { upgraded } from './apply-upgrade.js'
 import { firstRecord } from './create-actor.js'
-import { Draft } from './draft.js'
+import { Draft, sendOperation, tokenOf } from './draft.js'
 import { beginAgain, type Revised, type Revision, recordAt, restoredTimer } from './restored-work.js'
 
 export function fork(revision: Revision<OperationOf<'fork'>>): Revised {
@@ -38,7 +38,27 @@ export function fork(revision: Revision<OperationOf<'fork'>>): Revised {
   // The id of what is spawned without one contains the number of its entry, so those numbers must not be used again.
   const hasNumberedIds = [...point.children, ...point.invocations].some(({ id }) => id.startsWith('x:'))
   const last = { seq: hasNumberedIds ? point.seq : 0, at: point.at }
-  return restore(firstRecord(command.target, point.version, last, deps), point, binding, revision)
+  const record = firstRecord(command.target, point.version, last, deps)
+  const archive = deps.format >= FORMAT_OF.forkedArchives ? point.archive : undefined
+  const revised = restore(record, { ...point, state: (archive ?? point).state }, binding, revision)
+  if (archive !== undefined) copyArchive(revised.draft, archive)
+  return revised
+}
+
+/** The record does not list these children, since it waits for nothing of them. */
+function copyArchive(draft: Draft, { children }: Archive): void {
+  const { address, version } = draft.record
+  const rerun = new Set(itemsOf(draft.record.children).map(({ id }) => id))
+  draft.mayUse(FORMAT_OF.forkedArchives)
+  for (const { id, src, input } of children.filter(one => !rerun.has(one.id)))
+    sendOperation(draft, childAddress(address, id), {
+      type: 'spawn',
+      srcs: [src],
+      input: draft.outgoing(`the copy of '${id}'`, input),
+      version,
+      token: tokenOf(draft, { id, epoch: ++draft.record.epoch }),
+      syncSnapshot: false,
+    })
 }
 
 export function reset(revision: Revision<OperationOf<'reset'>>): Revised {

@@ -436,3 +436,51 @@ test('a page that has resumed stops a running tool, and the next prompt has a re
     ['user', 'assistant', 'tool', 'user'],
   )
 })
+
+test('another site can post only after a preflight', async () => {
+  await using chat = await opened(() => says('Hi'))
+  const body = JSON.stringify({
+    messages: [{ id: 'm', role: 'user', parts: [{ type: 'text', text: 'Go' }] }],
+  })
+  const statusOf = async (headers: Record<string, string>) => {
+    const response = await chat.serve(new Request(URL, { method: 'POST', headers, body }))
+    await response.text()
+    return response.status
+  }
+  const origin = 'https://other.example'
+  assert.equal(await statusOf({ origin }), 403)
+  assert.equal(await statusOf({ origin, 'content-type': 'text/plain; application/json' }), 403)
+  assert.equal(await statusOf({ 'sec-fetch-site': 'same-site', 'sec-fetch-mode': 'navigate' }), 403)
+  assert.deepEqual(await chat.stored(), [])
+  assert.equal(await statusOf({ origin, 'content-type': 'application/json' }), 200)
+  assert.equal(await statusOf({ origin: 'http://127.0.0.1' }), 200)
+})
+
+test("onError and messageMetadata decide what every route shows of a tool's error and of the model", async () => {
+  const orders = tool({
+    inputSchema: z.object({}),
+    execute: () => Promise.reject<string>(new Error('hunter2')),
+  })
+  await using chat = await opened(
+    [callsTools(['orders', {}]), says('Sorry')],
+    { tools: { orders } },
+    {
+      onError: ({ code }) => `hidden ${code}`,
+      messageMetadata: ({ usage }) => ({ tokens: usage.totalTokens }),
+    },
+  )
+  const posted = await (
+    await chat.post({ messages: [{ id: 'm', role: 'user', parts: [{ type: 'text', text: 'Go' }] }] })
+  ).text()
+  for (const body of [
+    posted,
+    await (await chat.serve(new Request(URL))).text(),
+    JSON.stringify(await chat.stored()),
+  ]) {
+    assert.match(body, /hidden ToolFailed.*etadata":\{"tokens":30\}/s)
+    assert.doesNotMatch(body, /hunter2/)
+  }
+  assert.equal(chat.sent().at(-1), 'Error: hunter2')
+  const { model, provider } = Object((await chatMessages(chat.actor))[1]?.metadata)
+  assert.deepEqual([model, provider], ['scripted', 'scripted.chat'])
+})

@@ -93,3 +93,35 @@ for (const where of ['embedded', 'in a cluster'] as const)
     for (const actor of actors) assert.equal((await actor.output()).text, 'Hi')
     assert.equal(most, 2)
   })
+
+for (const where of ['through the socket', 'in a cluster'] as const)
+  test(`${where}: a fork has all messages and files, also when the original is erased`, async () => {
+    await using server = await startModelServer(Array(9).fill(says('x '.repeat(150_000))))
+    const definition = agent({
+      type: 'chat',
+      version: '1',
+      model: modelAt(server.url),
+      historyTokens: 1e6,
+      stream: false,
+    })
+    await using fixture = await fixtures[where]([definition])
+    const chat = (key: string) => fixture.client.actor(definition, key)
+    const url = `data:image/png;base64,${Buffer.alloc(500_000, 'photo').toString('base64')}`
+    const photo = {
+      id: 'm',
+      role: 'user' as const,
+      parts: [{ type: 'file' as const, mediaType: 'image/png', url }],
+    }
+    const seqs: number[] = []
+    for (const message of [photo, '2', '3', '4', '5', '6'])
+      seqs.push((await chat('c').ask({ type: 'MESSAGE', message }, { until: 'idle' })).snapshot.seq)
+    const messages = await chatMessages(chat('c'))
+    await chat('c').fork('early', { atSeq: seqs[1] })
+    await chat('c').fork('copy')
+    await chat('copy').fork('second')
+    for (const key of ['c', 'copy']) await chat(key).erase()
+    assert.deepEqual(await chatMessages(chat('early')), messages.slice(0, 4))
+    assert.deepEqual(await chatMessages(chat('second')), messages)
+    await chat('second').ask({ type: 'MESSAGE', message: '7' }, { until: 'idle' })
+    assert.deepEqual(server.prompts[6]?.slice(0, -2), server.prompts[5])
+  })

@@ -3,12 +3,13 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { tool } from 'ai'
+import { isStepCount, tool } from 'ai'
 import { z } from 'zod'
 import { limits } from '../../../actors/limits/limits.js'
 import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
 import { agent, chatMessages } from '../../../machines/agent/index.js'
 import type { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
+import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
 import { createRuntime } from '../../../runtime/index.js'
@@ -41,6 +42,10 @@ test('agents that were stored in format 3 finish, and their histories replay', a
   assert.equal((await runtime.actor(clerk, 'ended').output()).text, '3')
   const actor = runtime.actor(clerk, 'waiting')
   const { toolCallId } = (await actor.getSnapshot())!.context.waiting[0]!
+  await assert.rejects(
+    actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { a: 1, b: 1 } }),
+    /before format 4/,
+  )
   await actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true })
   assert.equal((await actor.output()).usage.totalTokens, 45)
   assert.deepEqual(
@@ -104,6 +109,66 @@ test('conversations that were stored in format 4 continue, can be edited, and th
   })
   assert.deepEqual(Object.keys(await chat('ended').output()), ['text', 'output', 'usage'])
   assert.deepEqual(verifyJournal(runtime.shard.journal, new Bindings([clerk]), limits).differences, [])
+})
+
+// Each answer pays 80 after an approval, and asks a sub-agent that reaches its limit. `long` has three turns of 40 KB, whose approvals
+// had an input of 20, which format 5 ignores. `fork` is its fork, without pages. `waiting` waits for its first approval.
+test('conversations that were stored in format 5 continue by the present rules, and their histories replay', async t => {
+  await using server = await startModelServer(() => says('Done'))
+  const model = modelAt(server.url)
+  const pay = tool({ inputSchema: z.object({ amount: z.number() }), execute: ({ amount }) => amount })
+  const clerk = agent({
+    type: 'clerk',
+    version: '1',
+    model,
+    tools: { pay, ask: tool({ inputSchema: z.object({}) }) },
+    actors: { ask: agent({ type: 'sub', version: '1', model, tools: { pay }, stopWhen: isStepCount(1) }) },
+  })
+  await using runtime = (await createRuntime({ actors: [clerk], path: unpacked(t, 5) })) as EmbeddedRuntime
+  const chat = (key: string) => runtime.actor(clerk, key)
+  const paid = async (key: string) =>
+    (await chatMessages(chat(key)))
+      .flatMap(one => one.parts)
+      .flatMap(one => (one.type === 'tool-pay' ? one.output : []))
+  const { toolCallId } = (await chat('waiting').getSnapshot())!.context.waiting[0]!
+  const event = { type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { amount: 20 } } as const
+  const bindings = new Bindings([clerk])
+  const target = 'clerk/waiting'
+  const inFormat5 = applyCommand(
+    runtime.shard.host.read(target),
+    { kind: 'message', commandId: 'c', target, event },
+    { bindings, limits, format: 5, position: 1_000, now: 0, sendsMax: 1, sendsBytesMax: 1 },
+  )
+  assert.match(Object(inFormat5).error.message, /'input' is unavailable until all members/)
+  await chat('waiting').ask(event, { until: 'idle' })
+  await chat('long').fork('copy')
+  const { snapshot } = await chat('fork').ask({ type: 'MESSAGE', message: 'More' }, { until: 'idle' })
+  assert.deepEqual(
+    [await paid('waiting'), await paid('copy'), snapshot.context.error],
+    [[20], [80, 80, 80], undefined],
+  )
+  assert.deepEqual(verifyJournal(runtime.shard.journal, bindings, limits).differences, [])
+})
+
+test('a model call that a fork runs again gets the older messages, though their copies take several commits', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using server = await startModelServer(Array(9).fill(says('x'.repeat(70_000))))
+  const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
+  await using runtime = (await createRuntime({
+    actors: [definition],
+    path,
+    limits: { commitCommandsMax: 2 },
+  })) as EmbeddedRuntime
+  const [chat, fork] = [runtime.actor(definition, 'c'), runtime.actor(definition, 'fork')]
+  for (const message of ['1', '2', '3', '4']) await chat.ask({ type: 'MESSAGE', message }, { until: 'idle' })
+  await chat.fork('fork', { atSeq: (await chat.getSnapshot())!.seq - 1, rerun: true })
+  assert.deepEqual((await chatMessages(fork)).slice(0, 7), (await chatMessages(chat)).slice(0, 7))
+  await fork.waitFor('idle')
+  assert.deepEqual(server.prompts[4], server.prompts[3])
+  assert.deepEqual(verifyJournal(runtime.shard.journal, new Bindings([definition]), limits).differences, [])
+  for (const one of [chat, fork]) await one.erase()
+  assert.deepEqual(runtime.shard.journal.list({ limit: 100 }), [])
 })
 
 test('a conversation keeps its messages through an upgrade, and a reset rolls it back', async t => {

@@ -35,6 +35,7 @@ interface WaitingCall {
   readonly input: unknown
   readonly for: 'approval' | 'output'
   readonly reason?: string
+  readonly error?: string
 }
 
 interface Page {
@@ -100,6 +101,17 @@ export function Approvals({
         <Button verb="send" onClick={() => decide(one, false, send)}>
           Deny
         </Button>
+        <Button
+          verb="send"
+          onClick={() =>
+            onSend({
+              type: 'TOOL_APPROVAL',
+              fields: { toolCallId: one.toolCallId, approved: true, input: one.input },
+            })
+          }
+        >
+          Edit input
+        </Button>
         <Button verb="send" variant="primary" icon="check" onClick={() => decide(one, true, send)}>
           Approve
         </Button>
@@ -128,6 +140,7 @@ export function Approvals({
           actions={actionsOf(one)}
         >
           <Json value={one.input} />
+          {one.error !== undefined && <Text lines>{`The edited input was refused: ${one.error}`}</Text>}
         </Line>
       ))}
       {agent.error !== undefined && (
@@ -160,7 +173,7 @@ async function pagesOf(address: string, newest: string | undefined, count: numbe
   const pages: Page[] = []
   for (let id = newest; id !== undefined && pages.length < count; id = pages[0]!.previous) {
     const child = await call('get', { address: childAddress(address, id) })
-    // A fork has no pages.
+    // A fork that was made before format 6 has no pages.
     if (child === undefined) throw new Error('the earlier messages are not stored with this actor')
     pages.unshift(child.context as Page)
   }
@@ -236,7 +249,15 @@ export function Conversation({ actor, agent }: { actor: ActorView; agent: Agent 
 }
 
 function MessagePart({ part }: { part: Part }) {
-  if (part.type === 'step-start') return null
+  if (part.type === 'step-start') {
+    const { model, usage } = Object(Object(part).record)
+    if (model === undefined) return null
+    return (
+      <span class="small muted">
+        <Text>{`${model.modelId}, ${formatCount(usage?.totalTokens ?? 0)} tokens`}</Text>
+      </span>
+    )
+  }
   if (part.type === 'text')
     return (
       <p class="message-text">

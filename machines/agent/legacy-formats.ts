@@ -1,32 +1,45 @@
 /**
- * Agents while a cluster writes format 4, which lacks what `FORMAT_OF.agentRecords` lists. Their histories are replayed by these
- * classes, so their steps must not change.
+ * Agents while a cluster writes format 5, which lacks what `FORMAT_OF.agentCalls` lists, or format 4, which also lacks
+ * `FORMAT_OF.agentRecords`. Their histories are replayed by these classes, so their steps must not change.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { UIMessage } from 'ai'
+import type { Behavior } from '../../actors/model/definition.js'
 import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type { StepContext, Stimulus } from '../../actors/model/logic.js'
 import type { Prompt } from './compaction.js'
+import { editsInput } from './inputs.js'
 import type { LiveText } from './live-text.js'
 import type { Part } from './messages.js'
 import { ModelCall, type Outcome } from './model-call.js'
-import { OpenCalls, type Rules, type ToolOutput } from './open-calls.js'
-import { type AgentData, hasRecords, type RecordedStep } from './state.js'
+import { OpenCalls, type Rules, type ToolApproval, type ToolOutput } from './open-calls.js'
+import type { AgentData, OpenCall, RecordedStep } from './state.js'
 import { recordStep, type SdkStep } from './step-parts.js'
 import { type ToolRecorder, toolRecorder } from './tool-call.js'
 import { type Message, Transition } from './transition.js'
+import type { AgentOutput } from './types.js'
 
 /** For the format that the step may write. */
 export function transitionFor(rules: Rules, before: AgentData, context: StepContext): Transition {
+  if (mayUse(context, FORMAT_OF.agentCalls)) return new Transition(rules, before, context)
   return mayUse(context, FORMAT_OF.agentRecords)
-    ? new Transition(rules, before, context)
+    ? new Transition(rules, before, context, Format5Calls)
     : new Format4Transition(rules, before, context, Format4Calls)
 }
 
 /** For the format in which the activity with that input was invoked. */
 export function modelCallFor(input: unknown): typeof ModelCall {
-  return hasRecords(input) ? ModelCall : Format4ModelCall
+  if (Object(input).format >= FORMAT_OF.agentCalls) return ModelCall
+  return hasRecords(input) ? Format5ModelCall : Format4ModelCall
 }
+
+/** @param marked the input of an activity, or an open call */
+function hasRecords(marked: unknown): boolean {
+  return Object(marked).format >= FORMAT_OF.agentRecords
+}
+
+export const newerEvent: Behavior['newerEvent'] = event =>
+  editsInput(event) ? { field: 'input', format: FORMAT_OF.agentCalls } : undefined
 
 /** As `modelCallFor`. */
 export function toolRecorderFor(input: unknown): ToolRecorder {
@@ -43,6 +56,25 @@ export function inPresentForm(stimulus: Stimulus, { answer }: AgentData): Stimul
   if (stimulus.type === 'done') return { ...stimulus, output: { output: stimulus.output, parts: [] } }
   const { details: _, ...error } = stimulus.error
   return { ...stimulus, error }
+}
+
+class Format5Calls extends OpenCalls {
+  override readonly mark: Pick<OpenCall, 'format'> = { format: FORMAT_OF.agentRecords }
+
+  /** Only a replay gets here with an `input`: see `newerEvent`. */
+  protected override takeApproval({ input: _, ...event }: ToolApproval): void {
+    super.takeApproval(event)
+  }
+
+  protected override resultOf({ output }: AgentOutput<unknown>): unknown {
+    return output
+  }
+}
+
+class Format5ModelCall extends ModelCall {
+  protected override async resolveCalls(_: SdkStep, recorded: RecordedStep): Promise<RecordedStep> {
+    return recorded
+  }
 }
 
 class Format4Transition extends Transition {
@@ -99,7 +131,7 @@ function needsFormat5(what: string): Error {
   return new Error(`cannot ${what}: that needs format 5. Upgrade all members of the cluster first`)
 }
 
-class Format4Calls extends OpenCalls {
+class Format4Calls extends Format5Calls {
   override readonly mark = {}
 
   protected override takeOutput({ toolCallId, output }: ToolOutput): void {
@@ -108,7 +140,7 @@ class Format4Calls extends OpenCalls {
 }
 
 /** It neither moves nor stores a window, and stores no compacted prompt. */
-class Format4ModelCall extends ModelCall {
+class Format4ModelCall extends Format5ModelCall {
   protected override async generateWithinWindow(
     prompt: Prompt,
     live: LiveText | undefined,

@@ -1,0 +1,51 @@
+/** The activity `edit`: checks the input that an approver has given to a call, as that of the model was checked. */
+import type { ModelMessage } from 'ai'
+import type { ActivityCall } from '../../actors/model/logic.js'
+import { contentProblem } from './inputs.js'
+import { asJson, piecesOf, toolPart } from './messages.js'
+import type { Settings } from './settings.js'
+import type { CheckedEdit, ToolInput } from './state.js'
+import { errorText } from './step-parts.js'
+import { checkedContext, lastStepOf } from './tool-call.js'
+import { parsedInput, storedInput } from './tool-input.js'
+
+export async function checkEdit(given: Settings, call: ActivityCall): Promise<CheckedEdit> {
+  const { history, settings, parts, messages } = await lastStepOf(given, call)
+  const { toolCallId, toolName, input: edited } = call.input as ToolInput
+  if (toolPart(parts, toolCallId)?.providerExecuted)
+    return { problem: `the provider runs '${toolName}' itself, and takes no other input` }
+  try {
+    // Schemas are written for what a model sends, but an approver may copy a parsed date from the waiting call.
+    const json = asJson(edited)
+    const input = await parsedInput(settings, toolName, json)
+    const stored = storedInput(input, json)
+    const step = piecesOf(history.data.messages.slice(-1)).at(-1)
+    const problem =
+      contentProblem('with this input the step', [step, stored], settings) ??
+      (await denialOf(settings, { toolCallId, toolName, input }, messages))
+    return problem === undefined ? stored : { problem }
+  } catch (error) {
+    return { problem: errorText(error) }
+  }
+}
+
+/** What `toolApproval` denies, no person can approve. */
+async function denialOf(
+  settings: Settings,
+  call: ToolInput,
+  messages: ModelMessage[],
+): Promise<string | undefined> {
+  const { toolApproval, tools, toolsContext = {}, runtimeContext = {} } = settings
+  const { toolCallId, toolName, input } = call
+  const toolCall = { type: 'tool-call', ...call }
+  let status: unknown =
+    typeof toolApproval === 'function'
+      ? await toolApproval({ toolCall, tools, toolsContext, messages, runtimeContext } as never)
+      : toolApproval?.[toolName]
+  if (typeof status === 'function') {
+    const toolContext = await checkedContext(tools?.[toolName], toolsContext[toolName])
+    status = await status(input, { toolCallId, messages, toolContext, runtimeContext })
+  }
+  const { type = status, reason } = Object(status)
+  return type === 'denied' ? `toolApproval denies this input${reason ? `: ${reason}` : ''}` : undefined
+}

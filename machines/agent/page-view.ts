@@ -1,0 +1,53 @@
+/** What a browser gets of stored messages: without what only the agent needs, and with the model and usage of each answer. */
+import { isDataUIPart, isToolUIPart, type UIMessage } from 'ai'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import { type Part, recordOf, type StoredToolPart, withUpdate } from './messages.js'
+import { addUsage, noUsage } from './state.js'
+import type { AnswerMetadata } from './types.js'
+
+export interface ChatViewOptions {
+  /**
+   * The text that the browser gets for an error, also for that of a tool (code `ToolFailed`). Default: of a failed answer only the code,
+   * since a provider's message may contain secrets; of a tool, as in the SDK, the text that the model got.
+   */
+  readonly onError?: (error: ErrorValue) => string
+  /** What the browser gets as the `metadata` of an answer; undefined for none. Default: its model and usage. */
+  readonly messageMetadata?: (metadata: AnswerMetadata) => unknown
+}
+
+export const VIEW_OPTIONS = { onError: true, messageMetadata: true } as const
+
+/** Later results and versions of data parts are put where they belong. */
+export function forPage(message: UIMessage, options: ChatViewOptions): UIMessage {
+  let parts: Part[] = []
+  for (const part of message.parts) {
+    for (const { late } of recordOf([part])?.results ?? []) if (late) parts = withUpdate(parts, late)
+    const isEarlier = (one: Part) =>
+      one.type === part.type && 'id' in one && one.id === (part as { id?: string }).id
+    const earlier = isDataUIPart(part) ? parts.findIndex(isEarlier) : -1
+    const { providerCallId: _, schemaInput: __, isEdited: ___, ...shown } = part as StoredToolPart
+    if (earlier !== -1) parts[earlier] = part
+    else parts.push(part.type === 'step-start' ? { type: part.type } : redacted(shown as Part, options))
+  }
+  const metadata = metadataOf(message.parts, options)
+  return { ...message, parts, ...(metadata !== undefined && { metadata }) }
+}
+
+/** As in the SDK, the error of a provider's own tool stays as it is. */
+export function redacted(part: Part, { onError }: ChatViewOptions): Part {
+  if (!onError || !isToolUIPart(part) || part.state !== 'output-error' || part.providerExecuted) return part
+  const code = 'ToolFailed'
+  return { ...part, errorText: onError({ name: code, code, message: part.errorText }) ?? code }
+}
+
+/** Undefined for a message without a recorded model call. */
+export function metadataOf(
+  parts: readonly Part[],
+  { messageMetadata = all => all }: ChatViewOptions,
+): unknown {
+  const records = parts.flatMap(part => recordOf([part]) ?? [])
+  const last = records.at(-1)
+  if (last === undefined) return undefined
+  const usage = records.reduce((sum, one) => addUsage(sum, one.usage), noUsage())
+  return messageMetadata({ model: last.model.modelId, provider: last.model.provider, usage })
+}

@@ -1,0 +1,50 @@
+/**
+ * The input of a tool call, as its schema has parsed it. What cannot be stored, such as a `URL` or an instance of a class, is kept as
+ * JSON, and parsed again for the tool.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { asSchema, type ToolSet, type TypedToolCall, toUIMessageChunk } from 'ai'
+import { normalize } from '../../actors/codec/codec.js'
+import { asJson, type StoredInput } from './messages.js'
+import type { Settings } from './settings.js'
+
+type Parsers = Pick<Settings, 'tools' | 'experimental_refineToolInput'>
+
+export function storedInput(input: unknown, schemaInput: unknown): StoredInput {
+  return isStorable(input) ? { input } : { input: asJson(input), schemaInput }
+}
+
+/** For a call that the SDK has parsed. It shows what the schema was given only in the chunk that asks for an approval. */
+export function storedInputOf(toolCall: TypedToolCall<ToolSet>): StoredInput {
+  const chunk = toUIMessageChunk({ type: 'tool-approval-request', approvalId: '', toolCall })
+  const { input } = toolCall
+  return chunk && 'inputSchemaInput' in chunk ? storedInput(input, chunk.inputSchemaInput) : { input }
+}
+
+function isStorable(value: unknown): boolean {
+  try {
+    return isDeepStrictEqual(normalize(value), value)
+  } catch {
+    return false
+  }
+}
+
+/** @throws what the schema finds wrong */
+export async function parsedInput(settings: Parsers, toolName: string, given: unknown): Promise<unknown> {
+  const tool = settings.tools?.[toolName]
+  if (tool === undefined) throw new Error(`tool '${toolName}' is no longer available`)
+  const checked = await asSchema(tool.inputSchema).validate?.(given)
+  if (checked?.success === false) throw checked.error
+  const input = checked ? checked.value : given
+  const refine = settings.experimental_refineToolInput?.[toolName]
+  return refine ? refine(input as never) : input
+}
+
+/** The inverse of `storedInput`. */
+export async function restoredInput(
+  settings: Parsers,
+  toolName: string,
+  { input, schemaInput }: Partial<StoredInput> = {},
+): Promise<unknown> {
+  return schemaInput === undefined ? input : parsedInput(settings, toolName, schemaInput)
+}

@@ -1,0 +1,194 @@
+/** How tool calls begin and end: edited and parsed inputs, answer tools, and the options and results of sub-agents. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createGateway, hasToolCall, isStepCount, tool } from 'ai'
+import { z } from 'zod'
+import { callsTools, says, startModelServer, status } from '../../../examples/agents/model-server.js'
+import {
+  agent,
+  type ChatResponseOptions,
+  chatMessages,
+  chatResponse,
+  chatStream,
+} from '../../../machines/agent/index.js'
+import { workflow } from '../../../runtime/index.js'
+import { agentFixture, StreamReader, type TestSettings } from '../../support/agent-fixture.js'
+import { ChatPage } from '../../support/chat-page.js'
+import { until } from '../../support/until.js'
+
+class Money {
+  readonly #amount: number
+  constructor(amount: number) {
+    this.#amount = amount
+  }
+  toJSON(): number {
+    return this.#amount
+  }
+}
+
+const delegate = tool({ inputSchema: z.object({ prompt: z.string() }) })
+const DELEGATE = callsTools(['delegate', { prompt: 'Do it' }])
+const REFUND = callsTools(['refund', { amount: 80 }])
+
+function refunds() {
+  const paid: number[] = []
+  const refund = tool({
+    inputSchema: z.object({ amount: z.number().transform(amount => new Money(amount)) }),
+    execute: ({ amount }) => paid.push(amount.toJSON()),
+  })
+  const policy = ({ amount }: { amount: Money }) => (amount.toJSON() > 100 ? 'denied' : 'user-approval')
+  return { paid, settings: { tools: { refund }, toolApproval: { refund: policy } } as TestSettings }
+}
+
+for (const where of ['an agent', 'a sub-agent'])
+  test(`an approver edits the input of a call of ${where}; after a refused input the call still waits`, async () => {
+    const { paid, settings } = refunds()
+    const isNested = where === 'a sub-agent'
+    await using fixture = await agentFixture(
+      [...(isNested ? [DELEGATE] : []), REFUND, says('Paid'), says('Done')],
+      model =>
+        isNested
+          ? { tools: { delegate }, actors: { delegate: agent({ type: 'cashier', model, ...settings }) } }
+          : settings,
+    )
+    const { actor } = fixture
+    const { toolCallId } = (await fixture.say('Go', '#waiting')).waiting[0]!
+    const reader = new StreamReader(chatStream(actor))
+    await until(() => reader.chunks.find(one => one.type === 'finish-step'))
+    const approve = (amount: unknown) =>
+      actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { amount } })
+    for (const [amount, error] of [
+      ['20', /expected number/],
+      [500, /toolApproval denies/],
+    ] as const) {
+      await approve(amount)
+      const { context } = await actor.waitFor(({ context }) => error.test(context.waiting[0]?.error ?? ''))
+      assert.deepEqual([context.waiting[0]?.input, paid], [{ amount: 80 }, []])
+    }
+    await fixture.runtime.crash()
+    await approve(20)
+    assert.deepEqual(await reader.message, (await chatMessages(actor))[1])
+    assert.deepEqual(paid, [20])
+    assert.equal(
+      fixture.server.prompts[isNested ? 2 : 1]?.[1]?.tool_calls?.[0]?.function.arguments,
+      '{"amount":20}',
+    )
+  })
+
+test('a page edits an input only with mayEdit, and within what it may approve', async () => {
+  const { paid, settings } = refunds()
+  await using fixture = await agentFixture([REFUND, says('Paid')], () => settings)
+  let options: ChatResponseOptions = {}
+  const page = new ChatPage(request => chatResponse(fixture.actor, request, options))
+  await page.sendMessage({ text: 'Go' })
+  await page.addToolApprovalResponse({ id: page.lastCall.approval!.id, approved: true })
+  for (const [mayEdit, amount] of [
+    [false, 20],
+    [true, 90],
+    [true, '20'],
+    [true, 20],
+  ] as const) {
+    options = { mayEdit, mayApprove: ({ input }) => Object(input).amount <= 80 }
+    page.lastCall.input = { amount }
+    await page.sendMessage()
+  }
+  assert.deepEqual(page.requests.slice(1), ['POST 403', 'POST 403', 'POST 400', 'POST 200'])
+  assert.deepEqual(
+    [paid, page.text, page.lastCall.input],
+    [[20], 'Go | [output-available]Paid', { amount: 20 }],
+  )
+})
+
+const done = tool({ inputSchema: z.object({ answer: z.number() }) })
+const DONE = ['done', { answer: 42 }] as const
+
+for (const [how, ending] of Object.entries<TestSettings>({
+  stopWhen: { stopWhen: [isStepCount(1), hasToolCall('done')] },
+  toolChoice: { toolChoice: 'required' },
+}))
+  test(`an answer tool ends the agent by ${how}, after the other calls of its step`, async () => {
+    const { paid, settings } = refunds()
+    await using fixture = await agentFixture([callsTools(DONE, ['refund', { amount: 5 }])], () => ({
+      tools: { ...settings.tools, done },
+      ...ending,
+    }))
+    await fixture.actor.start({ prompt: 'Go' })
+    const { toolCalls } = await fixture.actor.output()
+    assert.deepEqual([toolCalls?.map(one => [one.toolName, one.input]), paid], [[DONE], [5]])
+  })
+
+test('a conversation continues after an answer tool; other tools wait for their output, also in the last step', async () => {
+  await using fixture = await agentFixture(
+    [callsTools(DONE), callsTools(['delegate', { prompt: '' }], ['ask', {}])],
+    () => ({
+      tools: { done, delegate, ask: tool({ inputSchema: z.object({}), outputSchema: z.string() }) },
+      stopWhen: [isStepCount(1), hasToolCall('done'), hasToolCall('ask')],
+    }),
+  )
+  await fixture.say('One')
+  assert.deepEqual(
+    (await fixture.say('Two', '#waiting')).waiting.map(one => one.toolName),
+    ['delegate', 'ask'],
+  )
+})
+
+test('a sub-agent below a workflow gets the call options, and one whose schema refuses them does not run', async () => {
+  await using fixture = await agentFixture(
+    [DELEGATE, says('Found'), says('Done'), DELEGATE, says('Sorry')],
+    model => {
+      const finder = agent({
+        type: 'finder',
+        model,
+        callOptionsSchema: z.object({ tenant: z.string() }),
+        prepareCall: ({ options, ...settings }) => ({ ...settings, instructions: options?.tenant }),
+      })
+      const office = workflow({
+        type: 'office',
+        actors: { finder },
+        *run({ finder }, input: { prompt: string }) {
+          return (yield* finder(input)).text
+        },
+      })
+      return { tools: { delegate }, actors: { delegate: office } }
+    },
+  )
+  for (const tenant of ['acme', 7])
+    await fixture.actor.ask(
+      { type: 'MESSAGE', message: 'Go', options: { tenant } as never },
+      { until: 'idle' },
+    )
+  assert.equal(fixture.server.prompts[1]?.[0]?.content, 'acme')
+  assert.match(fixture.server.prompts[4]!.at(-1)!.content!, /options.*expected string/s)
+})
+
+for (const [stopWhen, state] of [
+  [isStepCount(1), 'output-error'],
+  [hasToolCall('refund'), 'output-available'],
+] as const)
+  test(`stopWhen ends a sub-agent ${state === 'output-error' ? 'at a limit: an error' : 'at its goal: a result'}`, async () => {
+    await using fixture = await agentFixture([DELEGATE, REFUND, says('Done')], model => ({
+      tools: { delegate },
+      actors: { delegate: agent({ type: 'cashier', model, tools: refunds().settings.tools, stopWhen }) },
+    }))
+    assert.equal(Object((await fixture.say('Go')).messages[1]?.parts[1]).state, state)
+  })
+
+for (const stream of [false, true])
+  test(`a wrong key of the gateway fails ${stream ? 'a streamed' : 'an'} answer at once, in plain text`, async () => {
+    await using server = await startModelServer([
+      response =>
+        response
+          .writeHead(401)
+          .end(JSON.stringify({ error: { type: 'authentication_error', message: 'Invalid key' } })),
+      status(400),
+    ])
+    const model = createGateway({ apiKey: 'wrong', baseURL: server.url })('openai/gpt-5')
+    await using fixture = await agentFixture([], () => ({ model, stream }))
+    await fixture.actor.send({ type: 'MESSAGE', message: 'Go' })
+    await fixture.runtime.advance(60_000)
+    assert.match(
+      (await fixture.actor.waitFor('idle')).context.error!.message,
+      /^(Unauthenticated|AI Gateway authentication failed)/,
+    )
+    assert.equal(server.requests.length, 1)
+  })
