@@ -33,7 +33,7 @@ const LAYERS = {
   ],
   runtime: [
     'util/', 'engine/', 'observe/', 'handle/', 'views/', 'shard/', 'features/', 'api/', 'transports/', 'worker/',
-    'console/', 'inspector/', 'client/', 'embedded/', 'member/', 'backup/', '.', 'cli/', 'testing/',
+    'console/', 'inspector/', 'client/', 'embedded/', 'member/', 'backup/', 'outbox/', 'postgres/', '.', 'cli/', 'testing/',
   ],
   'runtime/engine': ['step', 'ports', 'inbox', 'commit', 'verify', 'recovery', 'dispatch', 'maintenance', '.'],
   'runtime/features': ['queues', 'schedules', 'batches', 'consumer-groups', '.'],

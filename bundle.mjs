@@ -26,6 +26,7 @@ import { bundleConsole, licensesOf, PAGE_FILES } from './bundle-console.mjs'
 const OUT = 'dist/bundle'
 const PROGRAMS = {
   index: 'runtime/index.ts',
+  postgres: 'runtime/postgres/index.ts',
   testing: 'runtime/testing/index.ts',
   agents: 'machines/agent/index.ts',
   main: 'runtime/cli/main.ts',
@@ -71,6 +72,7 @@ if (!isFresh()) await bundle()
 function writeScope() {
   const exports = {
     '.': './runtime/index.js',
+    './postgres': './runtime/postgres/index.js',
     './testing': './runtime/testing/index.js',
     './agents': './machines/agent/index.js',
   }
@@ -126,6 +128,7 @@ async function bundleTypes() {
   const types = await rolldown({
     input: {
       index: './dist/runtime/index.d.ts',
+      postgres: './dist/runtime/postgres/index.d.ts',
       testing: './dist/runtime/testing/index.d.ts',
       agents: './dist/machines/agent/index.d.ts',
     },

@@ -37,6 +37,7 @@ import {
 import type { ClusterSettings } from './member/compose-cluster.js'
 import type { EngineMetrics } from './observe/engine-metrics.js'
 import { tracingFor } from './observe/engine-observer.js'
+import { type Outbox, outboxStore } from './outbox/store.js'
 import { openDataDirectory } from './shard/data-directory.js'
 import { storeRedactedFields } from './shard/redacted-fields.js'
 import { CONNECTION_NAMES } from './transports/cluster/connection-options.js'
@@ -130,6 +131,8 @@ export interface RuntimeOptions extends Hooks, AccessOptions {
   readonly queues?: QueueSettings
   /** Run as a member of a cluster, which shards actors over NATS JetStream. Default: embedded. */
   readonly cluster?: ClusterSettings
+  /** Deliver the starts and events that the application commits to its own database (`postgresOutbox`). */
+  readonly outbox?: Outbox
   /** Show selected actors in Stately's inspector. Default: off. */
   readonly inspect?: InspectOptions
   /**
@@ -156,6 +159,7 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   control: true,
   queues: true,
   cluster: CLUSTER_OPTIONS,
+  outbox: true,
   inspect: INSPECT_OPTIONS,
   time: true,
 })
@@ -172,6 +176,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   assertSupportedPlatform(logger)
   RUNTIME_OPTIONS.assertForSetup(options, logger)
   assertQueueSettings(options.queues)
+  assertOutbox(options)
   const { authorize, redact = [] } = accessOf(options)
   warnOfIgnoredOptions(options.actors, options.queues, logger)
   const inspect = options.inspect && {
@@ -184,6 +189,13 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   return Object.assign(runtime, {
     access: { authorize, redact: authorize ? all : redact, redactInConsole: all },
   })
+}
+
+function assertOutbox({ outbox, time }: RuntimeOptions): void {
+  if (outbox === undefined) return
+  if (outbox?.[outboxStore] === undefined)
+    refuseOption('outbox', 'the result of await postgresOutbox(pool)', outbox)
+  if (time !== undefined) refuseOption('outbox', 'a runtime on the system clock', "time: 'event'")
 }
 
 async function startRuntime(options: RuntimeOptions): Promise<Runtime> {
@@ -303,8 +315,10 @@ export async function createEmbeddedRuntime(
   const { clock, limits, logger } = engine
   const openJournal = () =>
     openDataDirectory({ path, clock, limits, logger, holder: thisProcess(), ownThread, acceptLoss })
+  const relay = await relayFor(options, engine)
   const embedded: EmbeddedOptions = {
     ...engine,
+    eraseFromOutbox: relay?.erase,
     mintId: mintLocalCommandId,
     directory: path,
     openJournal,
@@ -329,6 +343,8 @@ export async function createEmbeddedRuntime(
   if (onHandover !== undefined) runtime.addEndpoint(trackDefinitions(path, options.actors))
   const deps = { ...embedded, bindings: runtime.bindings }
   await logBrokenRuns(runtime.api, () => runtime.service.journal, { ...deps, isTried })
+  const { shard, service } = runtime
+  if (relay) runtime.addEndpoint(relay.start({ shardCount: 1, shards: [{ number: 0, shard, service }] }))
   return runtime
 }
 
@@ -353,8 +369,10 @@ async function createMemberRuntime(
   const { path = DEFAULT_PATH, inspect, acceptBrokenRuns } = options
   const { createMember } = await import('./member/compose-cluster.js')
   const engine = await engineOptions(options)
+  const relay = await relayFor(options, engine)
   const member = await createMember({
     ...engine,
+    eraseFromOutbox: relay?.erase,
     path,
     cluster,
     holder: thisProcess(),
@@ -369,7 +387,17 @@ async function createMemberRuntime(
   }
   if (options.control !== false)
     member.addEndpoint(await openControl(member, engine, options, { onHandover }))
+  if (relay) member.addEndpoint(relay.start(member))
   return member
+}
+
+async function relayFor(
+  { outbox, tracing }: RuntimeOptions,
+  { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
+) {
+  if (outbox === undefined) return undefined
+  const { OutboxRelay } = await import('./outbox/relay.js')
+  return new OutboxRelay({ store: outbox[outboxStore], clock, limits, logger, isTracing: Boolean(tracing) })
 }
 
 export function clusterBackup(

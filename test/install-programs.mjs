@@ -1,11 +1,11 @@
 /**
- * Installs the programs that `npm test` needs besides Node and nats-server, unless they are there: Chromium and promtool.
+ * Installs the programs that `npm test` needs besides Node and nats-server, unless they are there: Chromium, promtool and PostgreSQL.
  * A program that cannot be installed is reported here, and its tests fail.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { cachedProgram, findChromium, findPromtool } from '../dist/test/support/programs.js'
+import { cachedProgram, findChromium, findPostgres, findPromtool } from '../dist/test/support/programs.js'
 
 const hasApt = process.platform === 'linux' && succeeds('apt-get', ['--version'], { stdio: 'ignore' })
 const isRoot = process.getuid?.() === 0
@@ -13,6 +13,13 @@ let isUpdated = false
 
 if (findChromium() === undefined) installChromium()
 if (findPromtool() === undefined) installPromtool()
+if (findPostgres() === undefined) installPostgres()
+
+function installPostgres() {
+  console.log('installing PostgreSQL')
+  if (!(hasApt && isRoot && apt(['install', '--yes', '--no-install-recommends', 'postgresql'])))
+    console.error('could not install PostgreSQL: install it, and put postgres on the PATH')
+}
 
 function installChromium() {
   console.log('installing Chromium')

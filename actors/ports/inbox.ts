@@ -12,6 +12,8 @@ export interface Delivery {
   readonly bytes: number
   /** Its position in a stream; stored with the commit that contains it. */
   readonly place?: InboxPosition
+  /** Whether it is a row of an outbox. */
+  readonly isOfOutbox?: boolean
   /** An error found before any step, with which the command is refused. */
   readonly refusal?: PerdureError
   /** Whether nobody waits for a reply: if refused, the command becomes a dead letter. */
@@ -27,6 +29,11 @@ export interface Delivery {
    * Called once, after the command's commit is durable or when it was refused. Before that it may be called with `JournalFull` while there is no space.
    */
   readonly settle: (outcome: CommandOutcome) => void
+}
+
+/** Whether its sender was told that it is stored. Then a shard that cannot step it now keeps it, in its order. */
+export function isAcknowledged({ place, isOfOutbox }: Delivery): boolean {
+  return place !== undefined || isOfOutbox === true
 }
 
 export type CommandOutcome =

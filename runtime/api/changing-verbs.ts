@@ -30,6 +30,8 @@ export interface CommandDeps {
   readonly durability?: ReceiptReply['durability']
   /** In a cluster: erases what is left outside of this journal, of a root that was removed at a position: its events, or all. */
   readonly eraseCopies?: (root: Address, position: number, isComplete: boolean) => Promise<void>
+  /** Deletes the rows of a root from the application's outbox. */
+  readonly eraseFromOutbox?: (root: Address) => Promise<void>
   /** The shard as it runs now. */
   shard(): Shard
 }
@@ -148,7 +150,8 @@ export function operationVerbs(deps: CommandDeps) {
       askReply(deps, request.address, await ordered(request, () => revisions.upgrade(request))),
     /** The type need not be known: its definition may be retired. */
     async erase({ address, wait, ...request }) {
-      const reply = await inOrder({ address, service }, undefined, async () => {
+      // The outbox comes first, since a row that is delivered later could start the actor again.
+      const reply = await inOrder({ address, service }, deps.eraseFromOutbox?.(address), async () => {
         const { blobs } = service
         const erased = await eraseActor(address, deps.shard(), service, callerOf(request))
         // Other shards may not respond. The collector logs that and retries.

@@ -13,7 +13,7 @@ import type { Definition } from '../../actors/model/definition.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { within } from '../../actors/ports/timers.js'
-import { type About, liveApi } from '../api/live-api.js'
+import { type About, type LiveDeps, liveApi } from '../api/live-api.js'
 import { LocalClient } from '../client/local-client.js'
 import type { Runtime } from '../client/types.js'
 import { Followers } from '../engine/dispatch/followers.js'
@@ -39,7 +39,7 @@ import { packageVersion } from '../util/package-version.js'
 import { StorageHealth } from '../util/storage-health.js'
 import { DetachedAttempts, type DetachedDeps, FormerOwners } from './detached-attempts.js'
 
-export interface EmbeddedOptions {
+export interface EmbeddedOptions extends Pick<LiveDeps, 'eraseFromOutbox'> {
   readonly actors: readonly Definition[]
   readonly clock: Clock
   readonly limits: Limits
@@ -135,6 +135,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       service: this.service,
       about: this.#options.about ?? { perdure: packageVersion(), path: '', pid: 0 },
       startedAt: this.#startedAt,
+      eraseFromOutbox: this.#options.eraseFromOutbox,
       storageProblem: () => this.#storage.problem,
       shard: () => this.#shard,
     })

@@ -23,7 +23,7 @@ import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { ActorDefinition } from '../../machines/index.js'
 import { assertKnownState } from '../engine/step/until.js'
 import { inOwnContext } from '../util/async-context.js'
-import { admitReason, endCommand, type MessageOptions, messageCommand, startCommand } from './admission.js'
+import { admitReason, endCommand, messageCommand, startCommand, withStart } from './admission.js'
 import { callOptions } from './call-options.js'
 import { durableSnapshot, selected } from './durable-snapshot.js'
 import { committedIn } from './encoded-state.js'
@@ -353,23 +353,6 @@ function heldStart<Started>(command: StartCommand, error: unknown): Started {
 /** The owner can wait for a state that is named, but not for a predicate. */
 function pathIn(until: unknown): string | undefined {
   return typeof until === 'string' ? until : undefined
-}
-
-/** A handle's `start` is the input itself; a command's is `{ input }`. */
-function withStart(
-  to: Recipient,
-  options: Omit<MessageOptions, 'start'> & { start?: unknown },
-): MessageOptions {
-  const { start } = options
-  if (start !== undefined) return { ...options, start: { input: start } }
-  return 'start' in options && startsWithoutInput(to)
-    ? { ...options, start: { input: undefined } }
-    : (options as Omit<MessageOptions, 'start'>)
-}
-
-/** Whether `start: undefined` is the actor's input. For others it is an option that was left out. */
-function startsWithoutInput({ address, behavior }: Recipient): boolean {
-  return behavior.readsInput !== true && behavior.create === undefined && parentOf(address) === undefined
 }
 
 /** A child's state, decoded with the child's own definition; the service may know only that of the root. */

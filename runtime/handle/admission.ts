@@ -13,7 +13,7 @@ import {
   ValueTooLargeError,
 } from '../../actors/errors/errors.js'
 import { DELAY_MS_MAX, type Limits, TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
-import type { Address } from '../../actors/model/address.js'
+import { type Address, parentOf } from '../../actors/model/address.js'
 import type { Caller } from '../../actors/model/caller.js'
 import {
   type ActorEvent,
@@ -112,6 +112,23 @@ export function endCommand(
     trace,
     caller,
   })
+}
+
+/** A handle's `start` is the input itself; a command's is `{ input }`. */
+export function withStart(
+  to: Target,
+  options: Omit<MessageOptions, 'start'> & { start?: unknown },
+): MessageOptions {
+  const { start } = options
+  if (start !== undefined) return { ...options, start: { input: start } }
+  return 'start' in options && startsWithoutInput(to)
+    ? { ...options, start: { input: undefined } }
+    : (options as Omit<MessageOptions, 'start'>)
+}
+
+/** Whether `start: undefined` is the actor's input. For others it is an option that was left out. */
+function startsWithoutInput({ address, behavior }: Target): boolean {
+  return behavior.readsInput !== true && behavior.create === undefined && parentOf(address) === undefined
 }
 
 function commandIdOf({ address, service }: Target, id: string | undefined): string {

@@ -166,6 +166,11 @@ export class ClusterMember extends RemoteClient implements Runtime {
     return [...this.#shards.values()]
   }
 
+  /** Of the whole cluster. */
+  get shardCount(): number {
+    return this.#deps.shards
+  }
+
   get isConnected(): boolean {
     return this.#deps.connection.isConnected
   }

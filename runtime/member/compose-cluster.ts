@@ -95,7 +95,7 @@ export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'sha
   readonly acceptShardLoss?: boolean
 }
 
-export interface MemberParts {
+export interface MemberParts extends Pick<ClusterMemberDeps, 'eraseFromOutbox'> {
   readonly actors: ConstructorParameters<typeof Bindings>[0]
   readonly path: string
   readonly cluster: ClusterSettings
@@ -229,6 +229,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     verify: parts.verify,
     queues: parts.queues,
     hooks: parts.hooks,
+    eraseFromOutbox: parts.eraseFromOutbox,
     verbsOf: shard => layout.names.owner(shard, '*'),
     streamsOf: streams,
     repair: repairOf({ ...parts, member: id, openJournal }, checkpointing.coldStart, recovery.emptyShards),

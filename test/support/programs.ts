@@ -1,8 +1,8 @@
 /** Finds the programs that test/install-programs.mjs installs. */
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { homedir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 
 export function findChromium(): string | undefined {
   // Loaded only here: it would add its time and memory to every bench.
@@ -12,6 +12,16 @@ export function findChromium(): string | undefined {
 
 export function findPromtool(): string | undefined {
   return [...onPath('promtool'), cachedProgram('promtool')].find(existsSync)
+}
+
+/** The folder of `initdb` and `postgres`. Debian does not put them on the PATH. */
+export function findPostgres(): string | undefined {
+  const debian = '/usr/lib/postgresql'
+  const versions = existsSync(debian) ? readdirSync(debian) : []
+  const found = [...versions.map(one => join(debian, one, 'bin/postgres')), ...onPath('postgres')].find(
+    existsSync,
+  )
+  return found && dirname(realpathSync(found))
 }
 
 export function cachedProgram(name: string): string {

@@ -17,7 +17,7 @@ import type { InspectOptions } from '../../inspector/options.js'
 import { packageVersion } from '../../util/package-version.js'
 import { duration, each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
 import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
-import { definitionsOf, exportedHooks } from '../input/definitions.js'
+import { definitionsOf, exportedHooks, exportedOutbox } from '../input/definitions.js'
 import { type AccessFlags, listeningOf, withAccessOptions } from '../input/tokens.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -144,7 +144,7 @@ async function run(module: string, flags: Flags): Promise<void> {
   const definitions = await definitionsOf(module)
   const path = dataDirectory(flags.path)
   const cluster = await memberClusterOptions(flags, path)
-  const hooks = await exportedHooks(module)
+  const hooks = { ...(await exportedHooks(module)), outbox: await exportedOutbox(module) }
   let failed = (_error: Error) => {}
   const failure = new Promise<Error>(resolve => {
     failed = resolve

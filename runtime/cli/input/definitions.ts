@@ -12,6 +12,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
 import type { Hooks } from '../../engine/ports/hooks.js'
+import { type Outbox, outboxStore } from '../../outbox/store.js'
 
 const TYPESCRIPT = ['.ts', '.mts', '.cts', '.tsx']
 const JAVASCRIPT = ['.js', '.mjs', '.cjs']
@@ -57,6 +58,13 @@ export async function exportedHooks(module: string): Promise<Hooks> {
     const message = `services() of ${module} failed: ${toErrorValue(error).message}`
     throw new SetupError('InvalidDefinition', message, { module }, error)
   }
+}
+
+/** Its export `outbox`, unless that is something else, such as a definition. */
+export async function exportedOutbox(module: string): Promise<Outbox | undefined> {
+  const exported = await load(module)
+  const outbox = (await (exported.outbox ?? Object(exported.default).outbox)) as Outbox | undefined
+  return outbox?.[outboxStore] && outbox
 }
 
 async function load(module: string): Promise<Record<string, unknown>> {

@@ -24,7 +24,12 @@ import type { Command } from '../../../actors/model/command.js'
 import type { Commit, DeadLetter, MissingCode } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
-import type { CommandOutcome, Delivery, Inbox } from '../../../actors/ports/inbox.js'
+import {
+  type CommandOutcome,
+  type Delivery,
+  type Inbox,
+  isAcknowledged,
+} from '../../../actors/ports/inbox.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { required } from '../../../actors/util/invariant.js'
@@ -522,7 +527,7 @@ function mayWait(command: Command, delivery: Delivery | undefined): boolean {
   if (command.heldAs !== undefined || isInRecord(command) || isDeadLetterCommand(command)) return false
   if (delivery === undefined) return true
   const isUnreadable = command.kind === 'message' && command.event.type.startsWith('$')
-  return delivery.place !== undefined && !isUnreadable && delivery.refusal?.details?.blob === undefined
+  return isAcknowledged(delivery) && !isUnreadable && delivery.refusal?.details?.blob === undefined
 }
 
 function keyOf(command: Command): string | undefined {

@@ -10,7 +10,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
-import type { Delivery, Inbox } from '../../../actors/ports/inbox.js'
+import { type Delivery, type Inbox, isAcknowledged } from '../../../actors/ports/inbox.js'
 import { Queue } from '../../util/queue.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import type { ActorInstance } from '../step/actor-instance.js'
@@ -98,14 +98,14 @@ export class CommandSources {
   }
 
   /**
-   * Takes back the commands of a failed commit. Returns the deliveries whose senders must be notified. Those with a read
-   * position are kept and taken again, since a later command would mark them as read.
+   * Takes back the commands of a failed commit. Returns the deliveries whose senders must be notified. Acknowledged ones
+   * are kept and taken again, since a later command would overtake them or mark them as read.
    */
   putBack(taken: readonly Taken[]): readonly Delivery[] {
     this.#internal.unshift(taken.filter(one => one.delivery === undefined).map(one => one.command))
     const deliveries = taken.flatMap(one => one.delivery ?? [])
-    this.#priority.unshift(deliveries.filter(one => one.place !== undefined))
-    return deliveries.filter(one => one.place === undefined)
+    this.#priority.unshift(deliveries.filter(isAcknowledged))
+    return deliveries.filter(one => !isAcknowledged(one))
   }
 
   /** Whether commands are due that were not fetched yet. */

@@ -41,6 +41,7 @@ export interface ShardEndpointsDeps {
   readonly clock: Clock
   readonly logger: HostLogger
   readonly eraseCopies: LiveDeps['eraseCopies']
+  readonly eraseFromOutbox?: LiveDeps['eraseFromOutbox']
   /** Subject of requests to the owner of a shard. */
   verbsOf(shard: number): string
 }
@@ -69,6 +70,7 @@ export class ShardEndpoints {
       startedAt: this.#startedAt,
       durability: 'replicated',
       eraseCopies,
+      eraseFromOutbox: this.#deps.eraseFromOutbox,
       owners: cluster,
       checkCluster: () => cluster.doctor(),
       shard: () => shard,

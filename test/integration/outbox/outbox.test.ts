@@ -1,0 +1,339 @@
+/** The outbox against a real PostgreSQL. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, suite, type TestContext, test } from 'node:test'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import type pg from 'pg'
+import { z } from 'zod'
+import { createRuntime, type RuntimeOptions, workflow } from '../../../runtime/index.js'
+import {
+  outboxSchema,
+  type PostgresOutbox,
+  type PostgresOutboxOptions,
+  postgresOutbox,
+} from '../../../runtime/postgres/index.js'
+import { ChildProgram } from '../../support/child-program.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { blocksOf, readPage } from '../../support/manual.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
+import { add, itemsOf, lettersOf, list, OWNER } from '../../support/outbox-actors.js'
+import { inTransaction, type PostgresServer, startPostgres } from '../../support/postgres.js'
+import { inspectionLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const COMMAND_LINE = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
+const START = { start: OWNER }
+const directory = temporaryDirectory()
+let postgres: PostgresServer
+let tables = 0
+
+before(async () => {
+  postgres = await startPostgres()
+})
+after(async () => {
+  await postgres.stop()
+  directory.remove()
+})
+
+const perdure = (...args: string[]) => promisify(execFile)(process.execPath, [COMMAND_LINE, ...args])
+
+/** Its schema is asynchronous. */
+const note = workflow({
+  type: 'note',
+  version: '1',
+  input: z.string().refine(async text => text !== ''),
+  *run({ sleep }, text) {
+    yield* sleep(0)
+    return text
+  },
+})
+
+async function fixture(t: TestContext, options: PostgresOutboxOptions = {}) {
+  const { pool } = postgres
+  const table = `outbox_${++tables}`
+  const path = join(directory.path, table)
+  const outbox = await postgresOutbox(pool, { table, pollMs: 10, ...options })
+  const logs: string[] = []
+  const log = (_: object, message: string) => void logs.push(message)
+  return {
+    ...{ pool, table, path, outbox },
+    async start(more: Partial<RuntimeOptions> = {}) {
+      const limits = { ...inspectionLimits, leaseMs: 20_000, leaveMsMax: 100, ...more.limits }
+      const logger = { warn: log, error: log }
+      const runtime = await createRuntime({ actors: [list], path, outbox, logger, ...more, limits })
+      t.after(() => runtime.stop())
+      return runtime
+    },
+    write: (work: (tx: ReturnType<PostgresOutbox['in']>, client: pg.PoolClient) => Promise<unknown>) =>
+      inTransaction(pool, client => work(outbox.in(client), client)),
+    delivered: (left = 0) => until(async () => (await outbox.status()).pending === left || undefined),
+    logged: (pattern: RegExp) => until(() => logs.find(line => pattern.test(line))),
+    addresses: async () =>
+      (await pool.query(`SELECT address FROM ${table} ORDER BY id`)).rows.map(row => row.address),
+  }
+}
+
+for (const mode of ['embedded', 'cluster'])
+  test(mode, async t => {
+    const { outbox, start, write, delivered, addresses, pool, table } = await fixture(t)
+    const cluster = mode === 'cluster' ? { servers: (await serverFor(t)).url, shards: 3 } : undefined
+    await using runtime = await start({ cluster })
+
+    await t.test('values arrive as they were written, and in the order of the calls', async () => {
+      const value = { at: new Date(5), big: 2n ** 70n, map: new Map([[1, "'; --\0"]]) }
+      await write(async tx => {
+        const actor = tx.actor(list, "o'k/é")
+        await actor.start(OWNER)
+        await Promise.all([actor.send(add(new File(['text'], 'a.txt'))), actor.send(add(value))])
+        for (const _ of [1, 2]) await actor.send(add('once'), { id: 'click-7' })
+        await actor.cancel('enough')
+      })
+      await delivered()
+      const [file, ...rest] = (await itemsOf(runtime, "o'k/é")) as [File]
+      assert.deepEqual([file.name, await file.text(), ...rest], ['a.txt', 'text', value, 'once'])
+      assert.equal((await runtime.actor(list, "o'k/é").getSnapshot())?.status, 'stopped')
+    })
+
+    await t.test('an open transaction delays no other, and is delivered after its commit', async () => {
+      await write(async tx => {
+        await tx.actor(list, 'late').send(add(1), START)
+        await write(other => other.actor(list, 'late').send(add(2), START))
+        await delivered()
+      })
+      await delivered()
+      assert.deepEqual(await itemsOf(runtime, 'late'), [2, 1])
+    })
+
+    await t.test(
+      'a refused or unreadable row is one dead letter, also when it is delivered again',
+      async () => {
+        await write(async (tx, client) => {
+          await tx.actor(list, 'early').send(add(0))
+          await client.query(`UPDATE ${table} SET command = 'nonsense' WHERE address = 'list/early'`)
+          await tx.actor(list, 'early').send(add(1))
+          await tx.actor(list, 'early').send(add(2), START)
+        })
+        await delivered()
+        assert.equal(await outbox.redeliver({ since: new Date(0) }), (await addresses()).length)
+        await delivered()
+        assert.deepEqual(await lettersOf(runtime), [
+          'list/early $unreadable InvalidEvent',
+          'list/early ADD NotFound',
+        ])
+        for await (const { id, event } of runtime.deadLetters.list())
+          if (event === 'ADD') await runtime.deadLetters.retry(id)
+        assert.deepEqual(await itemsOf(runtime, 'early'), [2, 1])
+      },
+    )
+
+    await t.test('a quarantined actor gets its rows at its release', async () => {
+      await runtime.actor(list, 'held').start(OWNER)
+      await runtime.actor(list, 'held').quarantine('a test')
+      await write(tx => tx.actor(list, 'held').send(add(1)))
+      await delivered()
+      await outbox.redeliver({ since: new Date(0) })
+      await delivered()
+      await runtime.actor(list, 'held').release()
+      assert.deepEqual(await itemsOf(runtime, 'held'), [1])
+    })
+
+    await t.test(
+      'an erasure deletes the rows of its actor, or fails; the key can be used again',
+      async () => {
+        await write(tx => tx.actor(list, 'ann').send(add('secret'), START))
+        await delivered()
+        await pool.query(`ALTER TABLE ${table} RENAME TO away`)
+        await assert.rejects(runtime.actor(list, 'ann').erase(), /outbox could not be deleted/)
+        await pool.query(`ALTER TABLE away RENAME TO ${table}`)
+        await runtime.actor(list, 'ann').erase()
+        assert.ok(!(await addresses()).includes('list/ann'))
+        await write(tx => tx.actor(list, 'ann').send(add('new'), START))
+        await delivered()
+        assert.deepEqual(await itemsOf(runtime, 'ann'), ['new'])
+      },
+    )
+  })
+
+suite('writing', () => {
+  test('an invalid command is refused at once, and its transaction can go on', async t => {
+    const { write, addresses } = await fixture(t)
+    await write(async tx => {
+      const actor = tx.actor(list, 'a')
+      await assert.rejects(actor.start({ owner: 1 } as never), { code: 'InvalidEvent' })
+      await assert.rejects(actor.send({ type: 'OTHER' } as never), { code: 'InvalidEvent' })
+      await assert.rejects(actor.send(add('x'.repeat(600_000))), /bytes/)
+      await assert.rejects(actor.send(add(new Blob([new Uint8Array(17 << 20)]))), /send a key/)
+      await assert.rejects(actor.start(OWNER, { until: 'done' } as never), /waitFor/)
+      await assert.rejects(tx.actor(note, 'n').start(''), { code: 'InvalidEvent' })
+      await tx.actor(note, 'n').start('text')
+    })
+    assert.deepEqual(await addresses(), ['note/n'])
+  })
+
+  test('a call that is still being validated at the rollback writes nothing', async t => {
+    const { write, addresses } = await fixture(t)
+    await write(async (tx, client) => {
+      const late = tx.actor(note, 'n').start('text')
+      await Promise.all([assert.rejects(late, /transaction is not open/), client.query('ROLLBACK')])
+    })
+    assert.deepEqual(await addresses(), [])
+  })
+
+  test('mistakes in the setup are named', async t => {
+    const { pool, outbox, write, start } = await fixture(t)
+    assert.throws(() => outbox.in(pool), /client of a transaction/)
+    await write((_, client) => assert.rejects(postgresOutbox(client), /takes a pool/))
+    await assert.rejects(postgresOutbox(pool, { table: 'a"; b' }), /option table/)
+    await assert.rejects(postgresOutbox(pool, { pollMs: 0 }), /option pollMs/)
+    await assert.rejects(start({ outbox: Promise.resolve(outbox) as never }), /await postgresOutbox/)
+    await assert.rejects(start({ time: 'event' }), /system clock/)
+  })
+
+  test('the table comes from a migration, or from processes that start together', async () => {
+    const { pool } = postgres
+    const migrated = { table: 'app.order', createTable: false }
+    await assert.rejects(postgresOutbox(pool, migrated), /outboxSchema/)
+    await pool.query(`CREATE SCHEMA app; ${outboxSchema(migrated.table)}`)
+    for (const outbox of await Promise.all([migrated, {}, {}, {}, {}].map(one => postgresOutbox(pool, one))))
+      assert.deepEqual(await outbox.status(), { pending: 0, oldestMs: 0 })
+  })
+})
+
+suite('operating', () => {
+  test('rows of newer code wait for the deploy, and delay only their own actors', async t => {
+    const { start, write, delivered, logged } = await fixture(t)
+    const next = workflow({
+      type: 'list',
+      version: '2',
+      previous: [list],
+      input: z.number(),
+      events: { ADD: z.object({ item: z.unknown() }) },
+      *run({ receive }, number) {
+        return [number, (yield* receive('ADD')).item]
+      },
+    })
+    const old = await start({ ifHeld: 'take' })
+    await write(async tx => {
+      await tx.actor(note, 'n').start('text')
+      await tx.actor(next, 'new').start(1)
+      await tx.actor(list, 'new').send(add(2))
+      await tx.actor(list, 'old').send(add(3), START)
+    })
+    await delivered(3)
+    await logged(/wait for code/)
+    assert.deepEqual(await itemsOf(old, 'old'), [3])
+    const runtime = await start({ ifHeld: 'take', actors: [next, note] })
+    assert.equal(await runtime.actor(note, 'n').output(), 'text')
+    assert.deepEqual(await runtime.actor(next, 'new').output(), [1, 2])
+    assert.deepEqual(await lettersOf(runtime), [])
+  })
+
+  test('without the deploy they become dead letters, which later code can retry', async t => {
+    const { start, write, delivered } = await fixture(t)
+    const old = await start({ limits: { deployWaitMsMax: 50 } })
+    await write(tx => tx.actor(note, 'n').start('text'))
+    await delivered()
+    assert.deepEqual(await lettersOf(old), ['note/n $start NotFound'])
+    await old.stop()
+    const runtime = await start({ actors: [note] })
+    for await (const { id } of runtime.deadLetters.list()) await runtime.deadLetters.retry(id)
+    assert.equal(await runtime.actor(note, 'n').output(), 'text')
+  })
+
+  test('after a restore, what the backup lacks is delivered again', async t => {
+    const { outbox, start, write, delivered, path } = await fixture(t)
+    const items = Array.from({ length: 150 }, (_, index) => index)
+    const send = (some: number[]) =>
+      write(async tx => {
+        for (const item of some) await tx.actor(list, 'a').send(add(item), START)
+      }).then(() => delivered())
+    const lost = await start()
+    await send(items.slice(0, 100))
+    await lost.backup(`${path}-backup`)
+    await send(items.slice(100, 140))
+    await lost.stop()
+    await perdure('restore', `${path}-backup`, `${path}-restored`)
+    assert.equal(await outbox.redeliver({ since: new Date(0) }), 140)
+    const runtime = await start({ path: `${path}-restored` })
+    await send(items.slice(140))
+    assert.deepEqual(await itemsOf(runtime, 'a'), items)
+  })
+
+  test('an erasure while no runtime runs reaches the outbox at the next start', async t => {
+    const { start, write, delivered, addresses, path, pool, table } = await fixture(t)
+    const send = (key: string) => write(tx => tx.actor(list, key).send(add(1), START))
+    const first = await start()
+    await send('ann')
+    await delivered()
+    await first.stop()
+    await send('ann')
+    await send('bob')
+    await pool.query(`UPDATE ${table} SET created_at = created_at - interval '1 hour'`)
+    await perdure('erase', 'list/ann', '--path', path)
+    const runtime = await start()
+    await delivered()
+    assert.deepEqual(await addresses(), ['list/bob'])
+    assert.equal(await itemsOf(runtime, 'ann'), undefined)
+  })
+
+  test('perdure run delivers the outbox that its module exports', async t => {
+    const { write, delivered, path, table } = await fixture(t)
+    const from = (name: string) => JSON.stringify(import.meta.resolve(name))
+    writeFileSync(
+      `${path}.mjs`,
+      `import pg from ${from('pg')}
+      import { workflow } from ${from('../../../bundle/index.js')}
+      import { postgresOutbox } from ${from('../../../bundle/postgres.js')}
+      export const list = workflow({ type: 'list', version: '1', *run() {} })
+      export const outbox = await postgresOutbox(new pg.Pool(), { table: '${table}' })`,
+    )
+    await write(tx => tx.actor(list, 'a').start(OWNER))
+    const run = new ChildProgram(
+      pathToFileURL(COMMAND_LINE),
+      ['run', `${path}.mjs`, '--path', path],
+      postgres,
+    )
+    t.after(() => run.end())
+    await delivered()
+    await run.end('SIGTERM')
+    assert.equal(await run.ended(), 0)
+  })
+
+  test('delivered rows stay for 7 days, and others until they are delivered', async t => {
+    const { start, write, addresses, pool, table } = await fixture(t)
+    for (const key of ['6', '8']) await write(tx => tx.actor(list, key).start(OWNER))
+    await pool.query(`UPDATE ${table} SET delivered_at = now() - right(address, 1)::int * interval '1 day'`)
+    await write(tx => tx.actor(note, 'n').start('text'))
+    await pool.query(`UPDATE ${table} SET created_at = now() - interval '9 days'`)
+    await start()
+    await until(async () => (await addresses()).length < 3 || undefined)
+    assert.deepEqual(await addresses(), ['list/6', 'note/n'])
+  })
+
+  test('while rows cannot be marked, that is logged, and an actor that remembers few ids gets none twice', async t => {
+    const { start, write, delivered, logged, pool, table } = await fixture(t)
+    const items = Array.from({ length: 20 }, (_, index) => index)
+    await pool.query(`ALTER TABLE ${table} ADD CONSTRAINT fails CHECK (delivered_at IS NULL)`)
+    await write(async tx => {
+      for (const item of items) await tx.actor(list, 'a').send(add(item), START)
+    })
+    const runtime = await start({ limits: { recentCommandsMax: 4 } })
+    await logged(/outbox cannot be delivered/)
+    await pool.query(`ALTER TABLE ${table} DROP CONSTRAINT fails`)
+    await delivered()
+    assert.deepEqual(await itemsOf(runtime, 'a'), items)
+  })
+})
+
+test("the guide's statement for an activity writes once for each key", async () => {
+  const { pool } = postgres
+  const blocks = blocksOf(readPage('docs/guides/postgres.md'))
+  const [, statement = ''] = blocks.find(({ title }) => title === 'credit')?.code.split('`') ?? []
+  await pool.query(`${blocks.find(({ language }) => language === 'sql')?.code}`)
+  await pool.query("CREATE TABLE accounts AS SELECT 'ann' AS id, 0 AS cents")
+  await Promise.all(['a', 'a', 'b', 'a'].map(key => pool.query(statement, [key, 'ann', 10])))
+  assert.deepEqual((await pool.query('SELECT cents FROM accounts')).rows, [{ cents: 20 }])
+})
