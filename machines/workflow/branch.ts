@@ -147,6 +147,7 @@ export class Wait {
   number = 0
   /** For a `receive`. */
   types: readonly string[] | undefined = undefined
+  where: ((event: ActorEvent) => unknown) | undefined = undefined
   timer: WaitTimer | undefined = undefined
   /** For a call. */
   kind: ActorKind | undefined = undefined
@@ -156,7 +157,7 @@ export class Wait {
   endsLate = false
   /** Whether the called actor was asked to end. */
   isEnding = false
-  /** For a `sleep`: whether it lasts until a date. */
+  /** Whether its timer lasts until a date. */
   isDated = false
 
   constructor(id: string, branch: Branch) {

@@ -85,7 +85,7 @@ export class FailedTasks {
 
   /** Whether the code waits for the next call of that type, and no task that it began for this one runs. */
   #hasMovedOn({ tasks = new Set() }: Branch, call: ActorEvent): boolean {
-    if (this.#waits.pending.receiverOf(call.type) === undefined) return false
+    if (this.#waits.pending.receiversOf(call.type) === undefined) return false
     return ![...tasks].some(({ begunFor, result }) => begunFor === call && result === undefined)
   }
 }

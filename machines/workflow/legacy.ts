@@ -126,9 +126,9 @@ class LegacyWaits extends Waits {
     if (isFromRules6(this.recorder) || this.recorder.isReplay) super.noteInput(name, use, input)
   }
 
-  protected override compareEvent(id: string, types: readonly string[], event: ActorEvent): void {
+  protected override compareEvent(wait: Wait, event: ActorEvent): void {
     if (isFromRules6(this.recorder) || this.recorder.recordedInputs instanceof InferredInputs)
-      super.compareEvent(id, types, event)
+      super.compareEvent(wait, event)
   }
 
   /** Without a copy, what the code changes in the error's `details` is recorded. */

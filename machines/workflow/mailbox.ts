@@ -34,6 +34,9 @@ export interface MailboxData {
   readonly calls?: readonly StoredCall[] | undefined
 }
 
+/** Gives the id of the `receive` that takes an event. */
+type ReceiverOf = (event: ActorEvent) => string | undefined
+
 interface Item {
   /** Identifies it in the mailbox. */
   readonly key: number
@@ -117,7 +120,7 @@ export class Mailbox {
   }
 
   /** Whether a free event has a receiver. */
-  has(receiverOf: (type: string) => string | undefined): boolean {
+  has(receiverOf: ReceiverOf): boolean {
     return this.#first(receiverOf) !== undefined
   }
 
@@ -128,14 +131,12 @@ export class Mailbox {
     return false
   }
 
-  /** Claims the oldest free event that has a receiver. @param receiverOf gives the id of the `receive` for a type */
-  claim(receiverOf: (type: string) => string | undefined): Claim | undefined {
+  /** Claims the oldest free event that has a receiver. */
+  claim(receiverOf: ReceiverOf): Claim | undefined {
     const item = this.#first(receiverOf)
     if (item === undefined) return undefined
-    const { key, event, call } = item
-    const id = required(receiverOf(event.type), 'an event keeps its receiver')
-    this.#set({ key, event, claimedBy: id, call })
-    return { id, event, call }
+    this.#set(item)
+    return { id: item.claimedBy, event: item.event, call: item.call }
   }
 
   /** Removes events that the code has received. */
@@ -181,10 +182,13 @@ export class Mailbox {
     return required(this.#items?.get(key), 'a claimed event is in the mailbox')
   }
 
-  #first(receiverOf: (type: string) => string | undefined): Item | undefined {
+  /** The oldest free item that has a receiver, as it would be after its claim. */
+  #first(receiverOf: ReceiverOf): (Item & { readonly claimedBy: string }) | undefined {
     if (this.freeCount === 0) return undefined
-    for (const item of this.#items!.values())
-      if (item.claimedBy === undefined && receiverOf(item.event.type) !== undefined) return item
+    for (const { key, event, claimedBy, call } of this.#items?.values() ?? []) {
+      const id = claimedBy === undefined ? receiverOf(event) : undefined
+      if (id !== undefined) return { key, event, claimedBy: id, call }
+    }
     return undefined
   }
 }

@@ -53,9 +53,9 @@ export class PendingWaits<Waiting extends Wait> {
     return this.#byId.get(id)
   }
 
-  /** The `receive` for that type that began first. */
-  receiverOf(type: string): Waiting | undefined {
-    return this.#receivers?.get(type)?.values().next().value
+  /** The `receive`s for that type, in the order in which they began; undefined if there is none. */
+  receiversOf(type: string): Iterable<Waiting> | undefined {
+    return this.#receivers?.get(type)
   }
 
   add(waiting: Waiting): void {

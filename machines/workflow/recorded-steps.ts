@@ -105,10 +105,10 @@ export class RecordedSteps {
     return new RecordedSteps(withRow(this.head, row))
   }
 
-  /** The same steps for a fork of the workflow with that key. Their inputs may contain the key, which is another one in the fork. */
+  /** The same steps for a fork of the workflow with that key. Their inputs and conditions may depend on the key, which is another one in the fork. */
   forkedFrom(key: string): RecordedSteps {
-    const hasOwnInputs = this.read().some(one => one.inputs !== undefined && one.key === undefined)
-    return hasOwnInputs ? new RecordedSteps(withRow(this.head, key)) : this
+    const isCompared = this.read().some(one => one.rules === RULES && one.key === undefined)
+    return isCompared ? new RecordedSteps(withRow(this.head, key)) : this
   }
 
   read(): Recorded[] {

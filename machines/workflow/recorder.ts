@@ -26,6 +26,10 @@ export class Recorder {
 
   /** Set while the code of a stopped branch runs up to its next step. It is asked before a message, an event or a reply, and may throw. */
   admitEffect: ((tool: string) => boolean) | undefined
+  /** Set while conditions of `receive` run. */
+  refuseTool: ((tool: string) => never) | undefined
+  /** Whether a replay is in a row that was recorded under another key, on which conditions may depend. */
+  isInherited = false
 
   effects: readonly Effect[] = NONE
   logs: readonly LogLine[] = NONE
@@ -58,6 +62,7 @@ export class Recorder {
   }
 
   log(line: LogLine): void {
+    this.refuseTool?.('log')
     if (!this.isReplay) this.logs = appended(this.logs, line)
   }
 
@@ -73,6 +78,7 @@ export class Recorder {
 
   /** Whether the workflow runs with a change of its code. */
   patched(change: string): boolean {
+    this.refuseTool?.('patched')
     const known = this.#decided?.get(change)
     if (known !== undefined) return known
     const isAdopted = this.adopter?.adoptsChange(change) ?? true

@@ -70,7 +70,7 @@ export function replayProblem(
 ): ReplayProblem | undefined {
   try {
     const body = restoredBody(definition, state, self)
-    const dropped = state.data.receives.find(type => body.waits.pending.receiverOf(type) === undefined)
+    const dropped = state.data.receives.find(type => body.waits.pending.receiversOf(type) === undefined)
     if (dropped !== undefined) return changedStep(`receive ${dropped}`, body)
     const id = body.recorder.changedStep
     return id === undefined
@@ -103,6 +103,7 @@ function replay(
     runDeterministically(row, () => {
       // Within the first window, as in the live run: the defaults of `run`'s parameters may read the clock.
       body ??= newBody(definition, start, oldest)
+      body.recorder.isInherited = (row.key ?? key) !== key
       const unexpected = body.replay(row, inputs)
       const id = body.recorder.changedStep
       if (id !== undefined && definition.changedInput !== 'warn') throw changedInput(id)

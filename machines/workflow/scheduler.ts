@@ -259,7 +259,7 @@ export class Scheduler {
       case 'sleep':
         return this.#waits.sleep(branch, request.until)
       case 'receive':
-        return this.#waits.receive(branch, request.types, request.timeoutMs)
+        return this.#waits.receive(branch, request)
       case 'all':
       case 'allSettled':
       case 'race':

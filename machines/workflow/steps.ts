@@ -6,17 +6,26 @@
 import { inspect, types } from 'node:util'
 import { normalize } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
+import type { ActorEvent } from '../../actors/model/command.js'
 import { A_DURATION, type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import type { GeneratorWatcher } from './own-generators.js'
 import type { Recorder } from './recorder.js'
-import type { JoinOptions, Step, StepRequest } from './types.js'
+import type { JoinOptions, ReceiveOptions, Step, StepRequest } from './types.js'
+
+export interface ReceiveRequest {
+  readonly kind: 'receive'
+  readonly types: readonly string[]
+  readonly where: ReceiveOptions<ActorEvent>['where']
+  /** Its time-out or deadline. */
+  readonly until: number | Date | undefined
+}
 
 export type Request =
   /** A call of one of the workflow's actors. */
   | { readonly kind: 'call'; readonly name: string; readonly input: unknown }
   | { readonly kind: 'sleep'; readonly until: number | Date }
-  | { readonly kind: 'receive'; readonly types: readonly string[]; readonly timeoutMs: number | undefined }
+  | ReceiveRequest
   | {
       readonly kind: 'all' | 'allSettled' | 'race' | 'shield'
       readonly steps: readonly Step<unknown>[]
@@ -214,19 +223,20 @@ export class StepMaker implements GeneratorWatcher {
     return this.make('sleep', { kind: 'sleep', until })
   }
 
-  receive(type: string | readonly string[], options: { readonly timeoutMs?: Duration } = {}): Step<never> {
-    const { timeoutMs, ...unknown } = withMs(options)
+  receive(type: string | readonly string[], options: ReceiveOptions<ActorEvent> = {}): Step<never> {
+    const { timeoutMs, where, until, ...unknown } = withMs(options)
     const isTime = timeoutMs === undefined || (typeof timeoutMs === 'number' && !Number.isNaN(timeoutMs))
     if (typeof options !== 'object' || !isTime || Object.keys(unknown).length > 0)
       throw new WorkflowMistake(
-        `receive: expected { timeoutMs } after the type, with ${A_DURATION}, found ${inspect(options)}`,
+        `receive: expected { timeoutMs } after the type, with ${A_DURATION}, or { where, until }, found ${inspect(options)}`,
       )
-    // A deadline that has passed gives a negative time.
-    return this.make('receive', {
-      kind: 'receive',
-      types: [type].flat(),
-      timeoutMs: timeoutMs && Math.max(0, timeoutMs),
-    })
+    if (where !== undefined && typeof where !== 'function')
+      throw new WorkflowMistake(`receive: expected a function as 'where', found ${inspect(where)}`)
+    if (until !== undefined && (!types.isDate(until) || Number.isNaN(until.getTime())))
+      throw new WorkflowMistake(`receive: expected a Date as 'until', found ${inspect(until)}`)
+    if (until !== undefined && timeoutMs !== undefined)
+      throw new WorkflowMistake("receive: expected either 'timeoutMs' or 'until', found both")
+    return this.make('receive', { kind: 'receive', types: [type].flat(), where, until: until ?? timeoutMs })
   }
 
   /** Returns whether the step was made here. */

@@ -54,6 +54,15 @@ type StepOf<Logic> = Logic extends { readonly calledLogic: infer Called extends 
     ? (input?: InputFrom<Logic>) => Step<OutputFrom<Logic>>
     : (input: InputFrom<Logic>) => Step<OutputFrom<Logic>>
 
+export interface ReceiveOptions<Event> {
+  /** Takes only an event for which this is true; others stay in the mailbox. It may read variables, and must change nothing. */
+  readonly where?: (event: Event) => boolean | undefined
+  /** How long to wait. With 0 it only checks the mailbox. */
+  readonly timeoutMs?: Duration
+  /** In place of `timeoutMs`: a deadline. If that has passed, it only checks the mailbox. */
+  readonly until?: Date
+}
+
 /** The event type of a workflow that receives none. */
 export interface NoEvent extends EventObject {
   type: never
@@ -85,11 +94,14 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
   /** Waits for a duration or until a date, for years if necessary. */
   sleep(until: Duration | Date): Step<void>
   /** The next event of that type, or of one of several types. Events that arrived earlier were kept. */
-  receive<Type extends Event['type']>(type: Type | readonly Type[]): Step<Extract<Event, { type: Type }>>
-  /** Undefined when no event arrives in time. With `timeoutMs: 0`, it only checks the events already received. */
   receive<Type extends Event['type']>(
     type: Type | readonly Type[],
-    options: { timeoutMs: Duration },
+    options?: ReceiveOptions<Extract<Event, { type: Type }>> & { timeoutMs?: never; until?: never },
+  ): Step<Extract<Event, { type: Type }>>
+  /** Undefined when no event arrives in time. */
+  receive<Type extends Event['type']>(
+    type: Type | readonly Type[],
+    options: ReceiveOptions<Extract<Event, { type: Type }>>,
   ): Step<Extract<Event, { type: Type }> | undefined>
   /**
    * Restarts the workflow with that input and an empty history, for workflows that run forever. Events not received yet are

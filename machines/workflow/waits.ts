@@ -9,12 +9,13 @@ import type { ActorEvent } from '../../actors/model/command.js'
 import { isCancellable, type Source } from '../../actors/model/logic.js'
 import { required } from '../../actors/util/invariant.js'
 import { type ActorKind, type Branch, Wait, type WaitTimer } from './branch.js'
+import { accepts, askingConditions } from './conditions.js'
 import type { Claim, Mailbox } from './mailbox.js'
 import { PendingWaits, stepId } from './pending-waits.js'
 import type { Outcome } from './recorded-steps.js'
 import type { Recorder } from './recorder.js'
 import { type CallKind, CHILD, INVOCATION, StepQueue } from './step-queue.js'
-import { storable } from './steps.js'
+import { type ReceiveRequest, storable } from './steps.js'
 import type { Settled } from './unwinding.js'
 
 /** What has ended a wait by itself; the other ways to end it are then cancelled. */
@@ -37,6 +38,8 @@ export class Waits {
   #polls: Set<Wait> | undefined
   #timersBegun = 0
   #endingCount = 0
+  /** Whether any `receive` of this body has had a condition. */
+  #hasConditions = false
 
   constructor(actors: ReadonlyMap<string, ActorKind>, mailbox: Mailbox, recorder: Recorder) {
     this.#actors = actors
@@ -55,10 +58,21 @@ export class Waits {
 
   /** Whether an event in the mailbox has a receiver. */
   get hasBacklog(): boolean {
-    return this.pending.hasReceivers && this.mailbox.has(this.#receiverOf)
+    return this.pending.hasReceivers && this.#asking(() => this.mailbox.has(this.#receiverOf))
   }
 
-  readonly #receiverOf = (type: string): string | undefined => this.pending.receiverOf(type)?.id
+  hasReceiver(event: ActorEvent): boolean {
+    return this.#asking(() => this.#receiverOf(event)) !== undefined
+  }
+
+  readonly #receiverOf = (event: ActorEvent): string | undefined => {
+    for (const wait of this.pending.receiversOf(event.type) ?? NONE) if (accepts(wait, event)) return wait.id
+    return undefined
+  }
+
+  #asking<Result>(ask: () => Result): Result {
+    return this.#hasConditions ? askingConditions(this.recorder, ask) : ask()
+  }
 
   call(branch: Branch, name: string, given: unknown): void {
     const use = this.#use(name)
@@ -79,17 +93,24 @@ export class Waits {
 
   sleep(branch: Branch, until: number | Date): void {
     const wait = new Wait(stepId('sleep', this.#use('sleep')), branch)
-    this.#beginTimer(wait, typeof until === 'number' ? until : until.getTime() - this.recorder.at)
+    this.#beginTimer(wait, this.#msUntil(until))
     wait.isDated = typeof until !== 'number'
     branch.waits = wait
     this.pending.add(wait)
   }
 
-  receive(branch: Branch, types: readonly string[], timeoutMs: number | undefined): void {
+  receive(branch: Branch, { types, where, until }: ReceiveRequest): void {
     const wait = new Wait(stepId('receive', this.#use('receive')), branch)
     wait.types = types
+    wait.where = where
+    wait.isDated = typeof until === 'object'
+    if (where !== undefined) this.#hasConditions = true
     if (branch.task !== undefined) for (const type of types) branch.task.types.add(type)
-    this.awaitEvent(wait, timeoutMs)
+    this.awaitEvent(wait, until === undefined ? undefined : Math.max(0, this.#msUntil(until)))
+  }
+
+  #msUntil(until: number | Date): number {
+    return typeof until === 'number' ? until : until.getTime() - this.recorder.at
   }
 
   protected awaitEvent(wait: Wait, timeoutMs: number | undefined): void {
@@ -115,7 +136,7 @@ export class Waits {
     this.settle(isDropped ? { id: outcome.id, output: undefined } : outcome, 'result')
   }
 
-  /** Ends a `sleep` or a `receive`. A buffered event of a type that the latter waits for comes before its time-out. */
+  /** Ends a `sleep` or a `receive`. A buffered event that the latter waits for comes before its time-out. */
   timeOut(id: string): void {
     const wait = this.pending.get(id)
     const claim = wait && this.claimFor(wait)
@@ -124,7 +145,8 @@ export class Waits {
 
   /** Passes the oldest event that has a receiver to the `receive` that began first. Returns whether there was one. */
   deliver(): boolean {
-    const claim = this.pending.hasReceivers ? this.mailbox.claim(this.#receiverOf) : undefined
+    if (!this.pending.hasReceivers || this.mailbox.freeCount === 0) return false
+    const claim = this.#asking(() => this.mailbox.claim(this.#receiverOf))
     return claim !== undefined && this.settle({ id: claim.id, output: claim.event, call: claim.call })
   }
 
@@ -144,7 +166,8 @@ export class Waits {
   }
 
   /** Records an outcome, and resumes the branch with it. */
-  protected pass(outcome: Outcome, { id, branch, types, isEnding }: Wait): void {
+  protected pass(outcome: Outcome, wait: Wait): void {
+    const { id, branch, types, isEnding } = wait
     this.recorder.outcome(outcome)
     if (isEnding) {
       if ('error' in outcome) branch.cleanUpFailure = this.failureOf(outcome.error)
@@ -155,7 +178,7 @@ export class Waits {
     const value = this.recorder.isReplay ? outcome.output : copyKnown(outcome.output)
     if (types !== undefined && value !== undefined) {
       const event = outcome.output as ActorEvent
-      this.compareEvent(id, types, event)
+      this.compareEvent(wait, event)
       branch.claims = [{ id, event, copy: value as ActorEvent }]
       this.received = (this.received ?? new WeakMap()).set(value as object, outcome.call)
     }
@@ -219,17 +242,24 @@ export class Waits {
     if (claims.length > 0 && !this.recorder.isReplay) this.mailbox.release(claims)
   }
 
-  protected claimFor({ id, types }: Wait): Claim | undefined {
-    return types && this.mailbox.claim(type => (types.includes(type) ? id : undefined))
+  protected claimFor(wait: Wait): Claim | undefined {
+    const { id, types } = wait
+    if (types === undefined) return undefined
+    const receiverOf = (event: ActorEvent) =>
+      types.includes(event.type) && accepts(wait, event) ? id : undefined
+    return this.#asking(() => this.mailbox.claim(receiverOf))
   }
 
   protected noteInput(name: string, use: number, input: unknown): void {
     this.recorder.input(name, use, input)
   }
 
-  /** The input of a `receive` is its types. They may change, as long as they include that of the recorded event. */
-  protected compareEvent(id: string, types: readonly string[], event: ActorEvent): void {
-    if (!types.includes(event.type)) this.recorder.changedStep ??= id
+  /** The input of a `receive` is its types and its condition. They may change, as long as they accept the recorded event. */
+  protected compareEvent(wait: Wait, event: ActorEvent): void {
+    const { recorder } = this
+    const isAsked = wait.where !== undefined && recorder.isReplay && !recorder.isInherited
+    if (wait.types?.includes(event.type) && (!isAsked || this.#asking(() => accepts(wait, event)))) return
+    recorder.changedStep ??= wait.id
   }
 
   /** From a copy, since the code may change the error's `details` before the outcome is stored. */

@@ -247,15 +247,18 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
    * Whether the body waits for the event, or it is a call for a task that has failed. The body is asked, not the stored state: changed code may wait for other types.
    * @throws WorkflowMistake when the workflow waited for the event and its code no longer does
    */
-  #receives(state: WorkflowState, { type }: ActorEvent, isCall: boolean, context: StepContext): boolean {
+  #receives(state: WorkflowState, event: ActorEvent, isCall: boolean, context: StepContext): boolean {
+    const { type } = event
     const wasAwaited = state.data.receives.includes(type)
     if (state.data.receives.length === 0 && !isCall) return false
     try {
       const body = this.#takeBody(state, context)
       State.keep(state, body)
-      const isAwaited = body.waits.pending.receiverOf(type) !== undefined
+      const isAwaited = body.waits.pending.receiversOf(type) !== undefined
       if (wasAwaited && !isAwaited) throw changedStep(`receive ${type}`, body)
-      if (isAwaited || !isCall) return isAwaited
+      body.recorder.at = context.at
+      const isTaken = isAwaited && body.waits.hasReceiver(event)
+      if (isTaken || !isCall) return isTaken
       return body.scheduler.failedTasks?.received(type) === true && mayUse(context, FORMAT_OF.endings)
     } catch (error) {
       // An early event is buffered even while the code is wrong.
@@ -272,7 +275,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     if (mailbox.freeCount >= EVENTS_MAX) {
       State.keep(state, cached)
       throw new Error(
-        `the workflow's mailbox is full (${EVENTS_MAX} events), and it is not waiting for '${event.type}': send the event again when it has received some`,
+        `the workflow's mailbox is full (${EVENTS_MAX} events), and it is not waiting for ${data.receives.includes(event.type) ? 'this ' : ''}'${event.type}': send the event again when it has received some`,
       )
     }
     mailbox.add(event, call)

@@ -8,9 +8,11 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { createTestRuntime, explore, type TestRuntimeOptions } from 'perdure/testing'
 import { approval } from '../../examples/workflows/approval.js'
+import { digest } from '../../examples/workflows/batching.js'
 import { pipeline } from '../../examples/workflows/chained.js'
 import { delivery, parcel } from '../../examples/workflows/children.js'
 import { claim } from '../../examples/workflows/conditional.js'
+import { draft } from '../../examples/workflows/debounce.js'
 import { newsletter } from '../../examples/workflows/fan-out.js'
 import { purchase, shipment } from '../../examples/workflows/linked.js'
 import { lock, worker } from '../../examples/workflows/mutex.js'
@@ -231,9 +233,11 @@ suite('the command of the README', () => {
   const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
   const results: Record<string, string> = {
     approval: "{ type: 'APPROVE', by: 'ann' }",
+    batching: 'receive',
     chained: '3',
     children: "[ 'track box of tea', 'track box of salt' ]",
     conditional: '{ paid: 1500 }',
+    debounce: 'Hello',
     'fan-out': "{ failed: [ 'bob' ] }",
     linked: 'cancelled',
     mutex: "[ 'a', 'b', 'c' ]",
@@ -256,4 +260,51 @@ suite('the command of the README', () => {
       assert.ok(stdout.includes(`result: ${results[name]}`), stdout)
     })
   }
+})
+
+/** An activity that notes its inputs, and whose first call waits for `finish`. */
+function slowAtFirst() {
+  const inputs: unknown[] = []
+  let [begin, finish] = [() => {}, () => {}]
+  const begun = new Promise<void>(resolve => (begin = resolve))
+  const finished = new Promise<void>(resolve => (finish = resolve))
+  const run = ({ input }: { input: unknown }) => {
+    inputs.push(input)
+    begin()
+    return finished
+  }
+  return { inputs, begun, finish, run }
+}
+
+test('debounce: saves the last edit of each burst, also one during a save or after the end', async () => {
+  const save = slowAtFirst()
+  await using runtime = await opened([draft], { save: save.run })
+  const edit = (text: string) => runtime.actor(draft, 'd').send({ type: 'EDIT', text }, { start: {} })
+  for (const text of ['a', 'ab']) await edit(text)
+  const paused = runtime.advance(60_000)
+  await save.begun
+  await edit('during')
+  save.finish()
+  await paused
+  await runtime.pass(HOUR)
+  assert.equal(await runtime.actor(draft, 'd').output(), 'during')
+  for (let count = 1; count <= 15; count++) {
+    await edit(`${count}`)
+    await runtime.pass(45_000, 1)
+  }
+  await runtime.pass(HOUR)
+  assert.deepEqual(save.inputs, ['ab', 'during', '14', '15'])
+})
+
+test('batching: every comment is in one mail, also those that come while one is sent', async () => {
+  const mail = slowAtFirst()
+  await using runtime = await opened([digest], { mail: mail.run })
+  const texts = Array.from({ length: 105 }, (_, index) => `${index}`)
+  for (const text of texts)
+    await runtime.actor(digest, 'ann').send({ type: 'COMMENT', text }, { start: undefined })
+  mail.finish()
+  await runtime.pass(HOUR - 4)
+  assert.equal(mail.inputs.length, 2)
+  await runtime.pass(4)
+  assert.deepEqual(mail.inputs, [texts.slice(0, 50), texts.slice(50, 100), texts.slice(100)])
 })

@@ -425,7 +425,9 @@ class Actor {
       wait.operation.kind === 'receive' ? { wait, ...wait.operation } : [],
     )
     for (const event of [...this.#unreceived].filter(one => this.#free.includes(one))) {
-      const receiver = receives.find(({ types }) => types.includes(event.type))
+      const receiver = receives.find(
+        ({ types, skips }) => types.includes(event.type) && event.number % 3 !== skips,
+      )
       if (receiver === undefined) continue
       this.#free = this.#free.filter(other => other !== event)
       this.#resume(receiver.wait, { type: 'normal', value: event, events: [event] })

@@ -11,7 +11,8 @@ export type Operation =
   | { kind: 'sleep' }
   /** A call to the first actor, by `calls`. */
   | { kind: 'callRoot'; type: string; number: number }
-  | { kind: 'receive'; types: string[]; timeoutMs: number | undefined }
+  /** With `skips` it leaves the events whose number has that remainder by 3. `isDated`: its time is given as `until`. */
+  | { kind: 'receive'; types: string[]; timeoutMs: number | undefined; skips?: number; isDated?: boolean }
   | { kind: 'task'; name: string }
   /** A step that a `keep` has yielded before. */
   | { kind: 'again'; name: string }
@@ -63,7 +64,7 @@ interface Scope {
   throwsLate: boolean
 }
 
-/** @param mayCall whether it may use `calls`, which earlier formats lack */
+/** @param mayCall whether it may use `calls`, `where` and `until`, which earlier formats lack */
 export function generateProgram(random: Random, mayCall = true): Program {
   let labels = 0
   const label = (kind: string) => `${kind}${++labels}`
@@ -127,7 +128,7 @@ export function generateProgram(random: Random, mayCall = true): Program {
   /** Receives events and works on them, which may fail, also before the first one. */
   function handler(scope: Scope): Operation {
     const types = [...new Set([random.pick(EVENT_TYPES), random.pick(EVENT_TYPES)])]
-    const received = awaiting({ kind: 'receive', types, timeoutMs: undefined })
+    const received = awaiting(receiving(types, undefined))
     const work = awaiting({ kind: 'activity', label: label('a'), isAwaited: false })
     const first = random.chance(0.3) ? [work, received] : [received, work]
     return { kind: 'call', block: [{ kind: 'twice', block: [...first, ...block(scope, 1)] }] }
@@ -180,7 +181,13 @@ export function generateProgram(random: Random, mayCall = true): Program {
     if (random.chance(0.4)) return { kind: 'activity', label: label('a'), isAwaited: random.chance(0.3) }
     if (random.chance(0.25)) return { kind: 'sleep' }
     const types = [...new Set([random.pick(EVENT_TYPES), random.pick(EVENT_TYPES)])]
-    return { kind: 'receive', types, timeoutMs: random.pick([undefined, undefined, 0, 50]) }
+    return receiving(types, random.pick([undefined, undefined, 0, 50]))
+  }
+
+  function receiving(types: string[], timeoutMs: number | undefined): Operation {
+    const receive = { kind: 'receive', types, timeoutMs } as const
+    if (!mayCall || labels % 5 > 1) return receive
+    return { ...receive, skips: labels % 3, isDated: timeoutMs !== undefined && labels % 2 === 0 }
   }
 
   function branchOf(scope: Scope): Scope {
@@ -280,8 +287,13 @@ function printOperation(operation: Operation): string {
       return `steps.callRoot({ key: 'root', event: { type: '${operation.type}', number: ${operation.number} } })`
     case 'sleep':
       return 'sleep(100)'
-    case 'receive':
-      return `receive(${JSON.stringify(operation.types)}, { timeoutMs: ${operation.timeoutMs} })`
+    case 'receive': {
+      const { types, timeoutMs, skips, isDated } = operation
+      // A step of a join may begin later than it was made, so a date in the future is a distant one.
+      const time = isDated ? `until: new Date(Date.now() + ${timeoutMs}e9)` : `timeoutMs: ${timeoutMs}`
+      const where = skips === undefined ? '' : `, where: event => event.number % 3 !== ${skips}`
+      return `receive(${JSON.stringify(types)}, { ${time}${where} })`
+    }
     case 'child':
       return `steps.${operation.program.name}(${ROUNDS - 1})`
     case 'start':

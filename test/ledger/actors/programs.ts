@@ -52,6 +52,8 @@ const KINDS = {
   call: { weight: 3, by: WORKFLOWS },
   /** Waits for a client's event where it can have one, and sleeps elsewhere. */
   wait: { weight: 6, by: ANY },
+  /** Waits until a date for one of some events, and leaves the others in the mailbox. */
+  choose: { weight: 3, by: ['order'] },
   /** Takes an item from the stock, and gives it back in a `finally` block. */
   hold: { weight: 3, by: WORKFLOWS, encloses: 'same' },
   /** The same after a `wait`, but it takes the item in a `shield`, and enters the `try` block with the result. */

@@ -55,6 +55,15 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
     yield* book(event)
   }
 
+  /** These events follow no other of their client, so they may overtake. */
+  function* choose(): Step<void> {
+    const event = yield* steps.receive('NOTE', {
+      where: one => one.isSlow || isToReject(one.name),
+      until: new Date(Date.now() + sleepMs),
+    })
+    if (event !== undefined) yield* book(event)
+  }
+
   /** @param step of a payment before the reply */
   function* book(event: Extract<Incoming, { type: 'NOTE' }>, step?: string): Step<void> {
     booked.push(event.name)
@@ -126,6 +135,8 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
         return yield* callTeller(steps, name)
       case 'wait':
         return yield* wait(mayReceive)
+      case 'choose':
+        return yield* mayReceive ? choose() : wait(false)
       case 'until':
         return yield* steps.sleep(new Date(Date.now() + sleepMs))
       case 'hold':

@@ -25,7 +25,7 @@ class Lists {
 
   remove(id: string): void {
     this.waits.delete(this.waits.get(id)!)
-    this.mailbox.consume([this.mailbox.claim(type => (type === id ? 'receive' : undefined))!])
+    this.mailbox.consume([this.mailbox.claim(({ type }) => (type === id ? 'receive' : undefined))!])
   }
 
   get data(): LongData {

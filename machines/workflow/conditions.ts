@@ -1,0 +1,66 @@
+/**
+ * The option `where` of `receive`. A condition is asked any number of times in a live run, and in a replay only about the event that it has
+ * accepted. So it must leave no trace: it gets a frozen copy of the event, no random numbers, and none of the tools that have effects.
+ */
+import { types } from 'node:util'
+import { copyKnown, freezeDeep, toErrorValue } from '../../actors/codec/codec.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { runDeterministically } from '../common/deterministic-window.js'
+import type { Wait } from './branch.js'
+import type { Recorder } from './recorder.js'
+import { WorkflowMistake } from './steps.js'
+
+/** An event that stays in the mailbox is copied once. */
+const copies = new WeakMap<ActorEvent, ActorEvent>()
+
+/** Runs a function that calls `accepts`. */
+export function askingConditions<Result>(recorder: Recorder, ask: () => Result): Result {
+  const { at, rules, admitEffect } = recorder
+  const window = {
+    at,
+    rules,
+    get seed(): number {
+      return refuse('random values')
+    },
+  }
+  recorder.admitEffect = recorder.refuseTool = refuse
+  try {
+    return runDeterministically(window, ask)
+  } finally {
+    recorder.admitEffect = admitEffect
+    recorder.refuseTool = undefined
+  }
+}
+
+/** Whether the condition of a `receive` holds, if it has one. @throws WorkflowMistake */
+export function accepts({ id, where }: Wait, event: ActorEvent): boolean {
+  if (where === undefined) return true
+  try {
+    const result = where(frozenCopy(event))
+    if (!result) return false
+    if (types.isPromise(result)) {
+      result.catch(() => {})
+      throw new Error('it returned a promise: expected a synchronous function')
+    }
+    // A second call finds a condition that notes what it has seen.
+    if (where(frozenCopy(event))) return true
+    throw new Error(
+      "it has accepted the event and then refused it: change variables after the receive, not in 'where'",
+    )
+  } catch (cause) {
+    const message = `the condition of '${id}' failed for an event '${event.type}': ${toErrorValue(cause).message}`
+    throw new WorkflowMistake(message, { cause })
+  }
+}
+
+function frozenCopy(event: ActorEvent): ActorEvent {
+  const known = copies.get(event)
+  if (known !== undefined) return known
+  const copy = freezeDeep(copyKnown(event))
+  copies.set(event, copy)
+  return copy
+}
+
+function refuse(what: string): never {
+  throw new Error(`'where' may only read, so use ${what} before or after the receive`)
+}
