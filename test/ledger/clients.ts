@@ -2,7 +2,7 @@
 import { PerdureError } from 'perdure'
 import type { Input } from './actors/parts.js'
 import { nodesOf } from './actors/programs.js'
-import { type Actor, type Answer, type Request, type Scene, secretOf } from './scene.js'
+import { type Actor, type Answer, idOf, type Request, type Scene, secretOf } from './scene.js'
 
 /** Longer than any run, so a caller that still waits at the end was forgotten. */
 const timeoutMs = '20d'
@@ -45,6 +45,26 @@ async function submit(scene: Scene, { actor, verb, name: id, isSlow }: Request):
   if (verb === 'ask') return { told: (await handle.ask(event, { id })).handled ? 'acknowledged' : 'refused' }
   await (verb === 'start' ? handle.start(inputOf(actor), { id }) : handle.send(event, { id }))
   return { told: 'acknowledged' }
+}
+
+/** Writes an event to the outbox. The end of the transaction is all that the client is told. */
+export async function transact(
+  scene: Scene,
+  actor: Actor,
+  end: 'COMMIT' | 'ROLLBACK',
+): Promise<string | undefined> {
+  const { database, definitions } = scene.host
+  if (database === undefined) return undefined
+  const request = newRequest(scene, actor, 'send')
+  const { name } = request
+  const client = await database.pool.connect()
+  await client.query('BEGIN')
+  const handle = database.outbox.in(client).actor(definitions[actor.type], actor.key)
+  await handle.send({ type: 'NOTE', name, secret: secretOf(actor) }, { id: name })
+  await client.query(end).finally(() => client.release())
+  request.isInOutbox = end === 'COMMIT'
+  request.answers.push({ told: request.isInOutbox ? 'acknowledged' : 'refused' })
+  return `a client writes ${name} for ${idOf(actor)} to the outbox: ${end}`
 }
 
 function asRejection(error: PerdureError): string {

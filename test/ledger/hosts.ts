@@ -12,6 +12,7 @@ import { between, type Link } from '../support/faults/link.js'
 import { stopwatch, TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { type Definitions, definitions } from './actors/definitions.js'
 import { type Code, RECORD_BYTES_MAX as recordBytesMax, type Settings } from './actors/parts.js'
+import type { Database } from './database.js'
 import type { Outside } from './outside.js'
 
 export type HostKind = 'virtual' | 'directory' | 'cluster'
@@ -32,6 +33,7 @@ const QUIET_PAUSES = 4
 export abstract class Host {
   client!: Client
   definitions!: Definitions
+  database: Database | undefined
   code: Code = { version: 1, changes: {} }
   protected readonly setup: Setup
   protected readonly outside: Outside
@@ -114,6 +116,7 @@ export abstract class Host {
         actors: Object.values(defined),
         logger,
         limits,
+        outbox: this.database?.outbox,
         aroundActivity: this.outside.aroundActivity,
       },
     }
@@ -214,6 +217,7 @@ export class DirectoryHost extends Host {
     await this.client.stop()
     this.#path = this.newPath()
     await promisify(execFile)(process.execPath, [COMMAND_LINE, 'restore', backup, this.#path])
+    await this.database?.outbox.redeliver({ since: new Date(0) })
     await this.#open(code)
   }
 

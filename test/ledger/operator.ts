@@ -126,6 +126,7 @@ export async function restore(scene: Scene, backup: NonNullable<Scene['backup']>
   const isLater = (step: string) => !earlier.some(call => call.step === step)
   scene.reruns.push(isLater)
   scene.skippedCleanups.push(step => isLater(step) && later.some(call => call.step === step))
-  for (const request of requests) request.isUndone ||= !backup.acknowledged.includes(request)
+  for (const request of requests)
+    request.isUndone ||= !request.isInOutbox && !backup.acknowledged.includes(request)
   return 'done'
 }

@@ -1,6 +1,8 @@
 /** Plays a plan. Then it repairs what the plan broke, lets everything finish, and asks the judge. */
+import type pg from 'pg'
 import { stopwatch, TIMEOUT_MS } from '../support/timeouts.js'
 import { ACCOUNT } from './actors/parts.js'
+import { emptyDatabase } from './database.js'
 import { ClusterHost, DirectoryHost, VirtualHost } from './hosts.js'
 import { deadLettersOf, outcomeOf, retryAll } from './operator.js'
 import { clientContext, Outside } from './outside.js'
@@ -12,6 +14,8 @@ import { type Actor, Scene } from './scene.js'
 export interface PlayOptions {
   /** How long a run on the real clock may go without finishing. */
   readonly timeoutMs?: number
+  /** A database for an outbox. */
+  readonly pool?: pg.Pool
 }
 
 export interface Result {
@@ -30,6 +34,7 @@ export async function play(plan: Plan, options: PlayOptions = {}): Promise<Resul
   const scene = new Scene(host, outside, plan.actors, plan.groups)
   const lines: string[] = []
   try {
+    host.database = options.pool && (await emptyDatabase(options.pool))
     await host.start()
     await scene.startConsumers()
     for (const move of plan.moves) {

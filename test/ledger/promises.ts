@@ -5,6 +5,7 @@ import { inspect } from 'node:util'
 import type { DeadLetter, HistoryEntry } from 'perdure'
 import { ACCOUNT, isToReject } from './actors/parts.js'
 import { isAcknowledged, isRefused } from './clients.js'
+import { textOfOutbox } from './database.js'
 import { receiptOf } from './outside.js'
 import { type Actor, groupOf, idOf, type Request, type Scene, type State, secretOf } from './scene.js'
 
@@ -228,6 +229,7 @@ export async function noteRemains(scene: Scene): Promise<void> {
       'its history': await listed(scene.handle(actor).history()),
       'a dead letter': await listed(scene.host.client.deadLetters.list()),
       'the list of problems': await scene.http('/problems'),
+      'the outbox': scene.host.database ? await textOfOutbox(scene.host.database) : '',
       'the audit log': await scene.http('/audit'),
     }
     for (const [place, found] of Object.entries(places))

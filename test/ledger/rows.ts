@@ -9,7 +9,7 @@
  */
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, nodesOf } from './actors/programs.js'
-import { flood, make, newRequest } from './clients.js'
+import { flood, make, newRequest, transact } from './clients.js'
 import type { DirectoryHost, HostKind } from './hosts.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
@@ -223,6 +223,13 @@ const clients = {
   start: client(2, 'start', ['order', 'shipment', 'wallet']),
   send: client(12, 'send'),
   ask: client(4, 'ask'),
+  // It needs a server, so it is never drawn: test/integration/outbox adds it to its plans.
+  transaction: {
+    weight: 0,
+    hosts: [],
+    run: (scene, { actor, pick }) =>
+      transact(scene, actor, pick([true, true, false]) ? 'COMMIT' : 'ROLLBACK'),
+  },
   call: client(7, 'call', ['order', 'wallet']),
   rejectedCall: client(2, 'call', ['order', 'wallet'], 'r'),
   repeat: {

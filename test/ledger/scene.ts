@@ -30,6 +30,8 @@ export interface Request {
   follows?: Request | undefined
   /** Whether it was sent to a failed actor that no operator has touched since. */
   isToFailed?: boolean
+  /** Whether it was committed to the outbox, so that it outlasts a restore. */
+  isInOutbox?: boolean
   /** Whether an operator went back to a time before it. */
   isUndone?: boolean
 }

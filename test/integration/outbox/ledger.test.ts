@@ -1,0 +1,27 @@
+/** The ledger (test/ledger), with clients that also write to an outbox. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { drawPlan, type Move } from '../../ledger/plan.js'
+import { play } from '../../ledger/play.js'
+import { report } from '../../ledger/shrink.js'
+import { isSoak } from '../../support/effort.js'
+import { type PostgresServer, startPostgres } from '../../support/postgres.js'
+
+let postgres: PostgresServer
+
+before(async () => {
+  postgres = await startPostgres()
+})
+after(() => postgres.stop())
+
+for (let seed = 1; seed <= (isSoak ? 60 : 5); seed++)
+  test(`the six promises hold with an outbox for the seed ${seed}`, async () => {
+    const drawn = drawPlan(seed, seed % 5 === 0 ? 'cluster' : 'directory')
+    const moves = drawn.moves.flatMap((move, index): Move[] =>
+      index % 2 === 0 ? [move] : [{ ...move, row: 'transaction' }, move],
+    )
+    const plan = { ...drawn, moves }
+    const result = await play(plan, { pool: postgres.pool })
+    if (result.findings.length > 0) assert.fail(report(plan, result))
+    assert.match(result.lines.join(), /to the outbox/)
+  })
