@@ -2,13 +2,14 @@
 
 export { ClusterCut, type EventInLog } from './backup/cut.js'
 export { NewCluster } from './backup/new-cluster.js'
-export { BLOBS_VERB, type BlobBucket, type BlobObject } from './blobs/blob-bucket.js'
+export { assertBlobQuota, BLOBS_VERB, type BlobBucket, type BlobObject } from './blobs/blob-bucket.js'
 export type { StoredCheckpoint } from './checkpoints/checkpoint-store.js'
 export { CheckpointDamagedError, CheckpointStore } from './checkpoints/checkpoint-store.js'
 export { type LogFloor, LogFloors } from './checkpoints/log-floor.js'
 export { SentRetention } from './checkpoints/sent-retention.js'
 export { ClusterClient, type CommandOptions } from './client/cluster-client.js'
 export type { OwnerFeed, OwnerFeedListener, OwnerRequestOptions } from './client/owners.js'
+export { ShardCount } from './client/shard-count.js'
 export {
   type ClusterConnection,
   clusterOptionsOf,
@@ -21,6 +22,7 @@ export {
 export type { ClusterOptions } from './connection/connection-settings.js'
 export { shardOf } from './connection/names.js'
 export { DeniedError, type NatsRole, permissionsOf } from './connection/permissions.js'
+export { Stalls } from './connection/stalls.js'
 export { StreamErasure, type StreamMarks } from './erasure.js'
 export { CommandsRetention } from './inbox/commands-retention.js'
 export { commandsFromStart, positionsAfterNewLog } from './inbox/read-position.js'
@@ -57,6 +59,7 @@ export {
   restoreIncomplete,
 } from './members/reservations.js'
 export type { LastRelease } from './members/shard-table.js'
+export { assertIdUnused } from './members/unique-id.js'
 export { type PublicReply, PublicService, type RequestHandler } from './service/public-service.js'
 export { type PublicMessage, type PublicRequest, readRequest } from './service/read-request.js'
 export {
@@ -73,6 +76,7 @@ export {
   type AccountUse,
   accountUse,
   CANNOT_STORE,
+  isUnanswered,
   missingStreamsMessage,
   streamInfo,
 } from './streams/check-streams.js'

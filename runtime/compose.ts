@@ -60,6 +60,7 @@ const CLUSTER_OPTIONS = new OptionNames<ClusterSettings>('cluster', {
   ...CONNECTION_NAMES,
   shards: true,
   replicas: true,
+  blobQuotaBytes: true,
   member: true,
   acceptLogLoss: true,
   acceptShardLoss: true,
@@ -108,7 +109,7 @@ export interface RuntimeOptions extends Hooks, AccessOptions {
    * Default: the start is refused, and the code that runs goes on.
    */
   readonly acceptBrokenRuns?: boolean
-  /** Called if the journal fails. The runtime then accepts no more commands: stop it and start a new one. */
+  /** Called if the journal fails, or a member no longer belongs to its cluster. The runtime then accepts no more commands: stop it and start a new one. */
   readonly onFailed?: (error: Error) => void
   /** Collect metrics, which `runtime.metrics()` returns in Prometheus text format. Default: off. */
   readonly metrics?: boolean
@@ -378,6 +379,7 @@ async function createMemberRuntime(
     holder: thisProcess(),
     isTried,
     acceptBrokenRuns,
+    onFailed: options.onFailed,
     mintId: mintCommandId,
   })
   member.backupCluster = clusterBackup(cluster, engine)

@@ -139,6 +139,8 @@ export const internalLimits = {
   commandsPurgeSpan: 50_000,
   /** How often a member checks that the cluster's streams exist and have space. */
   streamsCheckMs: 3_000,
+  /** How long a member retries work before it reports that the work is stalled. */
+  stalledMs: 10_000,
   /** How long the shards of a recreated log stay without an owner, so that members with longer journals can join. */
   logRemadeWaitMs: 30_000,
   /** How long the owner of a shard sends states to a subscriber before the subscription must be renewed. */

@@ -24,6 +24,14 @@ export interface BlobReferences {
   referencedBy(...roots: readonly Address[]): string[]
   /** Those of the hashes that no actor refers to and no pending command names. */
   unreferenced(hashes: readonly string[]): string[]
+  /** Some blobs that must be stored. Not those of dead letters, which may have been refused for a missing blob. */
+  sample(limit: number): HeldBlob[]
+}
+
+export interface HeldBlob {
+  readonly hash: string
+  /** An actor that refers to it. */
+  readonly address: Address
 }
 
 /** Counts the pins of a store. */

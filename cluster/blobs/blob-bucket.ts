@@ -12,6 +12,7 @@ import {
   BlobNotFoundError,
   JournalFullError,
   PerdureError,
+  SetupError,
   UnavailableError,
 } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
@@ -22,19 +23,30 @@ import { sleep } from '../../actors/ports/timers.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { messageOf } from '../connection/message-of.js'
-import { isRevisionConflict } from '../members/buckets.js'
+import { ClusterNotes, isRevisionConflict } from '../members/buckets.js'
 import { accountCapacity, blobBucketBytes } from '../streams/account-limits.js'
-import { isFull, unlessGone } from '../streams/check-streams.js'
+import { causedBy, isFull, unlessGone } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 
 /** The verb of requests about blobs to the owner of a shard. */
 export const BLOBS_VERB = 'blobs'
 
 const CHUNK_BYTES_MAX = 512 * 1024
+/** The quota is a note that writers obey. As `max_bytes` it would refuse deletions too, and lowering it would drop the oldest chunks. */
+const QUOTA_KEY = 'blob-quota'
+
+/** @throws SetupError `InvalidDefinition` */
+export function assertBlobQuota(bytes: number | undefined): void {
+  if (bytes !== undefined && !(Number.isSafeInteger(bytes) && bytes >= 0))
+    throw new SetupError(
+      'InvalidDefinition',
+      `cluster.blobQuotaBytes: expected an integer, 0 or more, found ${bytes}`,
+    )
+}
 
 export interface BlobBucketDeps {
   readonly connection: ClusterConnection
-  readonly layout: Pick<ClusterLayout, 'names' | 'maxPayload' | 'durability'>
+  readonly layout: Pick<ClusterLayout, 'names' | 'maxPayload'>
   readonly clock: Clock
   readonly limits: Limits
   /** Has a member call `create`, which it does once all members can read blobs. */
@@ -62,9 +74,13 @@ export class BlobBucket implements BlobStore {
   readonly #deps: BlobBucketDeps
   readonly #bucket: string
   readonly #stream: string
+  readonly #notes: ClusterNotes
+  /** Of the uploads that this process has begun. */
+  #uploadingBytes = 0
 
   constructor(deps: BlobBucketDeps) {
     this.#deps = deps
+    this.#notes = new ClusterNotes(deps.connection, deps.layout.names)
     this.#bucket = deps.layout.names.blobsBucket
     this.#stream = `OBJ_${this.#bucket}`
   }
@@ -72,11 +88,30 @@ export class BlobBucket implements BlobStore {
   /** Several members may do this at once. */
   create(): Promise<void> {
     const { connection, layout } = this.#deps
-    const { replicas } = layout.durability
     return this.#request(async () => {
+      const replicas = (await connection.slow.jsm.streams.info(layout.names.journalStream)).config
+        .num_replicas
       const max_bytes = blobBucketBytes(await accountCapacity(connection.slow.jsm, replicas))
       await (await this.#objectStores()).create(this.#bucket, { replicas, max_bytes })
     })
+  }
+
+  async raiseReplicas(replicas: number): Promise<void> {
+    const { streams } = this.#deps.connection.slow.jsm
+    const info = await unlessGone(streams.info(this.#stream))
+    if (info !== undefined && info.config.num_replicas < replicas)
+      await streams.update(this.#stream, { num_replicas: replicas })
+  }
+
+  /** Bytes that all blobs may take; undefined: any number. */
+  async quota(): Promise<number | undefined> {
+    return (await this.#retried(() => unlessGone(this.#notes.get<number>(QUOTA_KEY)))) || undefined
+  }
+
+  /** @param bytes 0 removes the quota; undefined keeps it. */
+  async setQuota(bytes: number | undefined): Promise<void> {
+    if (bytes !== undefined)
+      await this.#notes.update<number>(QUOTA_KEY, known => (known === bytes ? undefined : bytes))
   }
 
   /** The sequence of the last message in each inbox of a shard, up to which a collection waits; 0 if there is none. */
@@ -102,10 +137,12 @@ export class BlobBucket implements BlobStore {
     return this.#retried(async () => {
       const object = await this.find(hash)
       if (object === undefined) return undefined
-      // After a conflict it was touched or deleted by another.
-      return (await this.#describe(object, object.info, this.#deps.connection.js)) === undefined
-        ? this.size(hash)
-        : object.info.size
+      if ((await this.#describe(object, object.info, this.#deps.connection.js)) !== undefined)
+        return object.info.size
+      // Another has touched or deleted it. With replicas a write causes conflicts before it can be read.
+      const current = await this.find(hash)
+      if (current?.revision === object.revision) throw new Error(`another write of blob ${hash} is in flight`)
+      return current?.info.size
     })
   }
 
@@ -151,17 +188,44 @@ export class BlobBucket implements BlobStore {
       while ((await this.touch(hash)) === undefined) {
         const before = await this.#findAny(hash)
         if (before !== undefined && before.info.deleted !== true) continue
-        const bytes = ReadableStream.from(chunksOf(content, max_chunk_size))
+        const quota = await this.quota()
+        this.#uploadingBytes += content.size
         try {
+          await this.#assertQuota(quota, this.#uploadingBytes)
+          const bytes = ReadableStream.from(this.#withinQuota(quota, chunksOf(content, max_chunk_size)))
           await store.put({ name: hash, options: { max_chunk_size } }, bytes, {
             previousRevision: before?.revision ?? 0,
           })
           return
         } catch (error) {
           if (!isRevisionConflict(error)) throw error
+        } finally {
+          this.#uploadingBytes -= content.size
         }
       }
     })
+  }
+
+  /** Other processes may upload at the same time. */
+  async *#withinQuota(
+    quota: number | undefined,
+    chunks: AsyncIterable<Uint8Array>,
+  ): AsyncGenerator<Uint8Array> {
+    for await (const chunk of chunks) {
+      await this.#assertQuota(quota, chunk.length)
+      yield chunk
+    }
+  }
+
+  /** @throws JournalFullError */
+  async #assertQuota(quota: number | undefined, moreBytes: number): Promise<void> {
+    if (quota === undefined) return
+    const { state } = await this.#retried(() => this.#deps.connection.jsm.streams.info(this.#stream))
+    if (state.bytes + moreBytes > quota)
+      throw new JournalFullError(
+        `object store ${this.#bucket}`,
+        `it holds ${state.bytes} bytes, and ${moreBytes} more would exceed cluster.blobQuotaBytes of ${quota}`,
+      )
   }
 
   /**
@@ -276,7 +340,10 @@ export class BlobBucket implements BlobStore {
       if (error instanceof PerdureError) throw error
       if (error instanceof JetStreamApiError && isFull(error.apiError()))
         throw new JournalFullError(`object store ${this.#bucket}`, messageOf(error))
-      throw new UnavailableError(`a request to the object store ${this.#bucket} failed: ${messageOf(error)}`)
+      throw causedBy(
+        error,
+        new UnavailableError(`a request to the object store ${this.#bucket} failed: ${messageOf(error)}`),
+      )
     }
   }
 }

@@ -49,11 +49,14 @@ import { type CommandPlace, CommandReply, type CommandReplyDeps } from './comman
 import { LiveEvents, PublishedEvents } from './events.js'
 import { type Outgoing, OutgoingCommands, type StoreError, type StoreFailure } from './outgoing-commands.js'
 import { assertConnected, Owners, OwnershipNotices } from './owners.js'
+import { assertShards, type ShardCount } from './shard-count.js'
 import { endOfLog, streamEvents, streamPage } from './stream-events.js'
 
 export interface ClusterClientDeps {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
+  /** Absent for a member, which stops if the number of shards changes. */
+  readonly shardCount?: ShardCount
   /** Unique among all clients; one token of a subject. */
   readonly id: string
   readonly clock: Clock
@@ -296,6 +299,7 @@ export class ClusterClient {
   ): Promise<number> {
     const { clock, connection } = this.#deps
     for (let why = first; ; ) {
+      assertShards(outgoing.shards, this.#deps.layout)
       const failure =
         'refusal' in why
           ? await this.#refusal(target, why.refusal, body.length)

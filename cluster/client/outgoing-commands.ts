@@ -24,6 +24,7 @@ import {
   type WireMessage,
 } from '../wire/command-message.js'
 import { EncodedHeaders, HEADER } from '../wire/header.js'
+import { assertShards, type ShardCount } from './shard-count.js'
 
 /** Bytes of the commands for one shard that are sent as one message. */
 const COMMAND_GROUP_BYTES_MAX = 64 * 1024
@@ -31,6 +32,7 @@ const COMMAND_GROUP_BYTES_MAX = 64 * 1024
 export interface OutgoingCommandsDeps {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
+  readonly shardCount?: ShardCount
   /** Unique among all clients. */
   readonly id: string
   readonly requests: Requests
@@ -50,6 +52,8 @@ export interface StoreListener {
 
 /** The message that holds a command, alone or with others. */
 export interface Outgoing {
+  /** The number of shards for which its commands were grouped. */
+  readonly shards: number
   /**
    * The stream's reply. Sends the message again if there was none before.
    * @throws UnavailableError when there is no reply in time; what publishing throws.
@@ -62,10 +66,11 @@ export interface Outgoing {
 /** Types of actors for which lists are kept from turn to turn. Clients may name any type, so they are bounded. */
 const TYPES_MAX = 1_000
 
-type Send = (message: WireMessage) => Promise<StoreReply>
+type Send = (message: WireMessage, group: OutgoingGroup) => Promise<StoreReply>
 
 class OutgoingGroup implements Outgoing {
   readonly first: EncodedCommand
+  readonly shards: number
   readonly items: GroupedCommand[] = []
   readonly listeners: StoreListener[] = []
   bytes = 0
@@ -83,8 +88,9 @@ class OutgoingGroup implements Outgoing {
   readonly #clock: Clock
 
   /** @param unstored the list that it is in while it may yet be stored */
-  constructor(first: EncodedCommand, send: Send, unstored: OutgoingGroup[], clock: Clock) {
+  constructor(first: EncodedCommand, shards: number, send: Send, unstored: OutgoingGroup[], clock: Clock) {
     this.first = first
+    this.shards = shards
     this.#send = send
     this.#unstored = unstored
     this.#clock = clock
@@ -102,10 +108,10 @@ class OutgoingGroup implements Outgoing {
     const sent = this.#sending(
       turn.then(() =>
         this.earlier === undefined
-          ? this.#send(close())
+          ? this.#send(close(), this)
           : this.#afterEarlier()
               .finally(close)
-              .then(() => this.#send(this.#message!)),
+              .then(() => this.#send(this.#message!, this)),
       ),
     )
     sent.then(
@@ -118,7 +124,7 @@ class OutgoingGroup implements Outgoing {
   }
 
   stored(): Promise<StoreReply> {
-    return this.#stored ?? this.#sending(this.#afterEarlier().then(() => this.#send(this.#message!)))
+    return this.#stored ?? this.#sending(this.#afterEarlier().then(() => this.#send(this.#message!, this)))
   }
 
   async retrying(retry: () => Promise<number>): Promise<number> {
@@ -181,8 +187,6 @@ export class OutgoingCommands {
    * that a map discards would keep later ones, and the promises in them, alive until the next full collection.
    */
   readonly #unstored = new Map<string, (OutgoingGroup[] | undefined)[]>()
-  /** Each further message would cost a command that follows another a round trip, so its message may be as large as one command. */
-  readonly #followingBytesMax: number
   #groups = 0
   #turnEnd: Promise<void> | undefined
   /** When the oldest message was sent that no server has stored yet. */
@@ -190,8 +194,12 @@ export class OutgoingCommands {
 
   constructor(deps: OutgoingCommandsDeps) {
     this.#deps = deps
-    const largest = Math.min(deps.limits.payloadBytesMax, deps.layout.maxPayload / 2)
-    this.#followingBytesMax = Math.max(COMMAND_GROUP_BYTES_MAX, largest)
+  }
+
+  /** Each further message would cost a command that follows another a round trip, so its message may be as large as one command. */
+  get #followingBytesMax(): number {
+    const { limits, layout } = this.#deps
+    return Math.max(COMMAND_GROUP_BYTES_MAX, Math.min(limits.payloadBytesMax, layout.maxPayload / 2))
   }
 
   /** Since when no server has stored anything, by the monotonic clock. */
@@ -230,7 +238,7 @@ export class OutgoingCommands {
   }
 
   #openGroup(type: string, shard: number, first: EncodedCommand, unstored: OutgoingGroup[]): OutgoingGroup {
-    const group = new OutgoingGroup(first, this.#send, unstored, this.#deps.clock)
+    const group = new OutgoingGroup(first, this.#deps.layout.shards, this.#send, unstored, this.#deps.clock)
     group.flushAfter(this.#endOfTurn(), () => this.#messageOf(type, shard, group))
     return group
   }
@@ -249,10 +257,10 @@ export class OutgoingCommands {
     return this.#turnEnd
   }
 
-  #messageOf(type: string, shard: number, { first, items }: OutgoingGroup): WireMessage {
+  #messageOf(type: string, shard: number, { first, items, shards }: OutgoingGroup): WireMessage {
     const { layout, id } = this.#deps
     if (items.length === 1) return singleMessage(first, layout.names)
-    const address = commandGroupAddress(type, shard, layout.shards)
+    const address = commandGroupAddress(type, shard, shards)
     return {
       subject: layout.names.command(address),
       headers: [[HEADER.messageId, `${address}/${id}.${++this.#groups}`]],
@@ -260,8 +268,12 @@ export class OutgoingCommands {
     }
   }
 
-  readonly #send: Send = async ({ subject, headers, body }) => {
-    const { connection, requests, clock, limits } = this.#deps
+  readonly #send: Send = async ({ subject, headers, body }, { items, shards }) => {
+    const { connection, layout, requests, clock, limits, shardCount } = this.#deps
+    // The servers find the shard of a single command themselves; it only keeps its place.
+    const reading = items.length > 1 ? shardCount?.recent() : shardCount?.reading
+    if (reading !== undefined) await reading
+    assertShards(shards, layout)
     const ack = requests.expect('the command stream', limits.clusterAckMs, subject)
     this.#sentAt ??= clock.elapsed()
     try {
@@ -271,6 +283,7 @@ export class OutgoingCommands {
       return reply
     } catch (error) {
       ack.cancel()
+      shardCount?.distrust()
       throw error
     }
   }

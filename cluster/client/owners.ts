@@ -18,6 +18,7 @@ import { DeniedError } from '../connection/permissions.js'
 import type { Feed } from '../requests/pending-request.js'
 import { FEED_TOKEN, type Requests } from '../requests/requests.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
+import { assertShards, type ShardCount } from './shard-count.js'
 
 /** Longer than the time for which the owner holds a worker's poll. */
 const REPLY_MS_MIN = 2_000
@@ -25,6 +26,7 @@ const REPLY_MS_MIN = 2_000
 export interface OwnersDeps {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
+  readonly shardCount?: ShardCount
   readonly clock: Clock
   readonly limits: Limits
   readonly requests: Requests
@@ -93,11 +95,13 @@ export class Owners {
     body: Uint8Array,
     { timeoutMs, isRead, type }: OwnerRequestOptions,
   ): Promise<Uint8Array> {
-    const { clock, limits } = this.#deps
+    const { clock, limits, layout, shardCount } = this.#deps
+    const { shards } = layout
     const route: Route = { shard, verb, type, isTyped: type !== undefined }
     const startedMs = clock.elapsed()
     for (let waitMs = limits.clusterRetryMs; ; ) {
       assertConnected(this.#deps.connection)
+      assertShards(shards, layout)
       const tookMs = clock.elapsed() - startedMs
       const next = this.#nextOwner(shard)
       const expected = this.#deps.requests.ask(
@@ -108,6 +112,8 @@ export class Owners {
       )
       try {
         const reply = await Promise.race([expected.reply, isRead ? next.begins : next.replaces()])
+        if (shardCount?.reading !== undefined) await shardCount.reading
+        assertShards(shards, layout)
         if (reply !== undefined) return reply
         if (!isRead)
           throw new UnavailableError(

@@ -1,7 +1,12 @@
 /** Turns the options of a cluster into options of the NATS client: addresses, credentials, reconnecting. */
 
-import { readFile } from 'node:fs/promises'
-import { credsAuthenticator, type NodeConnectionOptions, nkeyAuthenticator } from '@nats-io/transport-node'
+import { readFileSync } from 'node:fs'
+import {
+  type Authenticator,
+  credsAuthenticator,
+  type NodeConnectionOptions,
+  nkeyAuthenticator,
+} from '@nats-io/transport-node'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { messageOf } from './message-of.js'
@@ -70,20 +75,20 @@ export function serversOf(servers: string | readonly string[]): Servers {
 }
 
 /** @throws SetupError `ClusterRefused` when a file of credentials cannot be read. */
-export async function settingsOf(
+export function settingsOf(
   options: ClusterOptions,
   servers: Servers,
   label: string,
   limits: Limits,
-): Promise<NodeConnectionOptions> {
+): NodeConnectionOptions {
   const { credentialsFile, nkeySeed, tls } = options
   const { user = servers.user, password = servers.password, token = servers.token } = options
   const bytes = new TextEncoder()
   const authenticator =
     credentialsFile !== undefined
-      ? credsAuthenticator(bytes.encode(await textOf('credentials file', credentialsFile)))
+      ? rereading(() => credsAuthenticator(bytes.encode(textOf('credentials file', credentialsFile))))
       : nkeySeed !== undefined
-        ? nkeyAuthenticator(bytes.encode(await seedOf(nkeySeed)))
+        ? rereading(() => nkeyAuthenticator(bytes.encode(seedOf(nkeySeed))))
         : undefined
   return {
     servers: [...servers.addresses],
@@ -116,17 +121,33 @@ export function subjectToken(option: string, value: string): string {
   )
 }
 
-async function seedOf(nkeySeed: string): Promise<string> {
+/** Reads the credentials again for each connection. */
+function rereading(read: () => Authenticator): Authenticator {
+  let last = read()
+  return nonce => {
+    try {
+      const next = read()
+      const credentials = next(nonce)
+      last = next
+      return credentials
+    } catch {
+      // The file may be half written, and an error here would close the connection for good. A refusal is reported.
+      return last(nonce)
+    }
+  }
+}
+
+function seedOf(nkeySeed: string): string {
   if (/^S[A-Z2-7]{57}$/.test(nkeySeed)) return nkeySeed
-  const seed = /^S[A-Z2-7]{57}/m.exec(await textOf('nkey seed', nkeySeed))?.[0]
+  const seed = /^S[A-Z2-7]{57}/m.exec(textOf('nkey seed', nkeySeed))?.[0]
   if (seed === undefined)
     throw new SetupError('ClusterRefused', `nkey seed: ${nkeySeed} does not contain a seed`)
   return seed
 }
 
-async function textOf(what: string, path: string): Promise<string> {
+function textOf(what: string, path: string): string {
   try {
-    return await readFile(path, 'utf8')
+    return readFileSync(path, 'utf8')
   } catch (error) {
     throw new SetupError(
       'ClusterRefused',

@@ -18,6 +18,7 @@ import {
   PermissionViolationError,
   type ReconnectToServerHandler,
   TimeoutError,
+  UserAuthenticationExpiredError,
 } from '@nats-io/transport-node'
 import { PerdureError, SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import { limits as defaultLimits, type Limits } from '../../actors/limits/limits.js'
@@ -59,6 +60,10 @@ export interface ClusterConnection extends JetStreamClients {
   connected(): Promise<void>
   /** Calls the listener at every change, before anything arrives over a new connection. Returns a function that stops it. */
   onChange(listener: (state: 'connected' | 'disconnected' | 'closed') => void): () => void
+  /** Why the servers refuse to reconnect, or why the one that it has reconnected to would have been refused at the start. */
+  readonly problem: string | undefined
+  /** Calls the listener when `problem` changes to another one. */
+  onProblem(listener: (problem: string) => void): void
   readonly firstDenial: Denial | undefined
   /** Calls the listener when the server denies the use of a subject. Returns a function that stops it. */
   onDenied(listener: (denial: Denial) => void): () => void
@@ -68,8 +73,8 @@ export interface ClusterConnection extends JetStreamClients {
   close(): Promise<void>
 }
 
-/** The oldest servers with atomic publishes. */
-const VERSION_MIN = [2, 12] as const
+/** 2.12.0 has atomic publishes, but checks the conditions of all their messages against the subject of the last. */
+const VERSION_MIN = '2.12.1'
 const SLOW_REQUEST_MS = 30_000
 
 /**
@@ -107,7 +112,7 @@ export async function connectCluster(
   limits: Limits = defaultLimits,
 ): Promise<ClusterConnection> {
   const servers = serversOf(options.servers)
-  const settings = await settingsOf(options, servers, label, limits)
+  const settings = settingsOf(options, servers, label, limits)
   const apiPrefix = apiPrefixOf(options.domain)
   const serverChoice = new ServerChoice()
   const nc = await dial({ ...settings, reconnectToServer: serverChoice.next }).catch(
@@ -119,12 +124,13 @@ export async function connectCluster(
   )
   serverChoice.connected()
   try {
-    checkServer(nc, limits)
+    const unfit = unfitServer(nc, limits)
+    if (unfit !== undefined) throw unfit
     apiPrefixes.set(nc, apiPrefix)
     if (!servers.addresses.some(isWebSocket)) rememberAll(nc, servers.addresses)
     const slow = await clientsOf(nc, Math.max(limits.clusterAckMs, SLOW_REQUEST_MS))
     const clients = await clientsOf(nc, limits.clusterAckMs)
-    const connection = wrap(nc, { ...clients, slow, label, inbox: options.inbox }, serverChoice)
+    const connection = wrap(nc, { ...clients, slow, label, inbox: options.inbox }, serverChoice, limits)
     await jetstreamManager(nc, { apiPrefix, timeout: limits.clusterConnectMs }).catch((error: unknown) => {
       // A request times out if the server has mapped its subject before it denied it.
       const denial = denialIn(error) ?? connection.firstDenial
@@ -180,7 +186,7 @@ export async function startWithPermissions<Started>(
 
 const DENIAL_LOG_MS = 10_000
 
-/** Logs missing permissions, since not every subject has a caller who gets the error. Denied work is retried, so few are logged. */
+/** Logs problems of the connection and missing permissions, since not all have a caller who gets the error. Denied work is retried, so few are logged. */
 export function logDenials(
   connection: ClusterConnection,
   {
@@ -188,6 +194,7 @@ export function logDenials(
     logger,
   }: { readonly clock: Clock; readonly logger: { error(fields: object, message: string): void } },
 ): void {
+  connection.onProblem(problem => logger.error({}, problem))
   let loggedAt = Number.NEGATIVE_INFINITY
   connection.onDenied(denial => {
     if (clock.elapsed() - loggedAt < DENIAL_LOG_MS) return
@@ -277,15 +284,38 @@ function rememberAll(nc: NatsConnection, given: readonly string[]): void {
   nc.setServers([...new Set([...pool(), ...known])])
 }
 
-function checkServer(nc: NatsConnection, limits: Limits): void {
-  const info = nc.info
-  const [major = 0, minor = 0] = (info?.version ?? '').split('.').map(Number)
-  const [wantedMajor, wantedMinor] = VERSION_MIN
-  if (major < wantedMajor || (major === wantedMajor && minor < wantedMinor))
-    throw unsuitable(nc, `version ${VERSION_MIN.join('.')} or newer`, `${info?.version}`)
+function unfitServer(nc: NatsConnection, limits: Limits): SetupError | undefined {
+  if (nc.info === undefined) return undefined
+  const { version, max_payload: bytes } = nc.info
+  if (version.localeCompare(VERSION_MIN, 'en', { numeric: true }) < 0)
+    return unsuitable(nc, `version ${VERSION_MIN} or newer`, version)
   const bytesMin = limits.payloadBytesMax + HEADER_RESERVE_BYTES
-  if ((info?.max_payload ?? 0) < bytesMin)
-    throw unsuitable(nc, `max_payload of at least ${bytesMin} bytes`, `${info?.max_payload}`)
+  return bytes < bytesMin
+    ? unsuitable(nc, `max_payload of at least ${bytesMin} bytes`, `${bytes}`)
+    : undefined
+}
+
+function watchProblems(nc: NatsConnection, limits: Limits): Pick<ClusterConnection, 'problem' | 'onProblem'> {
+  const listeners: ((problem: string) => void)[] = []
+  const watched = {
+    problem: undefined as string | undefined,
+    onProblem: (listener: (problem: string) => void) => void listeners.push(listener),
+  }
+  const set = (problem: string | undefined): void => {
+    if (problem !== undefined && problem !== watched.problem)
+      for (const listener of listeners) listener(problem)
+    watched.problem = problem
+  }
+  const follow = async (): Promise<void> => {
+    for await (const status of nc.status()) {
+      if (status.type === 'reconnect') set(unfitServer(nc, limits)?.message)
+      const error = status.type === 'error' ? status.error : undefined
+      if (error instanceof AuthorizationError || error instanceof UserAuthenticationExpiredError)
+        set(`NATS refuses the credentials (${error.message}): renew their file, or restart with valid ones`)
+    }
+  }
+  void follow()
+  return watched
 }
 
 function unsuitable(nc: NatsConnection, expected: string, found: string, cause?: unknown): SetupError {
@@ -302,6 +332,7 @@ function wrap(
   nc: NatsConnection,
   parts: Pick<ClusterConnection, 'js' | 'jsm' | 'slow' | 'label' | 'inbox'>,
   serverChoice: ServerChoice,
+  limits: Limits,
 ): ClusterConnection {
   const state = { isConnected: true, isClosed: false }
   // The client reports no limit while it is disconnected; then the last one known holds.
@@ -321,9 +352,14 @@ function wrap(
     },
   ])
   void watch(nc, notify, denialListeners)
+  const problems = watchProblems(nc, limits)
   return {
     nc,
     ...parts,
+    get problem() {
+      return problems.problem
+    },
+    onProblem: problems.onProblem,
     get firstDenial() {
       return firstDenial
     },

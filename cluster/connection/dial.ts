@@ -25,12 +25,15 @@ export async function dial(settings: NodeConnectionOptions): Promise<NatsConnect
     throw new SetupError('InvalidDefinition', `servers: expected wss:// because 'tls' is set, found ${plain}`)
   // Node 20 has no WebSocket, and that of later versions takes no certificates.
   const { WebSocket } = await import('ws')
-  const [ca, cert, key] = await Promise.all([tls?.caFile, tls?.certFile, tls?.keyFile].map(contentOf))
+  const readFiles = () => Promise.all([tls?.caFile, tls?.certFile, tls?.keyFile].map(contentOf))
+  let files = await readFiles()
   return wsconnect({
     ...rest,
     // Servers behind a proxy advertise addresses that cannot be reached from here.
     ignoreClusterUpdates: true,
     wsFactory: async (url: string) => {
+      files = await readFiles().catch(() => files)
+      const [ca, cert, key] = files
       const socket = new WebSocket(url, { ca, cert, key, perMessageDeflate: false })
       // The closing handshake would wait 30 s for a server that is frozen.
       socket.close = () => socket.terminate()

@@ -26,6 +26,7 @@ import { sleep } from '../../actors/ports/timers.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import { shardOf } from '../connection/names.js'
+import type { Stalls } from '../connection/stalls.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { type SessionDeps, StreamSession } from '../streams/stream-session.js'
 import { commandGroupSubject, unpackCommands } from '../wire/command-message.js'
@@ -41,6 +42,7 @@ export interface StreamInboxDeps {
   readonly layout: Pick<ClusterLayout, 'names' | 'shards' | 'commandsCreated'>
   readonly clock: Clock
   readonly limits: Limits
+  readonly stalls?: Stalls
   /**
    * Checks a command from outside: its schema, a known type, and that the state its sender waits for exists. Synchronous where
    * that is possible.
@@ -192,6 +194,7 @@ export class StreamInbox implements Inbox {
       clock,
       limits,
       stream: this.#stream,
+      stalls: this.#deps.stalls,
       filter: kind === 'commands' ? names.shardCommands(shard) : names.sentTo(shard),
       onMessage: (message, sequence, waiting) => {
         this.#waiting = waiting
@@ -307,17 +310,21 @@ export class StreamInbox implements Inbox {
 
   /** Retries until reading works again or cannot continue. */
   async #reopen(): Promise<void> {
-    const { connection, clock, limits } = this.#deps
+    const { connection, clock, limits, stalls, shard } = this.#deps
+    const work = `reading the commands of shard ${shard} from stream ${this.#stream}`
     while (this.#isReading) {
       try {
         await connection.connected()
-        return await this.#open()
+        await this.#open()
+        break
       } catch (error) {
         if (error instanceof LogMismatchError || connection.nc.isClosed()) return this.#fail(error)
         this.#isOpening = true
+        stalls?.failed(work, messageOf(error))
         await sleep(clock, limits.clusterRetryMs)
       }
     }
+    stalls?.ended(work)
   }
 
   #fail(error: unknown): void {

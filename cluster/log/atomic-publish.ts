@@ -7,6 +7,7 @@
 import { nuid } from '@nats-io/transport-node'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { ClusterConnection } from '../connection/connection.js'
+import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { messageOf } from '../connection/message-of.js'
 import type { AwaitedReply } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
@@ -55,6 +56,8 @@ export async function publishAtomically(
   messages: readonly ExpectingMessage[],
 ): Promise<PublishOutcome> {
   if (!connection.isConnected) return { kind: 'unknown', why: 'there is no connection' }
+  if (messages.some(({ message }) => message.body.length > connection.maxPayload - HEADER_RESERVE_BYTES))
+    return { kind: 'impossible', why: `max_payload was lowered to ${connection.maxPayload} bytes meanwhile` }
   const id = messages.length === 1 ? undefined : nuid.next()
   let ack: AwaitedReply | undefined
   try {

@@ -18,6 +18,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
+import type { Stalls } from '../connection/stalls.js'
 import { Requests } from '../requests/requests.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import {
@@ -51,6 +52,7 @@ export interface CommitLogDeps extends CommitDeps {
   readonly member: string
   readonly observer?: ClusterObserver
   readonly storage?: LogStorage
+  readonly stalls?: Stalls
 }
 
 /** The end of a shard's log, and who wrote it. */

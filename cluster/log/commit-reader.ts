@@ -12,6 +12,8 @@ import type { LoggedCommit } from '../../actors/model/commit.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
 import { sleep } from '../../actors/ports/timers.js'
 import { Wakeup } from '../../actors/util/listeners.js'
+import { messageOf } from '../connection/message-of.js'
+import type { Stalls } from '../connection/stalls.js'
 import { StreamSession } from '../streams/stream-session.js'
 import type { CommitForm } from './commit-messages.js'
 import { positionOf, type StoredLogMessage, storedMessage } from './log-message.js'
@@ -20,6 +22,7 @@ import { type VerifyDeps, verifyPosition } from './verify-position.js'
 
 export interface ReaderDeps extends VerifyDeps {
   readonly form: CommitForm
+  readonly stalls?: Stalls
 }
 
 export interface CommitReader {
@@ -127,7 +130,12 @@ class LogCommitReader implements CommitReader {
     }
   }
 
+  get #work(): string {
+    return `reading the log of shard ${this.#shard}`
+  }
+
   #end(error: unknown): void {
+    this.#deps.stalls?.ended(this.#work)
     this.#failure = { error }
     for (const { reject } of this.#waiters) reject(error)
     this.#waiters.clear()
@@ -145,6 +153,7 @@ class LogCommitReader implements CommitReader {
     } catch (error) {
       if (error instanceof ReadingError) throw error.cause
       if (error instanceof LogMismatchError) throw error
+      this.#deps.stalls?.failed(this.#work, messageOf(error))
     } finally {
       offChange()
       this.#stopped.signal.removeEventListener('abort', end)
@@ -172,6 +181,7 @@ class LogCommitReader implements CommitReader {
         clock,
         limits,
         stream: layout.names.journalStream,
+        stalls: this.#deps.stalls,
         filter: layout.names.commits(this.#shard),
         onMessage: (message, sequence) => {
           page.push({ message, sequence })
@@ -183,6 +193,7 @@ class LogCommitReader implements CommitReader {
       },
       this.#assembly.sequence + 1,
     )
+    this.#deps.stalls?.ended(this.#work)
     try {
       while (!ending.signal.aborted) {
         const next = page.shift()

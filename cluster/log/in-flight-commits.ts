@@ -12,6 +12,7 @@ import { LogMismatchError, SetupError, UnavailableError } from '../../actors/err
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { sleep } from '../../actors/ports/timers.js'
+import type { Stalls } from '../connection/stalls.js'
 import type { Requests } from '../requests/requests.js'
 import { type ExpectingMessage, type PublishOutcome, publishAtomically } from './atomic-publish.js'
 import type { PreparedAppend } from './commit-messages.js'
@@ -51,6 +52,7 @@ export interface InFlightCommitsDeps extends LogDeps {
   readonly limits: Limits
   readonly observer?: ClusterObserver
   readonly storage?: LogStorage
+  readonly stalls?: Stalls
 }
 
 /** An append whose outcome is open or was just reported. */
@@ -66,6 +68,7 @@ export class InFlightCommit implements Append {
   isOver = false
   /** Whether it waits because the servers have no space. */
   waitsForSpace = false
+  hasFailed = false
   #resolve: (appendOutcome: AppendOutcome) => void = () => {}
   #reject: (error: Error) => void = () => {}
 
@@ -179,9 +182,21 @@ export class InFlightCommits {
         open = left
         continue
       }
+      this.#noteFailure(left, outcome.kind === 'unknown' ? outcome.why : 'NATS refuses the expected sequence')
       const isStuck = left.length === open.length
       open = isStuck ? await this.#failMismatched(left, mismatchSince) : left
       if (isStuck || outcome.kind === 'unknown') await sleep(clock, limits.clusterRetryMs)
+    }
+  }
+
+  #noteFailure(appends: readonly InFlightCommit[], why: string): void {
+    const { stalls } = this.#deps
+    for (const append of appends) {
+      const work = `appending to the log of shard ${append.prepared.shard}`
+      const end = () => stalls?.ended(work)
+      stalls?.failed(work, why)
+      if (!append.hasFailed) append.outcome.then(end, end)
+      append.hasFailed = true
     }
   }
 

@@ -32,6 +32,7 @@ export type HeartbeatOperation =
 export type HeartbeatEvent =
   | { readonly kind: 'session'; readonly session: MemberSession }
   | { readonly kind: 'lost'; readonly reason: string }
+  | { readonly kind: 'replaced'; readonly by: MemberInfo }
   | { readonly kind: 'warning'; readonly message: string }
   /** A heartbeat that was not acknowledged. */
   | { readonly kind: 'missed'; readonly message: string }
@@ -90,6 +91,7 @@ async function beat(connection: ClusterConnection): Promise<boolean> {
         cell: new LeaseCell(job.cell),
         replyTimeoutMs: everyMs,
         onSession: session => post({ kind: 'session', session }),
+        onReplaced: by => post({ kind: 'replaced', by }),
         onLost: reason => post({ kind: 'lost', reason }),
       },
       about,

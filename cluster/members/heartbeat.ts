@@ -18,6 +18,7 @@ export interface HeartbeatDeps extends Pick<HeartbeatJob, 'cluster' | 'bucket' |
   /** The lease is lost, and with it every shard owned under it. Called before a new lease can become valid. */
   onLost(reason: string): void
   onSession(): void
+  onReplaced(by: MemberInfo): void
   onWarning(message: string): void
 }
 
@@ -117,6 +118,7 @@ export class Heartbeat {
     if (event.kind === 'warning') this.#deps.onWarning(event.message)
     if (event.kind === 'missed') this.#miss(event.message)
     if (event.kind === 'lost') this.#lose(event.reason)
+    if (event.kind === 'replaced') this.#deps.onReplaced(event.by)
     if (event.kind === 'session') {
       this.#session = event.session
       this.#deps.onSession()

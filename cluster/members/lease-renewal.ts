@@ -6,7 +6,7 @@
  *
  * Invariant: a lease counts from the moment before its write was sent, and only once that is acknowledged.
  */
-import type { KV } from '@nats-io/kv'
+import type { KV, KvEntry } from '@nats-io/kv'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { isRevisionConflict, REMOVED_FOR } from './buckets.js'
 import { instant, type LeaseCell } from './lease-cell.js'
@@ -26,9 +26,13 @@ export interface RenewalDeps {
   readonly replyTimeoutMs: number
   onSession(session: MemberSession): void
   onLost(reason: string): void
+  /** Another process has taken the key and renews it. No heartbeat is sent after this. */
+  onReplaced?(by: MemberInfo): void
 }
 
 const STALE_READS_MAX = 3
+/** A lease in terms of `replyTimeoutMs`, which is also the interval of heartbeats. */
+const BEATS_PER_LEASE = 3
 
 export class LeaseRenewal {
   readonly #deps: RenewalDeps
@@ -36,6 +40,9 @@ export class LeaseRenewal {
   #revision = 0
   #session: string | undefined
   #staleReads = 0
+  /** The first heartbeat of another process that was found under this member's key, and when. */
+  #rival: { readonly revision: number; readonly seenNs: bigint } | undefined
+  #isReplaced = false
 
   constructor(deps: RenewalDeps, about: MemberInfo) {
     this.#deps = deps
@@ -54,7 +61,13 @@ export class LeaseRenewal {
   async beat(): Promise<boolean> {
     const { kv, cell, replyTimeoutMs } = this.#deps
     const key = this.#about.id
-    if (this.#session === undefined) this.#revision = (await kv.get(key))?.revision ?? 0
+    if (this.#isReplaced) return false
+    if (this.#session === undefined) {
+      const found = await kv.get(key)
+      if (cell.losses > 0 && this.#yieldsTo(found)) return false
+      this.#rival = undefined
+      this.#revision = found?.revision ?? 0
+    }
     const begun = instant()
     try {
       this.#revision = await kv.put(key, this.#bytes(begun.wallMs), {
@@ -72,6 +85,19 @@ export class LeaseRenewal {
     // Before the main thread is notified: if it found no valid lease, it would wait for the next heartbeat.
     cell.renewed(begun)
     if (isFirst) this.#deps.onSession({ name: this.#session, losses: cell.losses })
+    return true
+  }
+
+  /** Taking the key back from a live process would go on for ever. A heartbeat that is not renewed within a lease is overwritten. */
+  #yieldsTo(found: KvEntry | null): boolean {
+    const record = found?.operation === 'PUT' ? readMember(found.key, found.value) : undefined
+    if (found === null || record === undefined || this.#isMine(record)) return false
+    const { steadyNs } = instant()
+    this.#rival ??= { revision: found.revision, seenNs: steadyNs }
+    if (found.revision <= this.#rival.revision)
+      return Number(steadyNs - this.#rival.seenNs) / 1e6 < BEATS_PER_LEASE * this.#deps.replyTimeoutMs
+    this.#isReplaced = true
+    this.#deps.onReplaced?.(record)
     return true
   }
 

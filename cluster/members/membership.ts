@@ -24,6 +24,7 @@ import type { MemberInfo } from './member-record.js'
 import { OwnedShards, type Released } from './owned-shards.js'
 import { type LastRelease, lastReleaseOf, ShardTable } from './shard-table.js'
 import { type HandOver, ShardTransfers } from './shard-transfers.js'
+import { idInUse } from './unique-id.js'
 
 export interface MembershipDeps {
   /** For reading and writing the buckets. Heartbeats have a connection of their own, made from `cluster`. */
@@ -49,6 +50,8 @@ export interface MembershipDeps {
   readonly foundedMs?: number
   /** Reports problems that are retried. */
   onWarning?(message: string): void
+  /** Another process has taken its id: it gets no lease again. */
+  onReplaced?(error: Error): void
 }
 
 export type Validity = { readonly valid: true } | { readonly valid: false; readonly reason: string }
@@ -88,6 +91,7 @@ export class Membership {
         bucket: names.membersBucket,
         onLost: reason => this.#lost(reason),
         onSession: onChange,
+        onReplaced: by => deps.onReplaced?.(idInUse(by)),
       },
       this.#about,
     )

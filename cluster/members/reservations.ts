@@ -36,10 +36,15 @@ export class Reservation {
     this.#clock = clock
   }
 
-  /** @throws UnavailableError while another process has it */
-  static async take(work: Work, notes: ClusterNotes, clock: Clock): Promise<Reservation> {
+  /** @param retry may repeat the write. @throws UnavailableError while another process has it */
+  static async take(
+    work: Work,
+    notes: ClusterNotes,
+    clock: Clock,
+    retry = (write: () => Promise<void>): Promise<void> => write(),
+  ): Promise<Reservation> {
     const reservation = new Reservation(work, notes, clock)
-    await reservation.#renew()
+    await retry(() => reservation.#renew())
     reservation.#schedule()
     return reservation
   }

@@ -48,7 +48,12 @@ export interface Requester {
   reply(body: Uint8Array): void
 }
 
-export type Handler = (lastToken: string, body: Uint8Array, requester: Requester) => Promise<Uint8Array>
+/** Resolves with the reply, or with undefined to leave the request to another process. */
+export type Handler = (
+  lastToken: string,
+  body: Uint8Array,
+  requester: Requester,
+) => Promise<Uint8Array | undefined>
 
 /** Handles a request as its subscription would. */
 type Receiver = (subject: string, body: Uint8Array, replyTo: string) => void
@@ -208,8 +213,8 @@ export class Requests {
       // An ignored request is repeated by its sender after a timeout.
       if (this.#inProgress + weight > limits.remoteRequestsMax) return
       this.#inProgress += weight
-      const reply = (body: Uint8Array) => {
-        if (to !== '') this.sendReply(to, body)
+      const reply = (body: Uint8Array | undefined) => {
+        if (to !== '' && body !== undefined) this.sendReply(to, body)
       }
       void handler(lastToken, request, { subject: to, sentTo, reply })
         .then(reply)
@@ -340,7 +345,6 @@ interface ReplyGroup {
 class OutgoingReplies {
   readonly #nc: NatsConnection
   readonly #clock: Clock
-  readonly #partBytes: number
   /** By subject without the token. */
   readonly #groups = new Map<string, ReplyGroup>()
   readonly #own: OwnReplies
@@ -351,7 +355,10 @@ class OutgoingReplies {
     this.#own = own
     this.#nc = nc
     this.#clock = clock
-    this.#partBytes = (nc.info?.max_payload ?? 1024 * 1024) - HEADROOM_BYTES
+  }
+
+  get #partBytes(): number {
+    return (this.#nc.info?.max_payload ?? 1024 * 1024) - HEADROOM_BYTES
   }
 
   /** Without effect when the client is gone. */

@@ -9,6 +9,7 @@ import { type LogFloor, LogFloors } from '../checkpoints/log-floor.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { type LogDeps, lastMessage } from '../log/stream-reads.js'
+import { unlessGone } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 
 export interface StreamRow {
@@ -49,7 +50,12 @@ export async function readStreams({ jsm }: ClusterConnection, names: Names): Pro
     `KV_${names.membersBucket}`,
     `KV_${names.shardsBucket}`,
   ]
-  return Promise.all(streams.map(async stream => streamRow(await jsm.streams.info(stream))))
+  const infos = await Promise.all([
+    ...streams.map(stream => jsm.streams.info(stream)),
+    // It is created for the first blob.
+    unlessGone(jsm.streams.info(`OBJ_${names.blobsBucket}`)),
+  ])
+  return infos.filter(info => info !== undefined).map(streamRow)
 }
 
 function streamRow({ config, state, cluster }: StreamInfo): StreamRow {

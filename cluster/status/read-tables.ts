@@ -14,7 +14,7 @@ import { assign } from '../members/assignment.js'
 import { type MemberRecord, readMember, readObject, sessionOf } from '../members/member-record.js'
 import type { ShardRecord } from '../members/shard-table.js'
 import { mayOwn, readsAll, readWrittenFormat, WRITTEN_FORMAT } from '../members/written-format.js'
-import { CANNOT_STORE } from '../streams/check-streams.js'
+import { CANNOT_STORE, causedBy } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 
 export interface MemberRow extends Omit<MemberRecord, 'clock' | 'life'> {
@@ -72,7 +72,7 @@ export async function readTables(
     if (connection.firstDenial !== undefined) throw new DeniedError(connection.firstDenial)
     const message = messageOf(error)
     const found = /creating store|no space/.test(message) ? `${message}; ${CANNOT_STORE}` : message
-    throw new UnavailableError(`cannot read the cluster's buckets: ${found}`)
+    throw causedBy(error, new UnavailableError(`cannot read the cluster's buckets: ${found}`))
   }
 }
 

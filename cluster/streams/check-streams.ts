@@ -4,6 +4,7 @@
  */
 
 import { JetStreamApiCodes, JetStreamApiError, type StreamInfo } from '@nats-io/jetstream'
+import { RequestError, TimeoutError } from '@nats-io/transport-node'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { type ClusterConnection, whileConnected } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
@@ -22,7 +23,26 @@ export function unlessGone<Result>(request: Promise<Result>): Promise<Result | u
 }
 
 export function requestFailed(stream: string, error: unknown): UnavailableError {
-  return new UnavailableError(`request for stream ${stream} failed: ${messageOf(error)}`)
+  return causedBy(error, new UnavailableError(`request for stream ${stream} failed: ${messageOf(error)}`))
+}
+
+const unanswered = new WeakSet<Error>()
+/** Code of servers that have no leader at present. */
+const NO_LEADER_CODE = 10008
+
+/** Lets `isUnanswered` see through an error that describes one of the NATS client. */
+export function causedBy(cause: unknown, error: UnavailableError): UnavailableError {
+  if (isUnanswered(cause)) unanswered.add(error)
+  return error
+}
+
+/** Whether a request to JetStream has failed only because the servers were silent or had no leader. */
+export function isUnanswered(error: unknown): boolean {
+  if (!(error instanceof Error)) return false
+  if (error instanceof JetStreamApiError) return error.code === NO_LEADER_CODE
+  if (error instanceof RequestError && error.isNoResponders()) return true
+  const isLate = error instanceof TimeoutError || /heartbeats missed/.test(error.message)
+  return isLate || unanswered.has(error) || isUnanswered(error.cause)
 }
 
 /** @throws the servers' error, or one when they do not reply in time. */

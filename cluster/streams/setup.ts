@@ -126,7 +126,9 @@ export async function prepareStreams(
     names,
     shards: wanted.shards,
     serverVersion: connection.serverVersion,
-    maxPayload: connection.maxPayload,
+    get maxPayload() {
+      return connection.maxPayload
+    },
     incarnation: await incarnationOf(connection, names, journal, shape),
     commandsCreated: commands.created,
     journalCreated: journal.created,

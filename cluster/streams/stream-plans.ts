@@ -13,9 +13,10 @@ import type { Names } from '../connection/names.js'
 /** What members and clients know about the cluster's streams. */
 export interface ClusterLayout {
   readonly names: Names
-  readonly shards: number
+  /** Changes only in a client that outlives a restore (client/shard-count.ts). */
+  shards: number
   readonly serverVersion: string
-  /** Bytes that a message may have, headers included. */
+  /** Bytes that a message may have now, headers included. */
   readonly maxPayload: number
   /** Incarnation of the log, from 1. */
   readonly incarnation: number
@@ -34,8 +35,8 @@ export interface ClusterLayout {
 
 /** Which failures an acknowledged write survives, as far as the servers report. */
 export interface Durability {
-  /** Replicas of the log. */
-  readonly replicas: number
+  /** Replicas of the log. A member keeps this up to date. */
+  replicas: number
   /** Whether a write is on disk when it is acknowledged. Servers only tell when it certainly is not; `sync_interval` is unknown. */
   readonly sync: 'unknown' | 'asynchronous'
 }

@@ -12,11 +12,14 @@ import { createInbox, type Msg, nanos, type Subscription } from '@nats-io/transp
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { type ClusterConnection, domainOf } from '../connection/connection.js'
+import type { Stalls } from '../connection/stalls.js'
 
 export interface SessionDeps {
   readonly connection: ClusterConnection
   readonly clock: Clock
   readonly limits: Limits
+  /** Told of a session that is lost before it has worked. */
+  readonly stalls?: Stalls
   readonly stream: string
   readonly filter: string
   /** `waiting`: how many more messages the stream has for the shard. */
@@ -36,6 +39,7 @@ const TIMED_OUT = 408
 const ENDED = 409
 /** Descriptions of status 409 that end only the request; any other ends the consumer. */
 const ONLY_THE_REQUEST = /^(Batch Completed|Message Size Exceeds MaxBytes)/i
+const TOO_LARGE = /^Message Size Exceeds MaxBytes/i
 /** These count intervals of `clusterInboxHeartbeatMs`: between two heartbeats, and until a request expires. */
 const FREQUENT = { heartbeat: 1, expires: 30 }
 const RARE = { heartbeat: 15, expires: 60 }
@@ -55,6 +59,8 @@ export class StreamSession {
   #inbox = createInbox()
   #subscription: Subscription
   #delivered = 0
+  /** Grows for a message that was stored under a higher `max_payload`. */
+  #bytesMin = 0
   /** The last request. Each is answered on a subject with its number. */
   #request = { number: 0, bytes: 0, pace: RARE, deliveredBefore: 0 }
   /** Messages of the current request that are still to come; 0: there is no request. */
@@ -63,6 +69,7 @@ export class StreamSession {
   /** Whether anything came from the server since the last check. */
   #hasReceived = true
   #silentIntervals = 0
+  #hadHeartbeat = false
 
   /**
    * Nothing is delivered before `ask`.
@@ -103,7 +110,7 @@ export class StreamSession {
   ask(messages: number, bytes: number): void {
     const isBusy = this.#delivered > this.#request.deliveredBefore
     // The request must have space for the largest message, or that one would never arrive.
-    const bytesMax = Math.max(bytes, this.#deps.connection.maxPayload + OVERHEAD_BYTES)
+    const bytesMax = Math.max(bytes, this.#bytesMin, this.#deps.connection.maxPayload + OVERHEAD_BYTES)
     this.#send(messages, bytesMax, isBusy || !this.#group.isWatched ? FREQUENT : RARE)
   }
 
@@ -200,18 +207,26 @@ export class StreamSession {
     const code = headers?.code
     const description = headers?.description ?? ''
     if (code === HEARTBEAT) {
+      this.#hadHeartbeat = true
       const last = Number(headers?.get('Nats-Last-Consumer') || this.#delivered)
       if (last !== this.#delivered) this.#lose(`expected delivery ${this.#delivered} last, found ${last}`)
       return
     }
     if (code !== TIMED_OUT && !(code === ENDED && ONLY_THE_REQUEST.test(description)))
       return this.#lose(`${code} ${description}`.trim())
+    if (TOO_LARGE.test(description) && this.#delivered === this.#request.deliveredBefore) {
+      const { bytes } = this.#request
+      if (bytes >= (this.#bounds.max_bytes || Number.POSITIVE_INFINITY)) return this.#lose(description)
+      this.#bytesMin = 2 * bytes
+    }
     this.#due = 0
     this.#deps.onIdle()
   }
 
   #lose(why: string): void {
     if (this.#isOver) return
+    const { stalls, filter } = this.#deps
+    if (this.#delivered === 0 && !this.#hadHeartbeat) stalls?.failed(`the consumer of '${filter}'`, why)
     const others = this.#group.unwatchful()
     for (const session of [this, ...others]) session.abandon(why)
   }

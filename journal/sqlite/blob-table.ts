@@ -8,7 +8,7 @@
 import { blobHashesIn, chunksOf } from '../../actors/codec/blob.js'
 import { BlobNotFoundError } from '../../actors/errors/errors.js'
 import { type Address, rootOf } from '../../actors/model/address.js'
-import { BlobPins, type BlobReferences, type BlobStore } from '../../actors/ports/blobs.js'
+import { BlobPins, type BlobReferences, type BlobStore, type HeldBlob } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Connection } from '../files/database.js'
 import type { MemTables } from './memtable/memtables.js'
@@ -121,6 +121,20 @@ export class BlobTable implements BlobStore, BlobReferences {
       ...(pending ? blobHashesIn(pending) : []),
     ])
     return hashes.filter(hash => !named.has(hash) && !this.#isReferencedByRow(hash))
+  }
+
+  /** In the order of hashes, which has nothing to do with their age. */
+  sample(limit: number): HeldBlob[] {
+    const holders = new Map<string, Address>()
+    for (let after = ''; holders.size < limit; ) {
+      const [row] = this.#referenceRows("hash > @after AND letter = '' ORDER BY hash", { after }, 1)
+      if (row === undefined) break
+      holders.set(row.hash, row.address)
+      after = row.hash
+    }
+    for (const { hash, address, letter } of this.#recentReferences())
+      if (letter === '' && holders.size < limit) holders.set(hash, address)
+    return [...holders].map(([hash, address]) => ({ hash, address }))
   }
 
   #recentReferences(): readonly ReferenceRow[] {

@@ -36,8 +36,8 @@ export class BlobFiles implements BlobSource {
       syncDirectory(file)
       return 'saved'
     } catch (error) {
-      if (!(error instanceof BlobNotFoundError)) throw error
       rmSync(file, { force: true })
+      if (!(error instanceof BlobNotFoundError)) throw error
       return 'missing'
     } finally {
       this.#saving.delete(hash)

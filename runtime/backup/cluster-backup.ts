@@ -51,6 +51,7 @@ import { ensureStoreId } from '../shard/store-id.js'
 import type { ClusterAccess } from '../transports/cluster/connect-cluster.js'
 import type { ClusterManifest, OnProgress, SavedCommand } from './backup-format.js'
 import { BlobFiles } from './blob-files.js'
+import { Outages } from './outages.js'
 import { type FileSummary, readValues, writeValues } from './value-file.js'
 
 const SHARDS_AT_ONCE = 4
@@ -93,15 +94,21 @@ interface CopyState {
 }
 
 /** @throws SetupError for the directory; UnavailableError; LogMismatchError; the signal's reason. Nothing remains then. */
-export function backupCluster(to: string, deps: BackupDeps): Promise<ClusterBackupReport> {
-  return atomicDirectory(to, directory => new ClusterBackup(directory, deps).run())
+export async function backupCluster(to: string, deps: BackupDeps): Promise<ClusterBackupReport> {
+  const outages = new Outages(deps)
+  try {
+    return await atomicDirectory(to, directory => new ClusterBackup(directory, deps, outages).run())
+  } finally {
+    outages.close()
+  }
 }
 
 class ClusterBackup {
   readonly #directory: string
   /** Holds the copies while they follow the log. */
   readonly #work: { readonly path: string }
-  readonly #deps: BackupDeps & { readonly form: typeof commitForm }
+  readonly #deps: BackupDeps & Pick<Outages, 'stalls'> & { readonly form: typeof commitForm }
+  readonly #outages: Outages
   readonly #checkpoints: CheckpointStore
   readonly #checkpointFiles = new CheckpointFiles()
   /** For shards whose copy lacks history: why no better one could be had. */
@@ -109,25 +116,26 @@ class ClusterBackup {
   readonly #missingBlobs = new Set<string>()
   #storeId: string | undefined
 
-  constructor(directory: string, deps: BackupDeps) {
+  constructor(directory: string, deps: BackupDeps, outages: Outages) {
+    this.#outages = outages
     this.#directory = directory
     this.#work = { path: join(directory, 'work') }
-    this.#deps = { ...deps, form: commitForm }
+    this.#deps = { ...deps, form: commitForm, signal: outages.signal, stalls: outages.stalls }
     this.#checkpoints = new CheckpointStore(deps)
   }
 
   async run(): Promise<ClusterBackupReport> {
     const { connection, layout, clock, signal, onProgress } = this.#deps
     const notes = new ClusterNotes(connection, layout.names)
-    await assertRestoreComplete(notes, layout.names.name)
-    this.#storeId = await readStoreId(notes)
-    const reservation = await Reservation.take('backup', notes, clock)
+    await this.#outages.retry(() => assertRestoreComplete(notes, layout.names.name))
+    this.#storeId = await this.#outages.retry(() => readStoreId(notes))
+    const reservation = await Reservation.take('backup', notes, clock, write => this.#outages.retry(write))
     const { cut, at, states, ...files } = await this.#copyUpToCut(reservation).finally(async () => {
       await this.#checkpointFiles.close()
       // It expires anyway.
       await reservation.release().catch(() => {})
     })
-    const events = await writeValues(join(this.#directory, 'events'), async writer => {
+    const events = await this.#writeFile('events', async writer => {
       let count = 0
       for await (const event of cut.events(states.flatMap(({ unpublished }) => unpublished))) {
         signal.throwIfAborted()
@@ -154,7 +162,7 @@ class ClusterBackup {
       blobs: files.blobs.count,
       events: events.count,
       warnings: [...this.#missingBlobs]
-        .map(hash => `blob ${hash} is not in the backup: it was erased meanwhile, or never stored`)
+        .map(hash => `blob ${hash} is not in the backup: it was erased meanwhile, lost, or never stored`)
         .concat(
           states.flatMap(({ historyFrom }, shard) =>
             historyFrom === 1
@@ -168,7 +176,7 @@ class ClusterBackup {
   async #copyUpToCut(reservation: Reservation) {
     const { clock } = this.#deps
     let since = clock.elapsed()
-    const members = await this.#deps.copies()
+    const members = await this.#memberCopies()
     await this.#eachShard('copying shards', shard =>
       this.#copy(
         shard,
@@ -181,14 +189,30 @@ class ClusterBackup {
       since = clock.elapsed()
       await this.#eachShard('catching up with the log', shard => this.#follow(shard))
     }
-    await reservation.needMessages(true)
+    await this.#outages.retry(() => reservation.needMessages(true))
     const at = clock.now()
-    const cut = await ClusterCut.make(this.#deps)
+    const cut = await this.#outages.retry(() => ClusterCut.make(this.#deps))
     const states = await this.#eachShard('reading the log', shard => this.#follow(shard, cut))
     const messages = await this.#saveUnread('messages', cut, states)
     const commands = await this.#saveUnread('commands', cut, states)
-    await reservation.needMessages(false)
+    await this.#outages.retry(() => reservation.needMessages(false))
     return { cut, at, states, messages, commands, blobs: await this.#saveBlobs() }
+  }
+
+  /** A member that seems to have nothing may have been asked during an outage, and the backup would lack its histories. */
+  async #memberCopies(): ReturnType<BackupDeps['copies']> {
+    const ask = () => this.#outages.retry(() => this.#deps.copies())
+    const members = await ask()
+    return members.every(({ copies }) => copies.length > 0) ? members : ask()
+  }
+
+  /** After an outage the file is written again from its beginning. */
+  #writeFile<Value>(name: string, write: Parameters<typeof writeValues<Value>>[1]): Promise<FileSummary> {
+    const file = join(this.#directory, name)
+    return this.#outages.retry(() => {
+      rmSync(file, { force: true })
+      return writeValues(file, write)
+    })
   }
 
   #saveBlobs(): Promise<FileSummary> {
@@ -198,7 +222,7 @@ class ClusterBackup {
     return writeValues<string>(join(this.#directory, 'blobs'), async index => {
       const save = async (hashes: Iterable<string>) => {
         for (const hash of hashes) {
-          const outcome = await files.save(hash, client.blobs, signal)
+          const outcome = await this.#outages.retry(() => files.save(hash, client.blobs, signal))
           if (outcome === 'missing') this.#missingBlobs.add(hash)
           if (outcome !== 'saved') continue
           index.write(hash)
@@ -223,7 +247,10 @@ class ClusterBackup {
   async #copy(shard: number, copies: readonly (LocalShard & { readonly member: string })[]): Promise<void> {
     const { signal } = this.#deps
     const directory = shardDirectory(shard, this.#work)
-    const positionMin = Math.max(await this.#knownPosition(shard), ...copies.map(({ position }) => position))
+    const positionMin = Math.max(
+      await this.#outages.retry(() => this.#knownPosition(shard)),
+      ...copies.map(({ position }) => position),
+    )
     const fromMembers = copies
       .filter(({ role }) => role !== 'broken')
       .sort((a, b) => Number(a.role === 'owner') - Number(b.role === 'owner'))
@@ -241,7 +268,7 @@ class ClusterBackup {
     this.#reasons.set(shard, copies.length === 0 ? 'no running member has the shard' : 'no member has it')
     for (const source of sources) {
       try {
-        await source.load()
+        await this.#outages.retry(source.load)
         const { position } = await this.#follow(shard)
         if (position >= positionMin) return
         throw new UnavailableError(`the log ends at position ${position}, but a copy has ${positionMin}`)
@@ -310,7 +337,7 @@ class ClusterBackup {
       )
     })
     try {
-      await Promise.race([reader.caughtUp(), ended])
+      await Promise.race([this.#outages.retry(() => reader.caughtUp()), ended])
       await reader.stop()
       signal.throwIfAborted()
       const storeId = this.#storeId
@@ -319,7 +346,7 @@ class ClusterBackup {
       journal.materialize()
       if (cut !== undefined && journal.hasErasure) await journal.compact()
       const { position, historyFrom } = journal
-      const left = last && (await cut?.unpublishedAt(last))
+      const left = await this.#outages.retry(async () => last && cut?.unpublishedAt(last))
       const unpublished = left
         ? [...journal.published(position - 1)].flatMap(one => one.published).slice(-left)
         : []
@@ -337,7 +364,7 @@ class ClusterBackup {
     states: readonly CopyState[],
   ): Promise<FileSummary> {
     const inbox = file === 'messages' ? 'sends' : 'commands'
-    return writeValues<SavedCommand>(join(this.#directory, file), async writer => {
+    return this.#writeFile<SavedCommand>(file, async writer => {
       await this.#eachShard(`saving the unread ${file} of shards`, async shard => {
         for await (const { command, refusal } of cut.unread(shard, inbox, states[shard]!.taken)) {
           this.#deps.signal.throwIfAborted()

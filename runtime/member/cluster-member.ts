@@ -6,6 +6,7 @@
  * Invariant: the next step for a shard is chosen only when the one before has ended.
  */
 
+import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Api } from '../../actors/contract/contract.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -16,6 +17,7 @@ import type {
   CommandsRetention,
   LongDisconnect,
   Membership,
+  Stalls,
 } from '../../cluster/index.js'
 import { RemoteClient } from '../client/remote-client.js'
 import type { Runtime } from '../client/types.js'
@@ -65,6 +67,8 @@ export interface ClusterMemberDeps
   readonly retention: CommandsRetention
   isNeededByBackup(what: 'messages'): Promise<boolean>
   readonly repair: ShardRepair
+  readonly stalls: Stalls
+  readonly onFailed?: (error: Error) => void
   readonly coldStart: ColdStart
   readonly keeper: CheckpointKeeper
   readonly historyKeeper: HistoryKeeper
@@ -76,7 +80,7 @@ export interface ClusterMemberDeps
   isHere(shard: number, address: string): boolean
   /** Watches whether the servers are unreachable for that long. */
   watchDisconnect(ms: number): LongDisconnect
-  readonly connection: Pick<ClusterConnection, 'isConnected' | 'onChange'>
+  readonly connection: Pick<ClusterConnection, 'isConnected' | 'onChange' | 'problem'>
   /** Closes the connection, so that nothing waits for the servers any more. */
   disconnect(): Promise<void>
   /** Closes the connection and releases the data directory. Nothing of the member may run after it. */
@@ -92,6 +96,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   readonly actors: MemberActors
   /** Address of the inspector, if there is one. */
   inspectUrl: string | undefined
+  failure: Error | undefined
   readonly #deps: ClusterMemberDeps
   readonly #shards = new Map<number, MemberShard>()
   readonly #shardEndpoints: ShardEndpoints
@@ -175,6 +180,10 @@ export class ClusterMember extends RemoteClient implements Runtime {
     return this.#deps.connection.isConnected
   }
 
+  get connectionProblem(): string | undefined {
+    return this.#deps.connection.problem
+  }
+
   get isStopping(): boolean {
     return this.#stopped !== undefined
   }
@@ -255,14 +264,20 @@ export class ClusterMember extends RemoteClient implements Runtime {
     return this.historyKeeper.isFetching(shard) ? undefined : () => this.#requestHandOver(number)
   }
 
-  #do(number: number, step: Step): void {
-    const { limits, clock } = this.#deps
+  #do(number: number, step: Step, work = `starting or moving shard ${number}`): void {
+    const { limits, clock, stalls } = this.#deps
     const before = this.#busy.get(number) ?? Promise.resolve()
     const done: Promise<void> = before
       .then(step)
       .then(
-        isDone => (isDone === false ? limits.clusterRetryMs : 0),
-        (error: unknown) => this.#failures.pauseAfter(number, error),
+        isDone => {
+          stalls.ended(work)
+          return isDone === false ? limits.clusterRetryMs : 0
+        },
+        (error: unknown) => {
+          stalls.failed(work, toErrorValue(error).message)
+          return this.#failures.pauseAfter(number, error)
+        },
       )
       // A step that failed is repeated after a pause.
       .then(pauseMs => (pauseMs > 0 ? sleep(clock, pauseMs) : undefined))
@@ -402,12 +417,13 @@ export class ClusterMember extends RemoteClient implements Runtime {
   /** The shard's host has stopped already. */
   #lost(number: number, error: unknown): void {
     this.counts.lost++
-    this.#do(number, async () => {
+    const step = async () => {
       await this.#drop(number)
       if (this.#deps.membership.epochs.has(number))
         await this.#deps.membership.release(number).catch(() => {})
       throw error
-    })
+    }
+    this.#do(number, step, `shard ${number}`)
   }
 
   /** Gives its shards and their histories to other members, and waits for that at most `leaveMsMax`. */
@@ -417,6 +433,21 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const areTaken = await membership.drain(limits.leaveMsMax)
     const left = await this.historyKeeper.handOver(deadline - clock.elapsed())
     return { drained: areTaken && left.histories.length === 0, ...left }
+  }
+
+  /** Stops for good, and hands nothing over: it no longer belongs to the cluster. */
+  fail(error: Error): void {
+    if (this.isStopping) return
+    const { membership, logger, onFailed } = this.#deps
+    this.failure = error
+    this.#isStopping = true
+    logger.error({ error: toErrorValue(error) }, 'the member has stopped')
+    this.#stopped = membership.abandon().then(() => this.#stop(NO_GRACE))
+    this.#stopped
+      .finally(() => onFailed?.(error))
+      .catch((thrown: unknown) =>
+        logger.warn({ error: toErrorValue(thrown) }, 'the member did not stop cleanly'),
+      )
   }
 
   async stop(options?: StopOptions): Promise<void> {
@@ -447,7 +478,9 @@ export class ClusterMember extends RemoteClient implements Runtime {
       cancelGrace()
       outage.cancel()
     }
-    service.end(new UnavailableError('the runtime has stopped'))
+    service.end(
+      new UnavailableError(`the runtime has stopped${this.failure ? `: ${this.failure.message}` : ''}`),
+    )
     if (outage.hasLasted) this.#deps.client.close()
     await Promise.all(this.#endpoints.map(endpoint => endpoint.close()))
     this.#deps.client.close()
@@ -464,7 +497,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const { membership, limits, keeper } = this.#deps
     await Promise.race([keeper.stop(), outage.lasted])
     for (const endpoint of this.#endpoints) endpoint.retire()
-    const drained = await Promise.race([this.drain(), outage.lasted])
+    const drained = this.failure === undefined ? await Promise.race([this.drain(), outage.lasted]) : undefined
     this.#isStopping = true
     for (const end of this.#ends) end()
     for (const shard of this.#shards.values()) shard.stopWaitingForSpace()

@@ -11,6 +11,8 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal, LogPosition } from '../../actors/ports/journal.js'
 import { required } from '../../actors/util/invariant.js'
 import {
+  assertBlobQuota,
+  assertIdUnused,
   CheckpointStore,
   ClusterClient,
   ClusterCommitLog,
@@ -29,6 +31,7 @@ import {
   Membership,
   positionsAfterNewLog,
   SentRetention,
+  Stalls,
   StreamErasure,
   StreamInbox,
   sendThroughLog,
@@ -63,6 +66,7 @@ import { AnnouncedCode } from './announced-code.js'
 import { ClusterErasure } from './api/cluster-erasure.js'
 import { JournalTransfers } from './api/journal-transfer.js'
 import { openMemberEndpoints } from './api/member-endpoints.js'
+import { followClusterChanges } from './cluster-changes.js'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
 import { clusterFindings } from './doctor/cluster-findings.js'
 import { HistoryKeeper } from './history/history-keeper.js'
@@ -82,6 +86,8 @@ import { fitLimitsToServers, watchStreams } from './stream-maintenance.js'
 export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'shards' | 'replicas'> {
   /** This member's name, unique in the cluster and valid as a NATS subject token. Default: made from the host name at the first start, and kept in the data directory. */
   readonly member?: string
+  /** Bytes that all blobs of the cluster may take; further ones are refused with `JournalFull`. It holds until a member starts with another; 0 removes it. */
+  readonly blobQuotaBytes?: number
   /**
    * Accepts, for this start, that data may be lost. If the log was recreated, each shard continues from its longest journal. If the log
    * was truncated, the shard continues without the lost commits and longer journals are set aside. If the command stream was lost or
@@ -113,6 +119,7 @@ export interface MemberParts extends Pick<ClusterMemberDeps, 'eraseFromOutbox'> 
   readonly queues?: QueueSettings
   readonly hooks?: Hooks
   readonly acceptBrokenRuns?: boolean
+  readonly onFailed?: (error: Error) => void
   /** Whether its code was tried on waiting runs when it took the directory over. */
   readonly isTried?: boolean
   mintId(): string
@@ -124,6 +131,7 @@ export interface MemberParts extends Pick<ClusterMemberDeps, 'eraseFromOutbox'> 
  */
 export async function createMember(given: MemberParts): Promise<ClusterMember> {
   assertForMember(given.limits)
+  assertBlobQuota(given.cluster.blobQuotaBytes)
   assertMode('member', given)
   const lock = lockJournals(given.path, { ...given.holder, since: given.clock.now() })
   // One thread writes the journals of all shards.
@@ -160,10 +168,15 @@ async function compose(
   const start = async () => {
     const admitted = await admitDirectory({ ...parts, member: id, connection })
     const { layout } = admitted
+    await waitForServers(parts, () =>
+      assertIdUnused({ id, directory: admitted.directory.id }, { ...parts, connection, layout }),
+    )
     for (const warning of layout.warnings)
       logger.warn({ warning }, 'the stream settings differ from those requested')
     const within = fitLimitsToServers(limits, layout)
-    return await join(id, { ...parts, limits: within, bindings, own, connection, ...admitted }, release)
+    const health = { storage: new StorageHealth(logger), stalls: new Stalls(parts.clock, limits.stalledMs) }
+    const connected = { ...parts, ...health, limits: within, bindings, own, connection, ...admitted }
+    return await join(id, connected, release)
   }
   try {
     const member = await startWithPermissions(connection, start, started => started.stop())
@@ -182,23 +195,25 @@ interface OwnService {
 type ConnectedParts = MemberParts &
   AdmittedDirectory & {
     readonly own: OwnService
+    readonly storage: StorageHealth
+    readonly stalls: Stalls
     readonly sharedThread: JournalThread
     readonly bindings: Bindings
     readonly connection: ClusterConnection
   }
 
 async function join(id: string, parts: ConnectedParts, release: () => void): Promise<ClusterMember> {
-  const { clock, limits, logger, bindings, connection, layout } = parts
-  const storage = new StorageHealth(logger)
-  const membership = membershipOf(id, parts)
-  const client = clientFor(id, parts, storage)
+  const { clock, limits, logger, bindings, connection, layout, storage, stalls, onFailed } = parts
+  const membership = membershipOf(id, parts, error => member.fail(error))
+  const client = clientFor(id, parts)
   const { histories, deploy } = await versioningOf(parts, client, membership)
+  await waitForServers(parts, () => client.blobs.setQuota(parts.cluster.blobQuotaBytes))
   const checkCluster = () => clusterFindings({ ...parts, client }, parts)
   const api = clusterApi(client, { ...parts, deploy, checkCluster })
   const service = new RemoteService({ ...parts, transport: api })
   parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
-  const deps = { connection, layout, clock, limits, storage }
+  const deps = { connection, layout, clock, limits, storage, stalls, onFailed }
   const log = new ClusterCommitLog({ ...deps, form: commitForm, member: id, observer: metrics?.cluster })
   const streams = (shard: number) => streamsOf(shard, { ...parts, log, client, deploy })
   const checkpointing = checkpointingOf({ ...parts, membership, client, streams, member: () => member })
@@ -251,14 +266,25 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     }),
   )
   await member.join()
-  for (const retire of [watchStreams({ ...deps, membership }), checkpointing.blobCollector.start()])
-    member.addEndpoint({ retire, close: async () => {} })
-  member.addEndpoint(parts.directory.follow(member, parts))
+  startUpkeep(member, { ...parts, ...checkpointing, client })
   return member
 }
 
-function clientFor(member: string, parts: ConnectedParts, storage: StorageHealth): ClusterClient {
-  const { connection, layout, clock, limits } = parts
+function startUpkeep(
+  member: ClusterMember,
+  parts: ConnectedParts & Pick<ClusterMemberDeps, 'client' | 'blobCollector'>,
+): void {
+  const stops = [
+    watchStreams({ ...parts, membership: member.membership }),
+    followClusterChanges(parts, parts.client.blobs, error => member.fail(error)),
+    parts.blobCollector.start(),
+  ]
+  for (const retire of stops) member.addEndpoint({ retire, close: async () => {} })
+  member.addEndpoint(parts.directory.follow(member, parts))
+}
+
+function clientFor(member: string, parts: ConnectedParts): ClusterClient {
+  const { storage, connection, layout, clock, limits } = parts
   // Unique for each start, so that replies to a previous process with the same member id are not taken for its own.
   const id = `${member}-${parts.mintId()}`
   return new ClusterClient({
@@ -308,7 +334,7 @@ async function recoveryOf(
   return { recreatedLog, emptyShards }
 }
 
-function membershipOf(id: string, parts: ConnectedParts): Membership {
+function membershipOf(id: string, parts: ConnectedParts, onReplaced: (error: Error) => void): Membership {
   const { cluster, clock, limits, logger, holder, bindings, connection, layout } = parts
   return new Membership({
     connection,
@@ -319,12 +345,14 @@ function membershipOf(id: string, parts: ConnectedParts): Membership {
     clock,
     limits,
     about: { id, ...holder, directory: parts.directory.id, ...versionsOf(bindings) },
+    onReplaced,
     foundedMs: Date.parse(layout.journalCreated),
     onWarning: message => logger.warn({ member: id }, message),
   })
 }
 
 interface StreamParts extends MemberParts {
+  readonly stalls: Stalls
   readonly bindings: Bindings
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
@@ -346,8 +374,8 @@ function validate(
 }
 
 function streamsOf(shard: number, parts: StreamParts): ShardStreams {
-  const { cluster, connection, layout, clock, limits, log, client } = parts
-  const deps = { connection, layout, clock, limits, form: commitForm }
+  const { cluster, connection, layout, clock, limits, log, client, stalls } = parts
+  const deps = { stalls, connection, layout, clock, limits, form: commitForm }
   const inbox = (kind: 'commands' | 'sends', failed: (error: unknown) => void, records: Records) =>
     new StreamInbox({
       kind,
@@ -356,6 +384,7 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
       layout,
       clock,
       limits,
+      stalls,
       admit: (command, until) => {
         const held = awaitHeldSchemas(command, parts.bindings, records)
         return held === undefined
@@ -398,6 +427,7 @@ function checkpointingOf(
   parts: MemberParts & {
     connection: ClusterConnection
     layout: ClusterLayout
+    storage: StorageHealth
     membership: Membership
     client: ClusterClient
     streams(shard: number): ShardStreams

@@ -14,6 +14,9 @@ export interface WatchedMember {
   readonly historyKeeper: { readonly unready: string | undefined }
   readonly isConnected: boolean
   readonly isStopping: boolean
+  readonly connectionProblem: string | undefined
+  /** Why it has stopped by itself. */
+  readonly failure: Error | undefined
 }
 
 /**
@@ -22,8 +25,10 @@ export interface WatchedMember {
  */
 export function memberHealth(member: WatchedMember, storage: StorageHealth): Health {
   const { membership, shards, broken, isConnected, isStopping } = member
+  const failure = member.failure?.message
+  if (failure !== undefined) return { unhealthy: failure, unready: failure }
   if (isStopping) return { unready: 'the member is stopping' }
-  if (!isConnected) return { unready: 'the member has no connection to NATS' }
+  if (!isConnected) return { unready: member.connectionProblem ?? 'the member has no connection to NATS' }
   // Checked first, since it may be the reason why the lease is not renewed.
   if (storage.problem !== undefined) return { unready: storage.problem }
   const validity = membership.validity()

@@ -18,6 +18,7 @@ import {
   type CommandsRetention,
   type Membership,
   missingStreamsMessage,
+  type Stalls,
 } from '../../cluster/index.js'
 import type { HostLogger } from '../util/default-logger.js'
 import type { StorageHealth, StorageLocation } from '../util/storage-health.js'
@@ -30,6 +31,7 @@ interface WatchDeps {
   readonly limits: Limits
   readonly storage: StorageHealth
   readonly membership: Pick<Membership, 'leaseStats'>
+  readonly stalls: Stalls
 }
 
 /** @returns a function that stops it. */
@@ -52,6 +54,7 @@ export function watchStreams(deps: WatchDeps): () => void {
     return Promise.all([
       check('streams', missingStreamsMessage(connection, layout)),
       check('cluster', accountProblem()),
+      check('stalled', Promise.resolve(connection.problem ?? deps.stalls.problem)),
     ])
   })
 }

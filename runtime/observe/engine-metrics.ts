@@ -46,7 +46,7 @@ export class EngineMetrics {
   readonly queues = new QueueMetrics(this.#registry, LONG_SECONDS)
   readonly #storageFailing = new Gauge({
     name: 'perdure_storage_failing',
-    help: 'Whether commits cannot be stored: the data directory (journal) or the cluster is out of space, or streams are missing',
+    help: 'Whether commits cannot be stored: the data directory (journal) or the cluster is out of space, streams are missing, or work on them keeps failing (stalled)',
     labelNames: ['place'],
     registers: [this.#registry],
   })

@@ -5,8 +5,8 @@
  */
 import type { HostLogger } from './default-logger.js'
 
-/** Where commits are stored: the data directory, and the streams of a cluster, which may be full (`cluster`) or missing (`streams`). */
-export const storageLocations = ['journal', 'cluster', 'streams'] as const
+/** Where commits are stored: the data directory, and the streams of a cluster, which may be full (`cluster`), missing (`streams`) or failing otherwise (`stalled`). */
+export const storageLocations = ['journal', 'cluster', 'streams', 'stalled'] as const
 
 export type StorageLocation = (typeof storageLocations)[number]
 

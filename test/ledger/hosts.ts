@@ -268,6 +268,18 @@ export class ClusterHost extends Host {
     return true
   }
 
+  /** The oldest member hears nothing until the other has its shards. Then it gets all that was sent to it, also by `meanwhile`. */
+  async isolate(meanwhile: () => Promise<string>): Promise<string> {
+    const { link } = this.#members[0]!
+    await link.partition()
+    try {
+      await this.client.count(this.definitions.order)
+      return await meanwhile()
+    } finally {
+      await link.heal()
+    }
+  }
+
   /** The member loses its connection, so it hands nothing over. */
   async crash(): Promise<void> {
     await this.#members[0]!.link.refuse()

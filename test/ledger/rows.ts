@@ -2,15 +2,13 @@
  * Everything that can happen to the actors, one row each. A new feature is a new row.
  *
  * Left out, because Perdure does not keep its promises there yet:
- * - a member that is paused and wakes after it has lost its shards;
  * - consumer groups of a cluster whose event stream expires or is lost, and blobs in published events;
- * - a blob that is stored again while it is deleted;
  * - a restore of a backup that was made before an erasure, and a restore under running clients of a cluster.
  */
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, nodesOf } from './actors/programs.js'
 import { flood, make, newRequest, transact } from './clients.js'
-import type { DirectoryHost, HostKind } from './hosts.js'
+import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
@@ -396,6 +394,15 @@ const machine = {
       return { virtual: 'the process crashes', directory: 'the process restarts', cluster: 'a member fails' }[
         scene.host.kind
       ]
+    },
+  },
+  isolate: {
+    weight: 1,
+    hosts: ['cluster'],
+    async run(scene, { actor }) {
+      const request = newRequest(scene, actor, 'start')
+      const outcome = await (scene.host as ClusterHost).isolate(() => make(scene, request))
+      return `a member is cut off, and returns after a client starts ${idOf(actor)}: ${outcome}`
     },
   },
   timePasses: { weight: 3, hosts: ['virtual'], run: timePasses([1, 1, 30, 70]) },

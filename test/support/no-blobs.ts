@@ -8,6 +8,7 @@ export const noBlobs: BlobStore & BlobReferences = {
   size: async () => undefined,
   read: unexpected,
   write: unexpected,
+  sample: () => [],
   referencedBy: () => [],
   unreferenced: hashes => [...hashes],
 }

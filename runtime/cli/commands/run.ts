@@ -37,6 +37,7 @@ interface Flags extends ClusterFlags, AccessFlags {
   readonly member?: string
   readonly shards?: number
   readonly replicas?: number
+  readonly blobQuotaBytes?: number
   readonly acceptLogLoss?: boolean
   readonly acceptShardLoss?: boolean
   readonly acceptBrokenRuns?: boolean
@@ -79,6 +80,11 @@ export function runCommand(): Command {
       .option(
         '--replicas <n>',
         'for a new cluster: number of servers that store each message (1)',
+        parseInteger,
+      )
+      .option(
+        '--blob-quota-bytes <n>',
+        'bytes that all blobs of the cluster may take; 0 removes the quota',
         parseInteger,
       )
       .option(
@@ -218,8 +224,8 @@ async function memberClusterOptions(flags: Flags, path: string) {
       { path, servers, directoryKind: 'embedded' },
     )
   const { clusterOf } = await import('../sources/cluster.js')
-  const { member, shards, replicas, acceptLogLoss, acceptShardLoss } = flags
-  return { ...clusterOf(flags), member, shards, replicas, acceptLogLoss, acceptShardLoss }
+  const { member, shards, replicas, blobQuotaBytes, acceptLogLoss, acceptShardLoss } = flags
+  return { ...clusterOf(flags), member, shards, replicas, blobQuotaBytes, acceptLogLoss, acceptShardLoss }
 }
 
 /** The requested actors, or some of every type. */

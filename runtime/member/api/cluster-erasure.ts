@@ -33,10 +33,12 @@ import { offlineFeatures } from '../../features/built-in.js'
 import { hasGroups } from '../../features/consumer-groups/unread-events.js'
 import { openDataDirectory } from '../../shard/data-directory.js'
 import { eraseOffline } from '../../shard/offline-operations.js'
+import type { StorageHealth } from '../../util/storage-health.js'
 import type { CheckpointKeeper } from '../shards/checkpoint-keeper.js'
 import type { BlobCollector } from '../shards/cluster-blobs.js'
 import type { MemberShard } from '../shards/member-shard.js'
 import { hasJournal, type ShardDirectoryDeps, setAside } from '../shards/shard-directory.js'
+import { whileCommitting } from './while-committing.js'
 
 /** The verb under which members take the steps. */
 export const ERASURE_VERB = 'erasure'
@@ -49,6 +51,7 @@ const ROUNDS_MAX = 5
 export interface ClusterErasureDeps extends ShardDirectoryDeps {
   readonly clock: Clock
   readonly client: ClusterClient
+  readonly storage: StorageHealth
   readonly layout: ClusterLayout
   readonly membership: Membership
   readonly streams: StreamErasure
@@ -109,6 +112,7 @@ export class ClusterErasure {
     } catch (error) {
       if (isComplete) await streams.removePadding().catch(() => {})
       const why = toErrorValue(error).message
+      this.#deps.logger.warn({ type: typeOf(root), reason: why }, 'an erasure is not complete: repeat it')
       throw new UnavailableError(
         `the actor was removed, but the cluster may still hold copies (${why}): repeat the erasure`,
         root,
@@ -117,21 +121,23 @@ export class ClusterErasure {
   }
 
   /** Takes a step for the member that leads. Never rejects. */
-  async answer(body: Uint8Array): Promise<Uint8Array> {
-    try {
-      const request = decodeReceived(body) as Step
-      if (request.step === 'events')
-        return encode({ [RESULTS]: await this.#cleanGroups(request.root, request.done) })
-      if (request.step === STORED_NAME.checkpoint)
-        return encode({ [RESULTS]: await this.#makeCheckpoints(request.marks, request.done) })
-      for (const shard of this.#deps.shards()) await shard.followedToEnd()
-      if (request.step === 'clean')
-        for (const shard of new Set([this.#deps.client.shardOf(request.root), ...(request.others ?? [])]))
-          await this.#clean(request.root, shard)
-      return encode({ [RESULTS]: [] })
-    } catch (error) {
-      return encode({ message: toErrorValue(error).message })
-    }
+  answer(body: Uint8Array): Promise<Uint8Array> {
+    return whileCommitting(this.#takeStep(body), 'its shards', this.#deps).catch((error: unknown) =>
+      encode({ message: toErrorValue(error).message }),
+    )
+  }
+
+  async #takeStep(body: Uint8Array): Promise<Uint8Array> {
+    const request = decodeReceived(body) as Step
+    if (request.step === 'events')
+      return encode({ [RESULTS]: await this.#cleanGroups(request.root, request.done) })
+    if (request.step === STORED_NAME.checkpoint)
+      return encode({ [RESULTS]: await this.#makeCheckpoints(request.marks, request.done) })
+    for (const shard of this.#deps.shards()) await shard.followedToEnd()
+    if (request.step === 'clean')
+      for (const shard of new Set([this.#deps.client.shardOf(request.root), ...(request.others ?? [])]))
+        await this.#clean(request.root, shard)
+    return encode({ [RESULTS]: [] })
   }
 
   /** Returns the shards whose consumer groups it has changed. */

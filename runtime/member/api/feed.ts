@@ -5,7 +5,7 @@
  */
 
 import { hasFailedTimer } from '../../../actors/contract/views.js'
-import { LaterEntryError, UnavailableError } from '../../../actors/errors/errors.js'
+import { LaterEntryError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -19,8 +19,6 @@ export interface FeedDeps {
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
   readonly limits: Limits
-  /** Whether this member still owns the shard. A previous owner may lack the newest entries. */
-  readonly isStillOwned?: () => boolean
   send(message: Uint8Array): void
 }
 
@@ -76,11 +74,8 @@ export class Feed {
     const now = service.readSync(address)
     const lastSeq = now?.seq ?? 0
     let afterSeq = lastSeq
-    // A wait for an actor that is reported as missing fails.
-    if (after === undefined && now === undefined && this.#deps.isStillOwned?.() === false)
-      throw new UnavailableError('another member may own the shard now')
     if (after === undefined) this.#sendState(now)
-    else if (after > lastSeq && this.#deps.isStillOwned?.() !== false) {
+    else if (after > lastSeq) {
       // The actor that had this entry was removed. A subscription goes on with the next one; `changes` fails as it does elsewhere.
       if (this.#request.isCompact !== true) throw new LaterEntryError(address, after, lastSeq)
       this.#sendState(undefined)

@@ -6,12 +6,16 @@
 import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
+import type { HeldBlob } from '../../../actors/ports/blobs.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { Membership } from '../../../cluster/index.js'
 import type { HeldSummary } from '../../engine/commit/held-for-code.js'
 import type { StorageHealth } from '../../util/storage-health.js'
 import { type CopyDigest, copyDigest, type DigestRequest } from '../shards/copy-digest.js'
 import type { MemberShard } from '../shards/member-shard.js'
+
+/** Blobs of all shards together that the doctor looks up. */
+const SAMPLED_BLOBS = 512
 
 /** The copy of a shard on one member. */
 export interface LocalShard {
@@ -49,8 +53,9 @@ export interface Drained {
   readonly fetched?: readonly number[]
 }
 
-/** Reply to the verbs `shards`, `drain` and `digest`. */
+/** Reply to the verbs `shards`, `drain`, `blobs` and `digest`. */
 export type MemberReply =
+  | { readonly ok: true; readonly blobs: readonly HeldBlob[] }
   | { readonly ok: true; readonly digest: CopyDigest }
   | {
       readonly ok: true
@@ -106,8 +111,15 @@ async function replyTo(
     }
   }
   if (verb === 'drain') return { ok: true, ...(await member.drain()) }
+  if (verb === 'blobs') {
+    const owned = Array.from({ length: shards }, (_, shard) => member.shard(shard)?.shard ?? []).flat()
+    return {
+      ok: true,
+      blobs: owned.flatMap(({ journal }) => journal.blobs.sample(Math.ceil(SAMPLED_BLOBS / shards))),
+    }
+  }
   if (verb !== 'digest')
-    return { ok: false, message: `expected the verb shards, drain or digest, found '${verb}'` }
+    return { ok: false, message: `expected the verb shards, drain, blobs or digest, found '${verb}'` }
   const { shard, ...range } = decodeReceived(body) as DigestRequest
   const journal = member.shard(shard)?.journal
   if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy on this member`)

@@ -1,5 +1,8 @@
 /**
  * Serves requests to the owner of a shard, from its takeover until just before its release.
+ *
+ * Invariant: a request is handled only if the shard was still owned here after it arrived. A member that was paused gets the same
+ * requests as its successor, and would respond from old states.
  */
 
 import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
@@ -14,8 +17,8 @@ import {
 import { idOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import { BLOBS_VERB, type ClusterClient } from '../../../cluster/index.js'
+import { coalesced } from '../../../actors/util/coalesced.js'
+import { BLOBS_VERB, type ClusterClient, type ClusterCommitLog } from '../../../cluster/index.js'
 import { type About, type LiveDeps, liveApi } from '../../api/live-api.js'
 import type { QueueMessage } from '../../engine/ports/queues.js'
 import type { Bindings } from '../../engine/step/bindings.js'
@@ -31,14 +34,15 @@ import type { BlobRequest } from '../shards/cluster-blobs.js'
 import type { MemberShard } from '../shards/member-shard.js'
 import { Feed } from './feed.js'
 import { MemberActors } from './member-actors.js'
+import { type CommitWatchDeps, whileCommitting } from './while-committing.js'
 
-export interface ShardEndpointsDeps {
+export interface ShardEndpointsDeps extends CommitWatchDeps {
+  readonly log: ClusterCommitLog
   readonly client: ClusterClient
   /** Of the whole cluster. */
   readonly api: Pick<Api, 'doctor' | 'restorePoint' | 'prepareResume' | 'audit'>
   readonly bindings: Bindings
   readonly about: About
-  readonly clock: Clock
   readonly logger: HostLogger
   readonly eraseCopies: LiveDeps['eraseCopies']
   readonly eraseFromOutbox?: LiveDeps['eraseFromOutbox']
@@ -60,9 +64,9 @@ export class ShardEndpoints {
   }
 
   /** Also announces the new owner to clients, with the position from which it answers commands, and tries changed code. */
-  open(number: number, { service, shard }: MemberShard): void {
+  open(number: number, { service, shard, epoch }: MemberShard): void {
     const { client, api: cluster, verbsOf, bindings, about, clock, logger, eraseCopies } = this.#deps
-    if (service === undefined || shard === undefined) return
+    if (service === undefined || shard === undefined || epoch === undefined) return
     this.actors.add(number, shard)
     const api = liveApi({
       service,
@@ -76,7 +80,15 @@ export class ShardEndpoints {
       shard: () => shard,
     })
     const isStillOwned = () => shard.host.isStillOwned
-    const verbs = new ShardVerbs({ api, service, shard, cluster, logger })
+    const verbs = new ShardVerbs({
+      api: { ...api, erase: request => this.#erase(request, api) },
+      service,
+      shard,
+      cluster,
+      logger,
+      isHere: address => client.shardOf(address) === number,
+      hasSuccessor: coalesced(() => this.#hasSuccessor(number, epoch)),
+    })
     const stop = client.requests.serve(
       verbsOf(number),
       (verb, body, requester) => verbs.handle(verb, body, requester),
@@ -95,6 +107,17 @@ export class ShardEndpoints {
     const taken = shard.journal.taken().find(one => one.inbox === 'commands')
     client.ownershipNotices.announce(number, taken?.sequence ?? 0)
     void logBrokenRuns(api, () => service.journal, { bindings, clock, logger, shards: client.shards })
+  }
+
+  /** The log decides, so that reads go on while leases cannot be renewed, as on full servers. @throws UnavailableError */
+  async #hasSuccessor(number: number, epoch: number): Promise<boolean> {
+    const { epoch: last = 0 } = (await this.#deps.log.last(number)) ?? {}
+    if (last < epoch) throw ownerUnknown()
+    return last > epoch
+  }
+
+  #erase(request: Parameters<Api['erase']>[0], api: Api): ReturnType<Api['erase']> {
+    return whileCommitting(api.erase(request), request.address, this.#deps)
   }
 
   shut(number: number): void {
@@ -126,6 +149,8 @@ interface ShardVerbsDeps {
   readonly shard: NonNullable<MemberShard['shard']>
   readonly cluster: Pick<Api, 'restorePoint'>
   readonly logger: HostLogger
+  hasSuccessor(): Promise<boolean>
+  isHere(address: string): boolean
 }
 
 /**
@@ -136,14 +161,24 @@ class ShardVerbs {
   readonly #deps: ShardVerbsDeps
   /** By the subject to which each feed is sent. */
   readonly #feeds = new Map<string, Feed>()
+  #isShut = false
 
   constructor(deps: ShardVerbsDeps) {
     this.#deps = deps
   }
 
   /** Never rejects. @param type the type in the request's subject, for which alone its sender has permission */
-  async handle(verb: string, body: Uint8Array, requester: Requester, type?: string): Promise<Uint8Array> {
+  async handle(
+    verb: string,
+    body: Uint8Array,
+    requester: Requester,
+    type?: string,
+  ): Promise<Uint8Array | undefined> {
     try {
+      if (!this.#deps.shard.host.isStillOwned) {
+        if (await this.#deps.hasSuccessor()) return undefined
+        if (this.#isShut || this.#deps.shard.host.isOver) throw ownerUnknown()
+      }
       if (type !== undefined && subjectTypeOf(verb, decodeReceived(body)) !== type)
         throw new PerdureError(
           'InvalidEvent',
@@ -198,20 +233,20 @@ class ShardVerbs {
     return this.#deps.api.fork({ ...request, point } as ForkRequest)
   }
 
-  /** A former owner does not know which blobs its successor references. */
+  /** The shard may move while this waits, and a former owner does not know which blobs its successor references. */
   async #aboutBlobs(request: BlobRequest): Promise<unknown> {
     const result = await this.#deps.shard.blobs.handle(request)
-    if (!this.#deps.shard.host.isStillOwned)
-      throw new UnavailableError('another member may own the shard now')
+    if (!this.#deps.shard.host.isStillOwned) throw ownerUnknown()
     return result
   }
 
   async #follow(request: FeedRequest, { subject, reply }: Requester): Promise<Uint8Array> {
-    const { service, shard } = this.#deps
+    const { service } = this.#deps
     const { bindings, clock, limits } = service
-    const isStillOwned = () => shard.host.isStillOwned
     bindings.current(idOf(request.address).type)
-    const feed = new Feed(request, { service, clock, limits, isStillOwned, send: reply })
+    if (!this.#deps.isHere(request.address))
+      throw new UnavailableError('the cluster has another number of shards than this client expects')
+    const feed = new Feed(request, { service, clock, limits, send: reply })
     this.#feeds.set(subject, feed)
     try {
       await feed.run()
@@ -228,6 +263,7 @@ class ShardVerbs {
 
   /** Ends all feeds because the shard leaves: subscribers then ask the new owner. */
   end(): void {
+    this.#isShut = true
     for (const feed of [...this.#feeds.values()]) feed.end()
   }
 
@@ -237,6 +273,10 @@ class ShardVerbs {
     this.#deps.logger.error({ error: toErrorValue(thrown) }, 'a request from another member failed')
     return internalError('the request')
   }
+}
+
+function ownerUnknown(): UnavailableError {
+  return new UnavailableError('another member may own the shard now')
 }
 
 function isShardVerb(verb: string): verb is VerbName {

@@ -22,11 +22,9 @@ import {
   type StreamRow,
 } from '../../../cluster/index.js'
 import { copiesOf, type MemberCopies } from '../api/member-replies.js'
+import { blobFindings } from './blob-findings.js'
 import { type CheckedCluster, checkpointFindings, copyFindings } from './copy-findings.js'
-
-/** Above this fraction of its limit, a bounded stream is reported. */
-const FILL_WARNING = 0.8
-const FILL_CRITICAL = 0.98
+import { FILL_CRITICAL, FILL_WARNING, spaceFinding } from './space-finding.js'
 
 interface DoctorOptions {
   /** For connections to the other servers. */
@@ -54,7 +52,8 @@ export async function clusterFindings(
     ...(await serverFindings(server, options.cluster)),
     ...(await durabilityFindings(cluster, streams, options.monitor ?? [])),
     ...accountFindings(account),
-    ...streams.map(streamFinding),
+    ...streams.map(row => streamFinding(row, layout.durability.replicas)),
+    ...(await blobFindings(cluster, streams, memberCopies)),
     ...clockFindings(tables),
     ...memberFindings(tables, memberCopies),
     ...heldFindings(memberCopies),
@@ -174,7 +173,7 @@ function accountFindings({ bytes, bytesMax, isFull }: AccountUse): Finding[] {
   ]
 }
 
-function streamFinding(row: StreamRow): Finding {
+function streamFinding(row: StreamRow, logReplicas: number): Finding {
   const { stream, replicas, replicasCurrent, messages, bytes, bytesMax } = row
   const fill = bytesMax === undefined ? undefined : bytes / bytesMax
   const size = `${bytes.toLocaleString('en')} bytes${bytesMax === undefined ? '' : ` of ${bytesMax.toLocaleString('en')}`}`
@@ -186,6 +185,10 @@ function streamFinding(row: StreamRow): Finding {
   if (fill !== undefined && fill >= FILL_WARNING && !stream.endsWith('_EVENTS')) {
     const advice = 'when it is full, commands are refused: raise its max_bytes'
     return { about, verdict: fill >= FILL_CRITICAL ? 'bad' : STORED_NAME.warning, found, advice }
+  }
+  if (replicas < logReplicas) {
+    const advice = `it has fewer replicas than the log: run 'nats stream edit ${stream} --replicas ${logReplicas}'`
+    return { about, verdict: STORED_NAME.warning, found, advice }
   }
   return { about, verdict: 'good', found }
 }
@@ -250,7 +253,8 @@ function memberFindings(
               about: `commits of member ${member}`,
               verdict: 'bad',
               found: storageProblem,
-              advice: 'free disk space on that member; commits resume automatically',
+              advice:
+                'remove that cause (free disk space on that member, or see to NATS); commits resume automatically',
             },
           ],
     ),
@@ -312,13 +316,18 @@ const ADVICE = "set 'sync_interval: always' in jetstream { } of every server"
 interface Varz {
   readonly server_name?: string
   readonly jetstream?: {
-    readonly config?: { readonly sync_interval?: number; readonly sync_always?: boolean }
+    readonly config?: {
+      readonly sync_interval?: number
+      readonly sync_always?: boolean
+      readonly max_storage?: number
+    }
+    readonly stats?: { readonly storage?: number }
   }
 }
 
-/** Checks whether the servers sync before they acknowledge, which only their monitoring ports (`urls`) report. */
+/** Checks whether the servers sync before they acknowledge, and how full they are, which only their monitoring ports (`urls`) report. */
 async function syncFindings(urls: readonly string[], clock: Clock): Promise<readonly Finding[]> {
-  if (urls.length > 0) return Promise.all(urls.map(url => syncFinding(url, clock)))
+  if (urls.length > 0) return (await Promise.all(urls.map(url => monitorFindings(url, clock)))).flat()
   return [
     {
       about: 'writes to the disk',
@@ -330,7 +339,7 @@ async function syncFindings(urls: readonly string[], clock: Clock): Promise<read
   ]
 }
 
-async function syncFinding(url: string, clock: Clock): Promise<Finding> {
+async function monitorFindings(url: string, clock: Clock): Promise<Finding[]> {
   const timeout = new AbortController()
   const { signal } = timeout
   const cancel = clock.after(monitorMsMax, () =>
@@ -338,24 +347,30 @@ async function syncFinding(url: string, clock: Clock): Promise<Finding> {
   )
   try {
     const varz = (await (await fetch(new URL('/varz', url), { signal })).json()) as Varz
-    const about = `writes to the disk of ${varz.server_name ?? url}`
-    const { sync_always: always, sync_interval: intervalNs } = varz.jetstream?.config ?? {}
-    if (always === true) return { about, verdict: 'good', found: 'synced before they are acknowledged' }
-    if (intervalNs === undefined)
-      return { about, verdict: 'note', found: 'its monitoring port does not report sync_interval' }
-    return {
-      about,
-      verdict: STORED_NAME.warning,
-      found: `synced every ${intervalNs / 1e9} s, after they are acknowledged`,
-      advice: ADVICE,
-    }
+    const server = varz.server_name ?? url
+    return [syncFinding(server, varz), ...storeFindings(server, varz)]
   } catch (error) {
-    return {
-      about: `writes to the disk of ${url}`,
-      verdict: 'note',
-      found: `its monitoring port cannot be read: ${toErrorValue(error).message}`,
-    }
+    const found = `its monitoring port cannot be read: ${toErrorValue(error).message}`
+    return [{ about: `writes to the disk of ${url}`, verdict: 'note', found }]
   } finally {
     cancel()
   }
+}
+
+function storeFindings(server: string, { jetstream }: Varz): Finding[] {
+  const bytesMax = jetstream?.config?.max_storage ?? 0
+  const advice = 'when it is full, all commits stop: raise its max_file_store, or delete actors with blobs'
+  return bytesMax > 0
+    ? [spaceFinding(`space of ${server}`, jetstream?.stats?.storage ?? 0, bytesMax, advice)]
+    : []
+}
+
+function syncFinding(server: string, { jetstream }: Varz): Finding {
+  const about = `writes to the disk of ${server}`
+  const { sync_always: always, sync_interval: intervalNs } = jetstream?.config ?? {}
+  if (always === true) return { about, verdict: 'good', found: 'synced before they are acknowledged' }
+  if (intervalNs === undefined)
+    return { about, verdict: 'note', found: 'its monitoring port does not report sync_interval' }
+  const found = `synced every ${intervalNs / 1e9} s, after they are acknowledged`
+  return { about, verdict: STORED_NAME.warning, found, advice: ADVICE }
 }

@@ -175,8 +175,8 @@ export class BinaryCache {
   }
 }
 
-/** The first version with atomic publishing. */
-const OLDEST = '2.12'
+/** The first version whose atomic publishes work. */
+const OLDEST = '2.12.1'
 
 export interface FoundServer {
   readonly path: string

@@ -64,7 +64,7 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
   const transport: ClusterApi = {
     ...ofOwner,
     ...commandsThrough(client, deps),
-    ...ofAllShards(requests, client.shards, limits),
+    ...ofAllShards(requests, client, limits),
     ...summariesOfAllShards(requests, limits),
     ...statusVerbs(client, requests, () => transport, deps.checkCluster),
     ...workerVerbs(client, requests, limits),
@@ -167,7 +167,7 @@ async function* events(
 }
 
 /** Verbs about the actors or dead letters of all shards, and those that a cluster does not have. */
-function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: Limits): Partial<Api> {
+function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsMax }: Limits): Partial<Api> {
   const ofLetter = async <Result>(verb: VerbName, { id, ...request }: { readonly id: string }) => {
     const location = parseLetterId(id)
     return requests.of<Result>(location.shard, verb, { ...request, id: location.id })
@@ -195,7 +195,7 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
     deadLetters: async ({ after, limit = pageRowsMax } = {}) => {
       const letters: DeadLetterView[] = []
       const from = after === undefined ? { shard: 0, id: undefined } : parseLetterId(after)
-      for (let shard = from.shard; shard < shards && letters.length < limit; shard++) {
+      for (let shard = from.shard; shard < client.shards && letters.length < limit; shard++) {
         const page = await requests.of<readonly DeadLetterView[]>(shard, 'deadLetters', {
           limit: limit - letters.length,
           ...(shard === from.shard && from.id !== undefined && { after: from.id }),

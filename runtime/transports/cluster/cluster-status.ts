@@ -22,7 +22,9 @@ export function statusVerbs(
   check: CheckCluster | undefined,
 ): Pick<Api, 'definition' | 'system' | 'doctor'> {
   const system = clusterSystem({
-    shards: client.shards,
+    get shards() {
+      return client.shards
+    },
     clock: client.clock,
     tables: () => client.tables(),
     readEvents: (type, after) => client.eventPage(type, after),

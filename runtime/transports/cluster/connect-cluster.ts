@@ -18,6 +18,7 @@ import {
   DeniedError,
   logDenials,
   prepareStreams,
+  ShardCount,
   startWithPermissions,
 } from '../../../cluster/index.js'
 import { Reconnecting } from '../remote/reconnecting.js'
@@ -82,7 +83,8 @@ export async function openCluster({
     const layout = await startWithPermissions(connection, () =>
       waitForStreams(connection, cluster.name, { mustExist: true }, { clock, limits }),
     )
-    const client = new ClusterClient({ connection, layout, id, clock, limits })
+    const deps = { connection, layout, id, clock, limits }
+    const client = new ClusterClient({ ...deps, shardCount: new ShardCount(deps) })
     const close = async () => {
       client.close()
       await connection.close()

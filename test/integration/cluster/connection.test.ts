@@ -143,14 +143,19 @@ test('a server that lacks JetStream, has a small max_payload or is too old is re
     'ServerUnfit',
     /JetStream for this account/,
   )
-  await isRefused({ servers: await oldServer(t) }, 'ServerUnfit', /version 2\.12 or newer, found 2\.11\.9/)
+  for (const version of ['2.11.9', '2.12.0'])
+    await isRefused(
+      { servers: await oldServer(t, version) },
+      'ServerUnfit',
+      new RegExp(`version 2.12.1 or newer, found ${version}`),
+    )
 })
 
 /** A fake server that sends the INFO of an older version and answers pings. */
-async function oldServer(t: TestContext): Promise<string> {
+async function oldServer(t: TestContext, version: string): Promise<string> {
   const info = {
     server_id: 'S',
-    version: '2.11.9',
+    version,
     proto: 1,
     headers: true,
     jetstream: true,

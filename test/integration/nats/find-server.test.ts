@@ -70,11 +70,11 @@ suite('finding a nats-server', () => {
     const old = await impostor(folder, '2.11.9')
     await assert.rejects(findNatsServer({ env: { PERDURE_NATS_SERVER: old, PATH: '' } }), {
       name: 'UnavailableError',
-      message: `PERDURE_NATS_SERVER=${old}: expected a nats-server 2.12 or newer, found version 2.11.9`,
+      message: `PERDURE_NATS_SERVER=${old}: expected a nats-server 2.12.1 or newer, found version 2.11.9`,
     })
     await assert.rejects(findNatsServer({ env: { PERDURE_NATS_SERVER: '/nowhere', PATH: '' } }), {
       message:
-        'PERDURE_NATS_SERVER=/nowhere: expected a nats-server 2.12 or newer, found no working nats-server',
+        'PERDURE_NATS_SERVER=/nowhere: expected a nats-server 2.12.1 or newer, found no working nats-server',
     })
   })
 
@@ -82,9 +82,9 @@ suite('finding a nats-server', () => {
     const folder = await directory(t)
     const [old, recent] = [join(folder, 'old'), join(folder, 'recent')]
     await impostor(old, '2.10.1')
-    const path = await impostor(recent, '2.12.0')
+    const path = await impostor(recent, '2.12.1')
     const env = { PATH: `${old}${delimiter}${recent}`, XDG_CACHE_HOME: folder }
-    assert.deepEqual(await findNatsServer({ env }), { path, version: '2.12.0' })
+    assert.deepEqual(await findNatsServer({ env }), { path, version: '2.12.1' })
 
     const cache = join(folder, 'perdure')
     await mkdir(cache)

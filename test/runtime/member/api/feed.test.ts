@@ -91,14 +91,6 @@ suite('a feed of an actor', () => {
     assert.deepEqual(second.told, [6])
   })
 
-  test('is refused, instead of reporting that the actor does not exist, by a former owner', async () => {
-    await using rt = await engineFixture([counter])
-    const { service } = rt.engine
-    const { clock, limits } = service
-    const deps = { service, clock, limits, isStillOwned: () => false, send: () => assert.fail('sent') }
-    await assert.rejects(new Feed({ address: ADDRESS }, deps).run(), { code: 'Unavailable', retryable: true })
-  })
-
   test('rejects when the runtime stops', async () => {
     const rt = await engineFixture([counter])
     const { ended } = feedOf(rt, {})

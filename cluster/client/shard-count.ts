@@ -1,0 +1,74 @@
+/**
+ * Keeps a client's number of shards up to date. A client may outlive its cluster, which is then restored with another number. It is read
+ * again after a reconnect, when a shard gets an owner, and before a group of commands is sent if it was not read lately.
+ */
+
+import { UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { coalesced } from '../../actors/util/coalesced.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import { streamInfo } from '../streams/check-streams.js'
+import { type ClusterLayout, shardsOf } from '../streams/stream-plans.js'
+
+interface ShardCountDeps {
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+export class ShardCount {
+  readonly #deps: ShardCountDeps
+  #trustedUntil: number
+  #reading: Promise<void> | undefined
+
+  /** It follows the cluster until the connection is closed. */
+  constructor(deps: ShardCountDeps) {
+    const { connection, layout, clock, limits } = deps
+    this.#deps = deps
+    this.#trustedUntil = clock.elapsed() + limits.streamsCheckMs
+    connection.nc.subscribe(layout.names.begins('*'), { callback: () => this.#refresh() })
+    connection.onChange(state => {
+      if (state === 'connected') this.#refresh()
+    })
+  }
+
+  /** Defined while the number is being read. Never rejects. */
+  get reading(): Promise<void> | undefined {
+    return this.#reading
+  }
+
+  /** Like `reading`, but begins to read a number that is not recent. */
+  recent(): Promise<void> | undefined {
+    if (this.#reading === undefined && this.#deps.clock.elapsed() >= this.#trustedUntil) this.#refresh()
+    return this.#reading
+  }
+
+  /** For a failure that a deleted stream would explain. */
+  distrust(): void {
+    this.#trustedUntil = Number.NEGATIVE_INFINITY
+  }
+
+  #refresh(): void {
+    const reading = this.#read().then(() => {
+      if (this.#reading === reading) this.#reading = undefined
+    })
+    this.#reading = reading
+  }
+
+  /** Without a response the known number holds: streams may store messages while the servers answer no such request. */
+  readonly #read = coalesced(async () => {
+    const { connection, layout, clock, limits } = this.#deps
+    const info = await streamInfo(connection, layout.names.commandsStream).catch(() => undefined)
+    if (info === 'gone') return this.distrust()
+    layout.shards = (info && shardsOf(info)) ?? layout.shards
+    this.#trustedUntil = clock.elapsed() + limits.streamsCheckMs
+  })
+}
+
+/** @param shards the number for which a request was addressed. @throws UnavailableError, so that it is addressed anew */
+export function assertShards(shards: number, layout: ClusterLayout): void {
+  if (shards !== layout.shards)
+    throw new UnavailableError(`the cluster was restored with ${layout.shards} shards instead of ${shards}`)
+}

@@ -1,0 +1,56 @@
+/** Refuses the start of a member whose id a running member has. For two that run nevertheless, see lease-renewal.ts. */
+
+import { Kvm } from '@nats-io/kv'
+import { RequestError } from '@nats-io/transport-node'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { sleep } from '../../actors/ports/timers.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
+import { type MemberInfo, readMember } from './member-record.js'
+
+interface UniqueIdDeps {
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+/** The lease may be that of a killed process, so this waits to see whether it is renewed. @throws SetupError `ClusterRefused` */
+export async function assertIdUnused(
+  { id, directory }: Pick<MemberInfo, 'id' | 'directory'>,
+  deps: UniqueIdDeps,
+): Promise<void> {
+  const { connection, layout, clock, limits } = deps
+  const bucket = await new Kvm(connection.js).open(layout.names.membersBucket, { allow_direct: false })
+  const read = async () => {
+    const entry = await bucket.get(id)
+    return entry?.operation === 'PUT' ? readMember(id, entry.value) : undefined
+  }
+  const first = await read()
+  if (first === undefined || (first.directory === directory && (await isDisconnected(id, deps)))) return
+  for (const end = clock.elapsed() + limits.leaseMs; clock.elapsed() < end; ) {
+    await sleep(clock, limits.clusterRetryMs)
+    const holder = await read()
+    if (holder === undefined) return
+    if (holder.clock !== first.clock) throw idInUse(holder)
+  }
+}
+
+/** The servers know at once that a process was killed, so its restart need not wait. */
+function isDisconnected(id: string, { connection, layout, limits }: UniqueIdDeps): Promise<boolean> {
+  return connection.nc.request(layout.names.member(id, 'shards'), '', { timeout: limits.clusterAckMs }).then(
+    () => false,
+    (error: unknown) => error instanceof RequestError && error.isNoResponders(),
+  )
+}
+
+export function idInUse({ id, program, host, pid }: MemberInfo): SetupError {
+  return new SetupError(
+    'ClusterRefused',
+    `another running member has the id '${id}': ${program} on ${host}, pid ${pid}. Give each member its own ` +
+      '--member (cluster.member), and a directory that is not a copy of another',
+    { member: id, host, pid },
+  )
+}

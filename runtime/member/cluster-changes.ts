@@ -1,0 +1,76 @@
+/** Follows what an operator changes in NATS under a running member: the replicas of the log, or the whole cluster by a restore. */
+
+import { toErrorValue } from '../../actors/codec/codec.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { repeat } from '../../actors/ports/timers.js'
+import { coalesced } from '../../actors/util/coalesced.js'
+import {
+  type BlobBucket,
+  type ClusterConnection,
+  readStoredCluster,
+  streamInfo,
+} from '../../cluster/index.js'
+import type { HostLogger } from '../util/default-logger.js'
+import type { AdmittedDirectory } from './admit-directory.js'
+
+interface ChangesDeps extends Pick<AdmittedDirectory, 'layout' | 'directory'> {
+  readonly connection: ClusterConnection
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+}
+
+/** @returns a function that stops it. */
+export function followClusterChanges(
+  deps: ChangesDeps,
+  blobs: BlobBucket,
+  onReplaced: (error: SetupError) => void,
+): () => void {
+  const { connection, layout, clock, limits, logger } = deps
+  let logged: string | undefined
+  const warn = (error: unknown): void => {
+    const { message: reason } = toErrorValue(error)
+    if (reason !== logged)
+      logger.warn({ reason }, 'could not give the blobs as many replicas as the log: this is retried')
+    logged = reason
+  }
+  const compare = coalesced(async () => {
+    const log = await streamInfo(connection, layout.names.journalStream)
+    if (log === 'gone') return
+    if (log.created !== layout.journalCreated && (await isAnotherCluster(deps)))
+      return onReplaced(
+        new SetupError(
+          'StreamMismatch',
+          `cluster '${layout.names.name}' was restored or created anew at ${log.created}: start this member again with an empty directory`,
+          { stream: layout.names.journalStream, field: 'cluster' },
+        ),
+      )
+    const { num_replicas: replicas } = log.config
+    layout.durability.replicas = replicas
+    // Not awaited by the next comparison, which may be urgent.
+    if (replicas > 1) void blobs.raiseReplicas(replicas).catch(warn)
+  })
+  // Servers that do not respond are reported by the work that needs them.
+  const check = () => compare().catch(() => {})
+  const stopRepeating = repeat(clock, limits.streamsCheckMs, check)
+  const stopListening = connection.onChange(state => {
+    if (state === 'connected') void check()
+  })
+  return () => {
+    stopRepeating()
+    stopListening()
+  }
+}
+
+/** A log that was recreated for the same cluster is a matter of its shards (repair/shard-repair.ts). */
+async function isAnotherCluster({ connection, layout, directory }: ChangesDeps): Promise<boolean> {
+  const own = directory.file.cluster
+  const {
+    id = own,
+    shards = layout.shards,
+    isBeingRestored,
+  } = await readStoredCluster(connection, layout.names.name)
+  return isBeingRestored || shards !== layout.shards || (own !== undefined && id !== own)
+}

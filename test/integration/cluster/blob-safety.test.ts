@@ -1,0 +1,108 @@
+/** The object store of a cluster: its replicas, its quota, its loss, and servers that it fills. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Client } from '../../../runtime/index.js'
+import { bytesOf, sha256, shelf } from '../../support/blob-actors.js'
+import { Link } from '../../support/faults/link.js'
+import { startNatsCluster } from '../../support/nats/start-cluster.js'
+import { OperatedCluster, probed } from '../../support/operated-cluster.js'
+import { inspectionLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const STORE = 'OBJ_perdure_blobs'
+const put = (client: Client, key: string, bytes: number) =>
+  client.actor(shelf, key).start({ item: new Blob([bytesOf(key, bytes)]) })
+
+test('the quota refuses uploads but no commit or erasure, and lowering it loses nothing', async t => {
+  const cluster = await OperatedCluster.open(t, [shelf])
+  await assert.rejects(cluster.member('a', { blobQuotaBytes: -1 }), /blobQuotaBytes: expected an integer/)
+  const member = await cluster.member('a')
+  const client = await cluster.client()
+  const { item } = (await put(client, 'first', 200_000)).snapshot.context
+  await cluster.finds(/^note quota of blobs: none.*blobQuotaBytes/)
+  await member.stop()
+  await cluster.member('a', { blobQuotaBytes: 100_000 })
+  await assert.rejects(put(client, 'second', 100), {
+    code: 'JournalFull',
+    message: /blobQuotaBytes of 100000/,
+  })
+  await cluster.finds(/^bad quota of blobs/)
+  assert.equal((await item?.arrayBuffer())?.byteLength, 200_000)
+  await client.actor(shelf, 'first').erase()
+  const { streams } = (await cluster.access()).connection.jsm
+  await until(async () => (await streams.info(STORE)).state.bytes === 0 || undefined)
+  const uploads = await Promise.allSettled([...'abcdef'].map(key => put(client, key, 60_000)))
+  assert.equal(uploads.filter(({ status }) => status === 'fulfilled').length, 1)
+})
+
+test('the doctor finds lost blobs, also in a new store, until they are uploaded again', async t => {
+  const cluster = await OperatedCluster.open(t, [shelf])
+  const member = await cluster.member('a')
+  await put(member, 'lost', 100)
+  await (await cluster.access()).connection.jsm.streams.delete(STORE)
+  await cluster.finds(/^bad blobs: of 1 .* lacks 1, .* of shelf.lost/)
+  await member.compact()
+  await put(member, 'later', 100)
+  await cluster.finds(/^bad blobs: of 2 .* lacks 1, .* of shelf.lost/)
+  const body = bytesOf('lost', 100)
+  const response = await member.fetch(
+    new Request(`http://localhost/blobs/${await sha256(body)}`, { method: 'PUT', body }),
+  )
+  assert.ok(response.ok, await response.text())
+  await cluster.finds(/^good blobs: of 2/)
+})
+
+test('the doctor sees a server fill up, and an erasure that has no space says so', async t => {
+  const cluster = await OperatedCluster.open(t, [shelf], { jetstream: 'max_file_store: 20MB' })
+  const member = await cluster.member('a', {}, { journalFullRetryMs: 50 })
+  await put(member, 'large', 18_000_000)
+  await cluster.finds(/^poor space of .*max_file_store/)
+  const handle = member.actor(shelf, 'small')
+  await handle.start({})
+  await handle.terminate('a test')
+  const { js, jsm } = (await cluster.access()).connection
+  await jsm.streams.add({ name: 'FILLER', subjects: ['filler'] })
+  for (const bytes of [500_000, 20_000, 1_000, 10])
+    while (await js.publish('filler', new Uint8Array(bytes)).catch(() => undefined));
+  await assert.rejects(handle.erase(), { code: 'JournalFull' })
+  await jsm.streams.delete('FILLER')
+  await probed(member, 'readyz', /^200/)
+  await handle.erase()
+  assert.equal(await handle.getSnapshot(), undefined)
+})
+
+test("blobs get the log's raised replicas, and one that is stored while it is deleted survives", async t => {
+  const cluster = await OperatedCluster.open(t, [shelf])
+  const routes: Link[] = []
+  const servers = await startNatsCluster({
+    servers: 3,
+    routeTo: async (_from, _to, port) => {
+      const link = await Link.to(port)
+      routes.push(link)
+      return link.port
+    },
+  })
+  t.after(() => Promise.all([servers.stop(), ...routes.map(link => link.close())]))
+  const member = await cluster.member('a', { servers: servers.urls })
+  await until(() => put(member, 'first', 100))
+  const { streams } = (await cluster.accessTo(servers.urls.join(), inspectionLimits)).connection.jsm
+  await until(() => streams.update('PERDURE_JOURNAL', { num_replicas: 3 }))
+  const leader = await until(async () => {
+    const { leader, replicas = [] } = (await streams.info(STORE)).cluster ?? {}
+    return replicas.filter(one => one.current).length === 2
+      ? servers.urls[Number(leader?.slice(1)) - 1]
+      : undefined
+  })
+  await member.stop()
+
+  const { blobs } = (await cluster.accessTo(leader, inspectionLimits)).client
+  const content = new Blob([bytesOf('first', 100)])
+  const hash = await sha256(content)
+  const object = await until(() => blobs.find(hash))
+  await Promise.all(routes.map(link => link.slow(30)))
+  await Promise.all([
+    until(() => blobs.delete(object, false).then(() => true)),
+    until(() => blobs.write(hash, content).then(() => true)),
+  ])
+  assert.equal(await blobs.size(hash), 100)
+})

@@ -1,0 +1,201 @@
+/** What changes under running members and clients: owners, credentials, limits of the servers, ids, and the cluster itself. */
+import assert from 'node:assert/strict'
+import { existsSync, writeFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { limitsWith } from '../../../actors/limits/limits.js'
+import { backupCluster } from '../../../runtime/backup/cluster-backup.js'
+import { thisProcess } from '../../../runtime/compose.js'
+import { type Client, defineActor, ref, workflow } from '../../../runtime/index.js'
+import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { perdure } from '../../scenarios/cli/terminal.js'
+import { nkeyUser } from '../../support/nats/credentials.js'
+import { OperatedCluster, probed } from '../../support/operated-cluster.js'
+import { NEVER_MS, testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const page = defineActor({
+  type: 'page',
+  version: '1',
+  create: () => undefined,
+  store: { context: { n: 0 }, on: { add: ({ n }: { n: number }) => ({ n: n + 1 }) } },
+})
+
+/** Its first step commits 400 KB for each page. */
+const book = workflow({
+  type: 'book',
+  version: '1',
+  types: { events: {} as { type: 'GO' } },
+  *run({ sendTo, receive }, pages: number) {
+    for (let at = 0; at < pages; at++)
+      sendTo(ref('page', `p-${at}`), { type: 'add', text: `${at}`.repeat(400_000) })
+    yield* receive('GO')
+    return 'printed'
+  },
+})
+
+const actors = [page, book]
+const SHORT_LEASE = { leaseMs: 1_500 }
+const add = async (client: Client, key = 'p') =>
+  (await client.actor(page, key).ask({ type: 'add' })).snapshot.context.n
+
+test('a member that wakes after a takeover does not respond to what was asked meanwhile', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const link = await cluster.link()
+  const former = await cluster.member('a', { servers: link.url }, SHORT_LEASE)
+  const client = await cluster.client()
+  await add(client)
+  await link.partition()
+  await cluster.member('b', {}, SHORT_LEASE)
+  await add(client)
+  const seen: number[] = []
+  client.actor(page, 'p').subscribe(({ context }) => void seen.push(context.n))
+  const handle = client.actor(book, 'b')
+  await handle.start(0)
+  const output = handle.output().catch(String)
+  await Promise.all([handle.getSnapshot(), add(client)])
+  await link.heal()
+  await probed(former, 'readyz', /^200/)
+  await Promise.all([handle.send({ type: 'GO' }), add(client)])
+  assert.equal(await output, 'printed')
+  await until(() => seen.includes(4) || undefined)
+  assert.deepEqual(seen, [3, 4])
+})
+
+test('an owner that cannot renew its lease responds to reads while it has no successor', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const member = await cluster.member('a', {}, SHORT_LEASE)
+  await add(member)
+  const { streams } = (await cluster.access()).connection.jsm
+  await streams.update('KV_perdure_members', { max_msg_size: 1 })
+  await probed(member, 'readyz', /^503.*(lease|cannot store)/)
+  assert.equal((await member.actor(page, 'p').getSnapshot())?.context.n, 1)
+  await streams.update('KV_perdure_members', { max_msg_size: -1 })
+})
+
+test('refused credentials are reported, and their file is read again', async t => {
+  const [first, second] = [nkeyUser(), nkeyUser()]
+  const cluster = await OperatedCluster.open(t, actors, { config: first.config })
+  const nkeySeed = cluster.path('user.nk')
+  writeFileSync(nkeySeed, first.seed)
+  const member = await cluster.member('a', { nkeySeed })
+  await add(member)
+  writeFileSync(nkeySeed, second.seed.subarray(0, 20))
+  await cluster.replaceServer({ config: second.config })
+  await probed(member, 'readyz', /^503.*refuses the credentials/)
+  assert.match(cluster.log, /refuses the credentials/)
+  writeFileSync(nkeySeed, second.seed)
+  assert.equal(await add(member), 2)
+  await probed(member, 'readyz', /^200/)
+})
+
+test('under a lowered max_payload large commits are written and earlier ones read; one too low is reported', async t => {
+  const cluster = await OperatedCluster.open(t, actors, { maxPayloadBytes: 8 * 1024 ** 2 })
+  const member = await cluster.member('a')
+  await member.actor(book, 'before').start(8)
+  await cluster.replaceServer()
+  await member.actor(book, 'after').start(8)
+  await member.stop()
+  const empty = await cluster.member('b')
+  assert.equal(await add(empty, 'p-7'), 3)
+  await cluster.replaceServer({ maxPayloadBytes: 100_000 })
+  await probed(empty, 'readyz', /^503.*max_payload of at least/)
+})
+
+test("a member with a running one's id is refused; one that was replaced while it was away stops", async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const link = await cluster.link()
+  const first = await cluster.member('a', { member: 'web', servers: link.url })
+  await add(first)
+  await assert.rejects(cluster.member('b', { member: 'web' }, { leaseMs: NEVER_MS }), {
+    code: 'ClusterRefused',
+    message: /has the id 'web'/,
+  })
+  await link.refuse()
+  const second = await cluster.member('b', { member: 'web' }, SHORT_LEASE)
+  await link.heal()
+  assert.match((await until(() => cluster.failures[0])).message, /has the id 'web'/)
+  await probed(first, 'healthz', /^503.*has the id/)
+  assert.equal(await add(second), 2)
+})
+
+test('after a restore with more shards a client goes on, and a former member stops', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const link = await cluster.link()
+  const former = await cluster.member('a', { servers: link.url })
+  const client = await cluster.client()
+  const addToAll = () => Promise.all(Array.from({ length: 10 }, (_, at) => add(client, `k-${at}`)))
+  await addToAll()
+  await former.backup(cluster.path('backup'))
+  await link.refuse()
+  // The client stays connected.
+  const { streams } = (await cluster.access()).connection.jsm
+  for (const name of await streams.names().next()) await streams.delete(name)
+  const restored = await perdure(
+    undefined,
+    'restore',
+    cluster.path('backup'),
+    '--nats',
+    cluster.server.url,
+    '--shards',
+    '3',
+  )
+  assert.equal(restored.code, 0, JSON.stringify(restored))
+  const [totals] = await Promise.all([addToAll(), cluster.member('b', { shards: 3 }, SHORT_LEASE)])
+  assert.deepEqual(totals, Array(10).fill(2))
+  await link.heal()
+  await probed(former, 'healthz', /^503.*was restored/)
+  assert.deepEqual(await addToAll(), Array(10).fill(3))
+  assert.equal(await client.count(page), 10)
+  for await (const { error } of client.deadLetters.list()) assert.fail(error.message)
+})
+
+test('a shard whose commits keep failing says why in the log, a probe, the doctor and an erasure', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const member = await cluster.member('a', {}, { stalledMs: 1_000 })
+  await add(member, 'erased')
+  const { streams } = (await cluster.access()).connection.jsm
+  await streams.update('PERDURE_JOURNAL', { subjects: ['perdure.j.0.>'] })
+  const added = add(member)
+  const reason = /appending to the log of shard 0 keeps failing: .*no responders/
+  await assert.rejects(member.actor(page, 'erased').erase(), reason)
+  await probed(member, 'readyz', reason)
+  assert.match(cluster.log, reason)
+  await cluster.finds(reason)
+  await streams.update('PERDURE_JOURNAL', { subjects: ['perdure.j.>'] })
+  assert.equal(await added, 1)
+  await probed(member, 'readyz', /^200/)
+})
+
+test('a backup outlasts a silence or a lost connection, and gives up after a long outage', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  await add(await cluster.member('a'))
+  const link = await cluster.link()
+  const access = await cluster.accessTo(link.url, testLimits)
+  const backup = (name: string, remoteAwayMsMax: number, onStep: (step: string) => unknown) =>
+    backupCluster(cluster.path(name), {
+      ...access,
+      clock: new SystemClock(),
+      limits: limitsWith({ remoteAwayMsMax }),
+      holder: { ...thisProcess(), since: 0 },
+      signal: t.signal,
+      copies: async () => [],
+      onProgress: (step, done) => void (done === 0 && onStep(step)),
+    })
+  /** Until a request has timed out. */
+  const silence = async () => {
+    await link.partition()
+    await access.connection.jsm.getAccountInfo().catch(() => {})
+    await link.heal()
+  }
+  const faults = new Map([
+    ['copying shards', silence],
+    ['reading the log', () => link.cut()],
+  ])
+  const { warnings } = await backup('whole', NEVER_MS, step => faults.get(step)?.())
+  assert.deepEqual(warnings, [])
+  await assert.rejects(
+    backup('none', 1_000, () => link.refuse()),
+    /the backup has waited 1000 ms for NATS/,
+  )
+  assert.equal(existsSync(cluster.path('none')), false)
+})
