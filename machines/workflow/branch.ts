@@ -81,6 +81,18 @@ export class Branch {
     return this.codeBranch !== undefined
   }
 
+  /** Whether it was stopped, and its clean-up is due or in progress. */
+  get isStopped(): boolean {
+    return this.state === STOPPING || this.state.is === 'finishing' || this.state.is === 'unwinding'
+  }
+
+  /** The error that its clean-up in progress would end with. */
+  get failureSoFar(): Settled | undefined {
+    const { state } = this
+    if (state.is === 'finishing') return state.stop.failure
+    return state.is === 'unwinding' ? state.unwinding.failure : undefined
+  }
+
   /** The branches directly below it that have not passed on their results. */
   get below(): readonly Branch[] {
     const begun = [...(this.tasks ?? [])].filter(({ result }) => result === undefined)
@@ -240,6 +252,11 @@ export function delaysRestart({ waits, tasks, below }: Branch): boolean {
   return (tasks?.size ?? 0) > 0 || below.some(delaysRestart)
 }
 
+/** Whether a branch or one below it was stopped, and has not ended its clean-up or not got the error of one. */
+export function hasOpenCleanUp({ isStopped, cleanUpFailure, below }: Branch): boolean {
+  return isStopped || cleanUpFailure !== undefined || below.some(hasOpenCleanUp)
+}
+
 /** A task of a branch, or of one below it, whose error no code has seen. */
 export function failedTaskIn({ tasks, below }: Branch): BackgroundTask | undefined {
   for (const task of tasks ?? []) if (task.result !== undefined) return task
@@ -253,21 +270,24 @@ export function failedTaskIn({ tasks, below }: Branch): BackgroundTask | undefin
 /**
  * What `continueAsNew` abandons, from the top down: its caller, the branches above that, and those of their joins at any depth,
  * except shields and clean-ups in progress.
+ * @param isSpared whether a branch above the calling task continues, with all that is between them
  */
-export function abandonedBy(caller: Branch, root: Branch): readonly Branch[] {
-  const path = pathTo(caller, root)
+export function abandonedBy(
+  caller: Branch,
+  main: Branch,
+  isSpared: (above: Branch) => boolean,
+): readonly Branch[] {
+  const path = pathTo(caller, main)
+  const task = path.find(branch => branch === caller.task?.branch) ?? main
+  const spared = path.slice(0, path.indexOf(task)).find(isSpared)
   const from = (branch: Branch): readonly Branch[] => {
+    if (branch === spared) return from(task)
     const join = branch.waits instanceof Join && !branch.waits.isShield ? branch.waits : undefined
     const isAbandoned = (other: Branch) =>
       path.includes(other) || (join?.running.has(other) === true && other.state === RUNNING)
     return [branch, ...branch.below.filter(isAbandoned).flatMap(from)]
   }
-  return from(root)
-}
-
-/** The branch of the innermost task below `main` that `part` belongs to, or else `main`. */
-export function taskAround(part: Branch, main: Branch): Branch {
-  return pathTo(part, main).find(branch => branch === part.task?.branch) ?? main
+  return from(main)
 }
 
 /** `target` and the branches above it, up to `from`. Empty if it is not below `from`. */

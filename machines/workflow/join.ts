@@ -36,6 +36,8 @@ export interface JoinHost<Branch> {
   release(claims: readonly Claim[]): void
   /** The result of a `shield` reaches no code. */
   dropped(): void
+  /** A stop has come before the join could throw this error. */
+  replaced(error: unknown): void
   /** @param cleanUpFailure the last error of a branch that was stopped */
   ended(result: Resumption, claims: readonly Claim[], cleanUpFailure: Settled | undefined): void
 }
@@ -77,7 +79,9 @@ export class Join<Branch extends { readonly kept: Kept | undefined }> {
 
   /** Stops all branches, and ends when they have ended. A `shield` ends with its result all the same. */
   stop(): void {
-    if (!this.isShield) this.#decide('stop')
+    if (this.isShield) return
+    if (this.#decided !== 'stop' && this.#decided?.ok === false) this.#host.replaced(this.#decided.error)
+    this.#decide('stop')
   }
 
   #beginNext(): void {

@@ -15,13 +15,13 @@ import {
   Branch,
   delaysRestart,
   failedTaskIn,
+  hasOpenCleanUp,
   isCleaningUp,
   NO_CLAIMS,
   RUNNING,
   STOPPING,
   type Turn,
   Turns,
-  taskAround,
   Wait,
 } from './branch.js'
 import { FailedTasks } from './failed-tasks.js'
@@ -49,6 +49,10 @@ const TURNS_MAX = 100_000
 const UNAWAITED_FAILURE =
   'a task of begin failed: its error is thrown where the task is awaited, or else when the code that began it ends'
 const REPLACED_ERROR = 'a stop has replaced the error that the code threw after a shield or a finally block'
+const REPLACED_JOIN_ERROR =
+  'a stop has replaced the error of an all or race that waited for the cleanup of its steps'
+const HIDDEN_ERROR =
+  'like return, continueAsNew in a finally block discards an error that its function has thrown: call it after the try statement'
 const DROPPED_RESULT =
   'the result of a shield was dropped, since its all, race or task has ended without it: assign it in a generator function of your own, within that step'
 const DROPPED_EFFECT =
@@ -223,11 +227,7 @@ export class Scheduler {
     if (progress.ok || (stop.thrown !== undefined && progress.error === stop.thrown))
       return stop.failure ?? ENDED
     if (!stop.replacesError || stop.isOfCleanUp(progress.error)) return progress
-    this.recorder.log({
-      level: 'warn',
-      fields: { error: toErrorValue(progress.error) },
-      message: REPLACED_ERROR,
-    })
+    this.#logReplaced(progress.error, REPLACED_ERROR)
     return stop.failure ?? ENDED
   }
 
@@ -321,6 +321,7 @@ export class Scheduler {
       },
       stop: other => this.stop(other),
       release: claims => this.#waits.release(claims),
+      replaced: error => this.#logReplaced(error, REPLACED_JOIN_ERROR),
       dropped: () => this.#warn(DROPPED_RESULT),
       ended: (how, claims, cleanUpFailure) => {
         if (how !== 'stop' && (branch.state === STOPPING || branch.state === ABANDONED))
@@ -361,6 +362,10 @@ export class Scheduler {
 
   protected get unwindsAbandoned(): boolean {
     return true
+  }
+
+  #logReplaced(error: unknown, message: string): void {
+    this.recorder.log({ level: 'warn', fields: { error: toErrorValue(error) }, message })
   }
 
   #warn(message: string): void {
@@ -408,10 +413,11 @@ export class Scheduler {
   #continueAsNew(caller: Branch, input: unknown): void {
     const failed = failedTaskIn(this.#main)
     if (failed !== undefined) return failed.await(caller, true)
-    const isCalledOff = this.#stoppedWith !== undefined && this.unwindsAbandoned
-    if (isCalledOff || this.#deferred !== undefined || delaysRestart(this.#main)) {
+    const isStopping =
+      this.unwindsAbandoned && (this.#stoppedWith !== undefined || hasOpenCleanUp(this.#main))
+    if (isStopping || this.#deferred !== undefined || delaysRestart(this.#main)) {
       this.#deferred ??= { input }
-      return this.#abandon(caller, isCalledOff ? taskAround(caller, this.#main) : this.#main)
+      return this.#abandon(caller)
     }
     this.#waits.clear()
     this.#next = { input }
@@ -419,12 +425,16 @@ export class Scheduler {
   }
 
   /**
-   * Ends a branch without running its code. Like any stop, that waits for shields and awaited attempts, and then stops the tasks.
-   * @param root the body, or in a stopped one only the calling task, which must not interrupt the clean-up
+   * Ends the body without running its code. Like any stop, that waits for shields and awaited attempts, and then stops the tasks.
+   * A task interrupts no clean-up but its own, and a clean-up that is interrupted keeps its error.
    */
-  #abandon(caller: Branch, root: Branch): void {
-    for (const branch of abandonedBy(caller, root)) {
+  #abandon(caller: Branch): void {
+    const isSpared = ({ isStopped }: Branch) =>
+      this.unwindsAbandoned && (isStopped || this.#stoppedWith !== undefined)
+    for (const branch of abandonedBy(caller, this.#main, isSpared)) {
       if (branch.state.is === 'ended') continue
+      if (this.unwindsAbandoned) branch.cleanUpFailure ??= branch.failureSoFar
+      if (branch.state.is === 'unwinding' && branch.state.unwinding.mayHideError) this.#warn(HIDDEN_ERROR)
       const isInterrupted = branch.state === RUNNING || branch === caller || branch.waits !== undefined
       branch.state = ABANDONED
       branch.isAbandoned = !branch.isPlain

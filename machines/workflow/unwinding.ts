@@ -89,6 +89,18 @@ export class Unwinding {
     this.first = stopped ?? resume(this.#running, 'stop')
   }
 
+  /** The last error of the clean-up so far. */
+  get failure(): Settled | undefined {
+    return this.#failure
+  }
+
+  /** Whether an earlier `finally` block of the waiting generator may have thrown. JavaScript shows that only when the present one ends. */
+  get mayHideError(): boolean {
+    const source = this.#cleanUp && this.source()
+    if (source === undefined) return false
+    return this.#pending(source).some(one => one.finally?.hasThrow && one.finally.start < this.#blockStart)
+  }
+
   /** Begins with the `finally` blocks. */
   start(): Progress {
     return this.#continueFrom(this.first)

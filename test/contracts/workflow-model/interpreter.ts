@@ -91,6 +91,8 @@ export const met = {
   thrownStops: 0,
   failedTasks: 0,
   overflows: 0,
+  restartsAfterFailedCleanUps: 0,
+  sparedCleanUps: 0,
   rejections: 0,
   repliesToActors: 0,
 }
@@ -108,6 +110,8 @@ interface Thread {
   isStopped: boolean
   /** The error of a clean-up, which comes out when the thread ends. */
   failure: string | undefined
+  /** That error, without one that a function has thrown and still holds while its next `finally` block runs. */
+  surfaced?: string | undefined
   /** Whether `resumed` is such an error. */
   isFailureDue: boolean
   parent: Group | undefined
@@ -490,7 +494,11 @@ class Actor {
     thread.first = thread.resumed = undefined
     thread.isFailureDue = false
     let completion = resumed ?? this.#perform(thread, first!)
-    if (resumed?.type === 'stop') thread.isUnwinding = true
+    if (resumed?.type === 'stop') {
+      thread.isUnwinding = true
+      thread.surfaced = thread.failure
+    }
+    let stoppedDepth = depthOfStoppedCode(thread)
     let cleanUpDepth = depthOfCleanUp(thread)
     while (completion !== undefined) {
       if (thread.stack.length === cleanUpDepth) {
@@ -500,6 +508,11 @@ class Actor {
           thread.failure = completion.error
           completion = stopHere(thread)
         }
+      }
+      if (thread.stack.length === stoppedDepth) {
+        stoppedDepth = undefined
+        const isCaught = thread.stack.some(one => one.kind === 'try' && !one.isStopped && one.statement.catch)
+        if (completion.type === 'throw' && !isCaught) thread.surfaced = completion.error
       }
       const frame = thread.stack.pop()
       if (frame === undefined) return this.#codeEnded(thread, completion)
@@ -537,6 +550,7 @@ class Actor {
       case 'scope':
         return completion
       case 'function':
+        if (frame.isStopped) thread.surfaced = thread.failure
         if (completion.type !== 'return') return completion
         return frame.isStopped && thread.stack.length > 0
           ? { type: 'stop' }
@@ -610,20 +624,24 @@ class Actor {
     this.#isRestarting = true
     const path = new Set<Thread>()
     for (let one: Thread | undefined = caller; one; one = one.owner ?? one.parent?.thread) path.add(one)
-    const task = this.#isCancelled || this.#isFull ? [...path].find(one => one.owner) : undefined
-    const threads = [...dropped(task ?? this.#main, path)]
+    const task = [...path].find(one => one.owner) ?? this.#main
+    const above = [...path].slice([...path].indexOf(task) + 1)
+    const spared = above.findLast(one => this.#isCancelled || this.#isFull || isCleaningUp(one))
+    if (spared !== undefined) met.sparedCleanUps++
+    const threads = [...dropped(this.#main, path, one => (one === spared ? task : one))]
     for (const one of threads) {
+      if (one.isUnwinding && isCleaningUp(one)) {
+        if (!one.finishing) one.failure = one.surfaced
+        if (one.failure !== undefined) met.restartsAfterFailedCleanUps++
+      }
       if (one.stack.length > 0) one.skipped = { stack: one.stack }
       one.stack = []
       one.isDropped = true
       one.finishing = undefined
-      const isDue = one.resumed?.type === 'stop'
-      if (one.isUnwinding && !isDue && !(one.wait && 'isCancelled' in one.wait)) one.failure = undefined
     }
     for (const one of threads) {
       if (!one.isStopped) this.#stop(one)
       else if (one === caller || one.wait !== undefined) this.#interrupt(one)
-      else if (one.resumed?.type === 'throw' || one.resumed?.type === 'normal') one.resumed = { type: 'stop' }
     }
   }
 
@@ -894,6 +912,7 @@ function finish(thread: Thread, interrupted: Finishing['interrupted']): void {
 
 function stopHere(thread: Thread): Completion {
   thread.finishing = undefined
+  thread.surfaced = thread.failure
   for (const frame of thread.stack) frame.isStopped = true
   return { type: 'stop' }
 }
@@ -925,6 +944,17 @@ function depthOfCleanUp(thread: Thread): number | undefined {
   if (cleanUp === undefined) return undefined
   const called = thread.stack.findIndex(({ kind }, index) => kind === 'function' && index > cleanUp.index)
   return called === -1 ? thread.stack.length : called
+}
+
+/** The same for a thread that is being unwound. */
+function depthOfStoppedCode({ stack }: Thread): number | undefined {
+  if (!stack[0]?.isStopped) return undefined
+  const called = stack.findIndex(({ kind, isStopped }) => kind === 'function' && !isStopped)
+  return called === -1 ? stack.length : called
+}
+
+function isCleaningUp({ isStopped, isDropped, completion }: Thread): boolean {
+  return isStopped && !isDropped && completion === undefined
 }
 
 function stopsAtStep(thread: Thread): boolean {
@@ -991,15 +1021,17 @@ function runningBelow({ tasks, wait }: Thread): Thread[] {
 function isProtected(thread: Thread): boolean {
   const operation = thread.wait && 'operation' in thread.wait ? thread.wait.operation : undefined
   if (operation?.kind === 'shield' || (operation?.kind === 'activity' && operation.isAwaited)) return true
+  if (isCleaningUp(thread) || thread.isFailureDue) return true
   return thread.owner !== undefined || runningBelow(thread).some(isProtected)
 }
 
 /** The threads whose code `continueAsNew` drops. */
-function* dropped(thread: Thread, path: Set<Thread>): Iterable<Thread> {
+function* dropped(from: Thread, path: Set<Thread>, skip: (thread: Thread) => Thread): Iterable<Thread> {
+  const thread = skip(from)
   yield thread
   for (const one of runningBelow(thread))
     if (path.has(one) || (one.parent && one.parent.operation.kind !== 'shield' && !one.isStopped))
-      yield* dropped(one, path)
+      yield* dropped(one, path, skip)
 }
 
 function valueIn(completion: Completion): unknown {

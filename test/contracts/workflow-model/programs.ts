@@ -73,6 +73,7 @@ export function generateProgram(random: Random, mayCall = true): Program {
   const hasManyShields = random.chance(0.3)
   const hasCalls = random.chance(0.3) && mayCall
   const hasRepeats = random.chance(0.2)
+  const hasLateRestarts = !hasRepeats && random.chance(0.3)
 
   function program(depth: number): Program {
     const made: Program = { name: label('w'), block: [], children: [] }
@@ -112,6 +113,7 @@ export function generateProgram(random: Random, mayCall = true): Program {
         block: block({ ...scope, tasks: [...scope.tasks, name] }, 3),
       }
     }
+    if (scope.depth > 0 && hasLateRestarts && random.chance(0.3)) return lateRestart(scope)
     if (scope.depth > 0 && hasRepeats && random.chance(0.25)) return keepStatement(scope)
     if (scope.depth > 0 && random.chance(0.4)) return tryStatement(scope)
     if (scope.depth > 0 && random.chance(0.08)) return { kind: 'twice', block: block(scope) }
@@ -132,6 +134,31 @@ export function generateProgram(random: Random, mayCall = true): Program {
     const work = awaiting({ kind: 'activity', label: label('a'), isAwaited: false })
     const first = random.chance(0.3) ? [work, received] : [received, work]
     return { kind: 'call', block: [{ kind: 'twice', block: [...first, ...block(scope, 1)] }] }
+  }
+
+  /** A clean-up that may fail, and a `continueAsNew` in the next one, in a task or in another branch. */
+  function lateRestart(scope: Scope): Statement {
+    const work = () => awaiting({ kind: 'activity', label: label('a'), isAwaited: false })
+    const guarded = (first: Block, last: Block): Statement => ({
+      kind: 'try',
+      label: label('try'),
+      block: first,
+      catch: undefined,
+      finally: last,
+    })
+    const race = (...of: Operation[]) => awaiting({ kind: 'race', of, concurrency: of.length })
+    const restart: Operation = { kind: 'call', block: [work(), { kind: 'continueAsNew' }] }
+    const cleaning = guarded(block(scope, 1), [work()])
+    switch (random.pick(['finally', 'join', 'task', 'branch'] as const)) {
+      case 'finally':
+        return guarded([cleaning], [{ kind: 'continueAsNew' }])
+      case 'join':
+        return guarded([cleaning], [race(restart, { kind: 'sleep' })])
+      case 'task':
+        return { kind: 'begin', name: label('t'), operation: restart, block: [guarded([cleaning], [work()])] }
+      case 'branch':
+        return race(restart, race({ kind: 'call', block: [cleaning] }, { kind: 'sleep' }).operation)
+    }
   }
 
   /** A task may be yielded again, and that a generator function's call is cannot always be detected. */

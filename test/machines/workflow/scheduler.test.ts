@@ -1,7 +1,7 @@
 /** A branch ends once, however it is stopped. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Step, workflow } from '../../../runtime/index.js'
+import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 const restarting = workflow({
@@ -160,4 +160,106 @@ test('a task that calls continueAsNew does not interrupt the clean-up of a cance
     [run.snapshot.status, run.snapshot.context],
     ['stopped', { released: ['payment', 'task'] }],
   )
+})
+
+const actors = {
+  refund: activity(async () => {}),
+  renew: activity(async () => {}),
+  win: activity(async () => {}),
+}
+type Steps = WorkflowSteps<typeof actors>
+const DECLINED = { type: 'error', id: 'refund', error: { name: 'Error', message: 'declined' } } as const
+
+function stepped(run: (steps: Steps) => Step<unknown>, format = 6): SteppedWorkflow {
+  return new SteppedWorkflow(workflow({ type: 'w', actors, run }), format)
+}
+
+function* paid({ sleep, refund }: Steps): Step<void> {
+  try {
+    yield* sleep('30d')
+  } finally {
+    yield* refund()
+  }
+}
+
+function* renewal({ renew, continueAsNew }: Steps): Step<void> {
+  yield* renew()
+  yield* continueAsNew(undefined)
+}
+
+function* paidThenRestarted(steps: Steps): Step<void> {
+  try {
+    yield* paid(steps)
+  } finally {
+    yield* steps.continueAsNew(undefined)
+  }
+}
+
+function* losing({ race, win }: Steps, loser: Step<unknown>): Step<void> {
+  yield* race({ loser, winner: win() })
+}
+
+function endOf({ snapshot }: SteppedWorkflow): string {
+  return Object(snapshot.error).message ?? snapshot.status
+}
+
+for (const [format, ends] of [
+  [6, ['declined', 'declined']],
+  [5, ['stopped', 'active']],
+] as const)
+  test(`format ${format}: a failed clean-up before continueAsNew, in a canceled run and in a lost race`, () => {
+    const canceled = stepped(paidThenRestarted, format)
+    canceled.cancel()
+    const lost = stepped(steps => losing(steps, paidThenRestarted(steps)), format)
+    lost.finish('win')
+    for (const run of [canceled, lost]) run.step(DECLINED)
+    assert.deepEqual([canceled, lost].map(endOf), ends)
+  })
+
+for (const [caller, body] of Object.entries({
+  *'another branch'(steps: Steps) {
+    yield* steps.all([renewal(steps), losing(steps, paid(steps))])
+  },
+  *'its own task'(steps: Steps) {
+    function* loser(): Step<void> {
+      yield* steps.begin(renewal(steps))
+      yield* paid(steps)
+    }
+    yield* losing(steps, loser())
+  },
+}))
+  test(`the loser of a race finishes its clean-up when ${caller} calls continueAsNew`, () => {
+    const [refunded, declined, released] = [stepped(body), stepped(body), stepped(body, 5)]
+    const isAborted = [refunded, declined, released].map(run => {
+      run.finish('win')
+      return run.finish('renew').effects.some(one => one.type === 'stop' && one.id === 'refund')
+    })
+    assert.deepEqual(isAborted, [false, false, true])
+    assert.ok(refunded.finish('refund').effects.some(one => one.type === 'invoke' && one.id === 'renew'))
+    declined.step(DECLINED)
+    assert.equal(endOf(declined), 'declined')
+  })
+
+test('the error of an all is logged if a cancellation comes while its other steps clean up', () => {
+  const run = stepped(function* (steps) {
+    yield* steps.all([steps.win(), paid(steps)])
+  })
+  run.step({ ...DECLINED, id: 'win' })
+  assert.match(JSON.stringify(run.cancel().logs), /declined.*a stop has replaced the error/)
+})
+
+test('continueAsNew warns if it may discard what an earlier finally block of its function has thrown', () => {
+  const run = stepped(function* ({ sleep, continueAsNew }) {
+    try {
+      try {
+        yield* sleep('30d')
+      } finally {
+        // biome-ignore lint/correctness/noUnsafeFinally: the subject of the test
+        throw new Error('declined')
+      }
+    } finally {
+      yield* continueAsNew(undefined)
+    }
+  })
+  assert.match(JSON.stringify(run.cancel().logs), /discards an error/)
 })
