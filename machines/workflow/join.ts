@@ -36,8 +36,8 @@ export interface JoinHost<Branch> {
   release(claims: readonly Claim[]): void
   /** The result of a `shield` reaches no code. */
   dropped(): void
-  /** A stop has come before the join could throw this error. */
-  replaced(error: unknown): void
+  /** A stop or the error of a clean-up takes the place of what the join would have ended with. */
+  replaced(result: Resumption | undefined): void
   /** @param cleanUpFailure the last error of a branch that was stopped */
   ended(result: Resumption, claims: readonly Claim[], cleanUpFailure: Settled | undefined): void
 }
@@ -80,7 +80,7 @@ export class Join<Branch extends { readonly kept: Kept | undefined }> {
   /** Stops all branches, and ends when they have ended. A `shield` ends with its result all the same. */
   stop(): void {
     if (this.isShield) return
-    if (this.#decided !== 'stop' && this.#decided?.ok === false) this.#host.replaced(this.#decided.error)
+    if (this.#cleanUpFailure === undefined) this.#host.replaced(this.#decided)
     this.#decide('stop')
   }
 
@@ -92,13 +92,18 @@ export class Join<Branch extends { readonly kept: Kept | undefined }> {
       const kept = result.ok ? branch.kept : undefined
       if (kept !== undefined) this.#kept = (this.#kept ?? new Map()).set(index, kept.value)
       if (this.#decided === undefined) this.#take(index, result, claims)
-      else if (!result.ok) this.#cleanUpFailure = result
+      else if (!result.ok) this.#failCleanUp(result)
       else if (kept !== undefined && (claims.length === 0 || this.#mayHoldEvents))
         this.#store(index, { ok: true, value: kept.value }, claims)
       else this.#host.release(claims)
       this.#endIfIdle()
     })
     this.running.add(branch)
+  }
+
+  #failCleanUp(failure: Settled): void {
+    this.#host.replaced(this.#cleanUpFailure ?? this.#decided)
+    this.#cleanUpFailure = failure
   }
 
   /** Whether a result that comes after the decision can still be passed on. A `race` passes on only the first. */

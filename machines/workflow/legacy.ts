@@ -4,7 +4,7 @@
  *
  * - Rules 5: inputs have no hashes, and a step that is yielded a second time ends at once with `undefined`. A stop drops the result
  *   of a `shield`, the callers of a failed task wait, and a restart that is called off skips the `finally` blocks of
- *   `run`. `continueAsNew` may interrupt a clean-up, and drops its error.
+ *   `run`. `continueAsNew` may interrupt a clean-up, drops its error, and restarts a run that has returned.
  * - Rules 1, besides: the events of stopped branches and the errors of their `finally` blocks are lost, and a stop reaches only
  *   the innermost generator that has a step in such a block.
  */

@@ -49,8 +49,8 @@ const TURNS_MAX = 100_000
 const UNAWAITED_FAILURE =
   'a task of begin failed: its error is thrown where the task is awaited, or else when the code that began it ends'
 const REPLACED_ERROR = 'a stop has replaced the error that the code threw after a shield or a finally block'
-const REPLACED_JOIN_ERROR =
-  'a stop has replaced the error of an all or race that waited for the cleanup of its steps'
+const UNSEEN_ERROR =
+  'the error of a branch or task has reached no code, since a stop or another error has replaced it'
 const HIDDEN_ERROR =
   'like return, continueAsNew in a finally block discards an error that its function has thrown: call it after the try statement'
 const DROPPED_RESULT =
@@ -142,7 +142,9 @@ export class Scheduler {
         throw new WorkflowMistake(
           `the workflow took more than ${TURNS_MAX} steps without waiting for an activity, a timer or an event: check it for an endless loop`,
         )
-      if (this.isDue(turn)) this.#takeTurn(turn.branch, turn.how)
+      const { branch, how } = turn
+      if (this.isDue(turn)) this.#takeTurn(branch, how)
+      else if (how !== branch.cleanUpFailure) this.#logReplaced(how)
       // Only now, since a task may stop itself.
       if (this.#tasksToStop.length > 0 && this.#next === undefined)
         for (const task of this.#tasksToStop.splice(0)) this.stop(task.branch)
@@ -227,7 +229,7 @@ export class Scheduler {
     if (progress.ok || (stop.thrown !== undefined && progress.error === stop.thrown))
       return stop.failure ?? ENDED
     if (!stop.replacesError || stop.isOfCleanUp(progress.error)) return progress
-    this.#logReplaced(progress.error, REPLACED_ERROR)
+    this.#logReplaced(progress, REPLACED_ERROR)
     return stop.failure ?? ENDED
   }
 
@@ -321,7 +323,7 @@ export class Scheduler {
       },
       stop: other => this.stop(other),
       release: claims => this.#waits.release(claims),
-      replaced: error => this.#logReplaced(error, REPLACED_JOIN_ERROR),
+      replaced: result => this.#logReplaced(result),
       dropped: () => this.#warn(DROPPED_RESULT),
       ended: (how, claims, cleanUpFailure) => {
         if (how !== 'stop' && (branch.state === STOPPING || branch.state === ABANDONED))
@@ -364,8 +366,9 @@ export class Scheduler {
     return true
   }
 
-  #logReplaced(error: unknown, message: string): void {
-    this.recorder.log({ level: 'warn', fields: { error: toErrorValue(error) }, message })
+  #logReplaced(result: Resumption | undefined, message = UNSEEN_ERROR): void {
+    if (result === 'stop' || result?.ok !== false) return
+    this.recorder.log({ level: 'warn', fields: { error: toErrorValue(result.error) }, message })
   }
 
   #warn(message: string): void {
@@ -452,6 +455,7 @@ export class Scheduler {
         if (task.result === undefined) return
         if (result.ok) result = task.result
       }
+    for (const task of tasks ?? []) if (task.result !== result) this.#logReplaced(task.result)
     if (branch.isAbandoned) {
       this.#abandoned ??= []
       this.#abandoned.push(branch)
@@ -460,17 +464,18 @@ export class Scheduler {
   }
 
   /**
-   * Ends or restarts the body. If a stop or an error has called off its restart, the abandoned branches are unwound first.
+   * Ends or restarts the body. If a stop, an error or its result has called off its restart, the abandoned branches are unwound first.
    * @param toUnwind those that are left, the next one last
    */
   #endMain(result: Settled, toUnwind: Branch[]): void {
     for (const branch of this.#abandoned?.splice(0).reverse() ?? []) toUnwind.push(branch)
-    const isCalledOff = !result.ok || this.#stoppedWith !== undefined
+    const hasOwnEnd = !result.ok || (result.value !== STOPPED && this.unwindsAbandoned)
+    const isCalledOff = hasOwnEnd || this.#stoppedWith !== undefined
     const branch = isCalledOff && this.unwindsAbandoned ? toUnwind.pop() : undefined
     if (branch !== undefined)
       this.#stopAbandoned(branch, own => this.#endMain(own.ok ? result : own, toUnwind))
     else if (result.ok && this.#stoppedWith?.ok === false) this.#result = this.#stoppedWith
-    else if (!result.ok || this.#deferred === undefined) this.#result = result
+    else if (hasOwnEnd || this.#deferred === undefined) this.#result = result
     else if (this.#stoppedWith !== undefined) this.#result = ENDED
     else this.#next = this.#deferred
   }

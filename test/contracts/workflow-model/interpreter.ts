@@ -92,6 +92,7 @@ export const met = {
   failedTasks: 0,
   overflows: 0,
   restartsAfterFailedCleanUps: 0,
+  restartsAfterResults: 0,
   sparedCleanUps: 0,
   rejections: 0,
   repliesToActors: 0,
@@ -133,6 +134,8 @@ interface Thread {
   isDropped?: boolean
   /** That code, and the result of a shield that it has not got. */
   skipped?: { stack: Frame[]; result?: Completion } | undefined
+  /** Whether it runs such code, since the restart was called off. */
+  isReopened?: boolean
   /** Whether its code has run since it was stopped. */
   isUnwinding?: boolean
   /** The task that it is, or belongs to. */
@@ -260,8 +263,8 @@ class Actor {
   /** The dropped threads that have ended with the present main thread, and those that are left from earlier ones. */
   #skipped: Thread[] = []
   #toUnwind: Thread[] = []
-  /** The last error since the restart was called off. */
-  #failure: Completion | undefined
+  /** The last error since the restart was called off, or else the result that has called it off. */
+  #ownEnd: Completion | undefined
   #isCancelled = false
   #isFull = false
   #sparesCleanUps = false
@@ -783,13 +786,18 @@ class Actor {
 
   #mainEnded(completion: Completion): void {
     if (!this.#isRestarting) return this.#end(completion)
-    if (completion.type === 'throw') this.#failure = completion
+    const hasReturned = completion.type === 'normal' && !this.#main.isReopened
+    if (hasReturned) met.restartsAfterResults++
+    if (completion.type === 'throw' || hasReturned) this.#ownEnd = completion
     this.#toUnwind.unshift(...this.#skipped.splice(0))
-    if (!this.#failure && !this.#isCancelled && !this.#isFull) return this.#beginRound(this.#round + 1)
+    if (!this.#ownEnd && !this.#isCancelled && !this.#isFull) return this.#beginRound(this.#round + 1)
     const next = this.#toUnwind.shift()
-    if (next === undefined) return this.#end(this.#failure ?? { type: 'stop' })
+    if (next === undefined) return this.#end(this.#ownEnd ?? { type: 'stop' })
     const { stack, result } = next.skipped!
-    this.#main = Object.assign(this.#thread({ kind: 'sleep' }, undefined, next.names), { stack })
+    this.#main = Object.assign(this.#thread({ kind: 'sleep' }, undefined, next.names), {
+      stack,
+      isReopened: true,
+    })
     this.#stop(this.#main)
     if (result === undefined) return
     finish(this.#main, finallyBlocksOf(stack))

@@ -81,6 +81,15 @@ export function generateProgram(random: Random, mayCall = true): Program {
       { program: made, depth, tasks: [], kept: [], finallyDepth: 0, isCaught: hasReturns, throwsLate: false },
       3,
     )
+    if (hasLateRestarts && random.chance(0.4)) {
+      const restart = guarded(
+        [awaiting({ kind: 'receive', types: ['NEVER'], timeoutMs: undefined })],
+        [{ kind: 'continueAsNew' }],
+      )
+      made.block = [
+        { kind: 'begin', name: label('t'), operation: { kind: 'call', block: [restart] }, block: made.block },
+      ]
+    }
     if (random.chance(0.75)) return made
     const scope = {
       program: made,
@@ -136,26 +145,30 @@ export function generateProgram(random: Random, mayCall = true): Program {
     return { kind: 'call', block: [{ kind: 'twice', block: [...first, ...block(scope, 1)] }] }
   }
 
+  function guarded(first: Block, last: Block): Statement {
+    return { kind: 'try', label: label('try'), block: first, catch: undefined, finally: last }
+  }
+
   /** A clean-up that may fail, and a `continueAsNew` in the next one, in a task or in another branch. */
   function lateRestart(scope: Scope): Statement {
     const work = () => awaiting({ kind: 'activity', label: label('a'), isAwaited: false })
-    const guarded = (first: Block, last: Block): Statement => ({
-      kind: 'try',
-      label: label('try'),
-      block: first,
-      catch: undefined,
-      finally: last,
-    })
     const race = (...of: Operation[]) => awaiting({ kind: 'race', of, concurrency: of.length })
     const restart: Operation = { kind: 'call', block: [work(), { kind: 'continueAsNew' }] }
     const cleaning = guarded(block(scope, 1), [work()])
-    switch (random.pick(['finally', 'join', 'task', 'branch'] as const)) {
+    switch (random.pick(['finally', 'join', 'task', 'shielded task', 'branch'] as const)) {
       case 'finally':
         return guarded([cleaning], [{ kind: 'continueAsNew' }])
       case 'join':
         return guarded([cleaning], [race(restart, { kind: 'sleep' })])
       case 'task':
         return { kind: 'begin', name: label('t'), operation: restart, block: [guarded([cleaning], [work()])] }
+      case 'shielded task':
+        return {
+          kind: 'begin',
+          name: label('t'),
+          operation: { kind: 'shield', of: [restart], concurrency: 1 },
+          block: [cleaning],
+        }
       case 'branch':
         return race(restart, race({ kind: 'call', block: [cleaning] }, { kind: 'sleep' }).operation)
     }

@@ -171,7 +171,14 @@ type Steps = WorkflowSteps<typeof actors>
 const DECLINED = { type: 'error', id: 'refund', error: { name: 'Error', message: 'declined' } } as const
 
 function stepped(run: (steps: Steps) => Step<unknown>, format = 6): SteppedWorkflow {
-  return new SteppedWorkflow(workflow({ type: 'w', actors, run }), format)
+  const definition = workflow({
+    type: 'w',
+    actors,
+    *run(steps) {
+      return yield* run(steps)
+    },
+  })
+  return new SteppedWorkflow(definition, format)
 }
 
 function* paid({ sleep, refund }: Steps): Step<void> {
@@ -245,7 +252,7 @@ test('the error of an all is logged if a cancellation comes while its other step
     yield* steps.all([steps.win(), paid(steps)])
   })
   run.step({ ...DECLINED, id: 'win' })
-  assert.match(JSON.stringify(run.cancel().logs), /declined.*a stop has replaced the error/)
+  assert.match(JSON.stringify(run.cancel().logs), /declined.*has reached no code/)
 })
 
 test('continueAsNew warns if it may discard what an earlier finally block of its function has thrown', () => {
@@ -263,3 +270,56 @@ test('continueAsNew warns if it may discard what an earlier finally block of its
   })
   assert.match(JSON.stringify(run.cancel().logs), /discards an error/)
 })
+
+for (const [format, end] of [
+  [6, ['done', 'shipped']],
+  [5, ['active', undefined]],
+] as const)
+  test(`format ${format}: a run that has returned is ${end[0]} after its task has called continueAsNew`, () => {
+    const run = stepped(function* (steps) {
+      yield* steps.begin(steps.shield(renewal(steps)))
+      yield* steps.win()
+      return 'shipped'
+    }, format)
+    run.finish('win')
+    run.finish('renew')
+    assert.deepEqual([run.snapshot.status, run.snapshot.output], end)
+  })
+
+function* failingAfter(step: () => Iterable<{ kind: string }>, message: string): Step<void> {
+  try {
+    yield* step()
+  } finally {
+    assert.fail(message)
+  }
+}
+
+for (const [what, body] of Object.entries({
+  *'a second task that fails in its clean-up'({ begin, sleep, win }: Steps) {
+    for (const message of ['thrown', 'logged']) yield* begin(failingAfter(() => sleep('1d'), message))
+    yield* win()
+  },
+  *'a loser whose clean-up fails before that of another'({ race, sleep, win }: Steps) {
+    yield* race({
+      a: failingAfter(() => sleep('1d'), 'logged'),
+      b: failingAfter(() => sleep('1d'), 'thrown'),
+      c: win(),
+    })
+  },
+  *'an all in which a clean-up fails too'({ all, sleep, win }: Steps) {
+    yield* all([failingAfter(win, 'logged'), failingAfter(() => sleep('1d'), 'thrown')])
+  },
+  *'a task that fails just as the wait for it is stopped'({ begin, race, win }: Steps) {
+    const won = yield* begin(win())
+    yield* race({ won, late: yield* begin(failingAfter(() => won, 'logged')) })
+    assert.fail('thrown')
+  },
+}))
+  test(`the error of ${what} is logged once`, () => {
+    const run = stepped(body)
+    const { logs = [] } = run.finish('win')
+    assert.deepEqual(
+      [endOf(run), ...logs.map(({ fields }) => Object(fields).error.message)],
+      ['thrown', 'logged'],
+    )
+  })
