@@ -25,7 +25,7 @@ const LAYERS = {
   ],
   journal: [
     'common', 'files', 'threads', 'segment', 'sqlite/tables', 'sqlite/memtable', 'sqlite/query',
-    'sqlite/writer', 'compaction', 'backup', 'checkpoint', 'sqlite', 'rebuild', '.',
+    'sqlite/writer', 'compaction', 'replication', 'backup', 'checkpoint', 'sqlite', 'rebuild', '.',
   ],
   cluster: [
     'connection', 'streams', 'wire', 'requests', 'members', 'log', 'inbox', 'checkpoints', 'blobs',

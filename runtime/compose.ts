@@ -10,7 +10,7 @@ import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { Journal } from '../actors/ports/journal.js'
 import type { ClusterOptions } from '../cluster/index.js'
-import { journalFiles, openJournal } from '../journal/index.js'
+import { journalFiles, type LitestreamOptions, openJournal, type SqliteJournal } from '../journal/index.js'
 import type { AnyDefinition } from '../machines/index.js'
 import type { About } from './api/live-api.js'
 import type { LocalClient } from './client/local-client.js'
@@ -85,6 +85,12 @@ const INSPECT_OPTIONS = new OptionNames<InspectOptions>('inspect', {
 
 const VERIFY_OPTIONS = new OptionNames<VerifyOptions>('verify', { quarantine: true })
 
+const LITESTREAM_OPTIONS = new OptionNames<LitestreamOptions>('litestream', {
+  replica: true,
+  config: true,
+  program: true,
+})
+
 const DEFAULT_PATH = './data'
 
 export interface RuntimeOptions extends Hooks, AccessOptions {
@@ -134,6 +140,8 @@ export interface RuntimeOptions extends Hooks, AccessOptions {
   readonly cluster?: ClusterSettings
   /** Deliver the starts and events that the application commits to its own database (`postgresOutbox`). */
   readonly outbox?: Outbox
+  /** Back up each second to an object store or another disk, by running Litestream. Embedded only. Default: off. */
+  readonly litestream?: LitestreamOptions
   /** Show selected actors in Stately's inspector. Default: off. */
   readonly inspect?: InspectOptions
   /**
@@ -161,6 +169,7 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   queues: true,
   cluster: CLUSTER_OPTIONS,
   outbox: true,
+  litestream: LITESTREAM_OPTIONS,
   inspect: INSPECT_OPTIONS,
   time: true,
 })
@@ -178,6 +187,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   RUNTIME_OPTIONS.assertForSetup(options, logger)
   assertQueueSettings(options.queues)
   assertOutbox(options)
+  assertLitestream(options)
   const { authorize, redact = [] } = accessOf(options)
   warnOfIgnoredOptions(options.actors, options.queues, logger)
   const inspect = options.inspect && {
@@ -197,6 +207,24 @@ function assertOutbox({ outbox, time }: RuntimeOptions): void {
   if (outbox?.[outboxStore] === undefined)
     refuseOption('outbox', 'the result of await postgresOutbox(pool)', outbox)
   if (time !== undefined) refuseOption('outbox', 'a runtime on the system clock', "time: 'event'")
+}
+
+function assertLitestream({ litestream, cluster }: RuntimeOptions): void {
+  if (litestream === undefined) return
+  const replica = litestream?.replica
+  if (typeof replica === 'string' ? !URL.canParse(replica) : Object(replica) !== replica)
+    refuseOption(
+      'litestream.replica',
+      "a URL such as 's3://bucket/orders' or 'file:///backups/orders'",
+      replica,
+    )
+  if (cluster !== undefined)
+    throw new SetupError(
+      'InvalidDefinition',
+      "'litestream' requires an embedded runtime: back up a cluster with 'perdure backup'",
+    )
+  if (process.platform === 'win32')
+    throw new SetupError('Unsupported', "'litestream' is not supported on Windows: use 'perdure backup'")
 }
 
 async function startRuntime(options: RuntimeOptions): Promise<Runtime> {
@@ -314,8 +342,11 @@ export async function createEmbeddedRuntime(
   const { path = DEFAULT_PATH, inspect, acceptLoss, onFailed } = options
   const engine = await engineOptions(options)
   const { clock, limits, logger } = engine
-  const openJournal = () =>
-    openDataDirectory({ path, clock, limits, logger, holder: thisProcess(), ownThread, acceptLoss })
+  let journal: SqliteJournal | undefined
+  const openJournal = () => {
+    journal = openDataDirectory({ path, clock, limits, logger, holder: thisProcess(), ownThread, acceptLoss })
+    return journal
+  }
   const relay = await relayFor(options, engine)
   const embedded: EmbeddedOptions = {
     ...engine,
@@ -326,8 +357,17 @@ export async function createEmbeddedRuntime(
     onFailed,
   }
   const runtime = options.time === 'event' ? new EventTimeEmbedded(embedded) : new EmbeddedRuntime(embedded)
-  await continueRestore(path, runtime)
-  storeRedactedFields(path, embedded.about?.redact)
+  try {
+    const onError = (reason: string) =>
+      logger.error({ reason }, 'Litestream has failed: the replica may be out of date')
+    runtime.replication = options.litestream && journal?.replicate(options.litestream, onError)
+    await runtime.replication?.begin(journal?.position === 0)
+    await continueRestore(path, runtime)
+    storeRedactedFields(runtime.shard.journal, path, embedded.about?.redact)
+  } catch (error) {
+    await runtime.stop()
+    throw error
+  }
   if (inspect !== undefined) {
     const source = shardSource(() => runtime.shard)
     const inspecting = await beginInspection(inspect, runtime, source, embedded)
@@ -349,15 +389,10 @@ export async function createEmbeddedRuntime(
   return runtime
 }
 
-/** Applies the commands that a restore has left in the directory. If that fails, the runtime is stopped. */
+/** Applies the commands that a restore has left in the directory. */
 async function continueRestore(path: string, runtime: EmbeddedRuntime): Promise<void> {
   if (!existsSync(journalFiles(path).commands)) return
-  try {
-    await (await import('./backup/restored-commands.js')).applyRestoredCommands(path, runtime)
-  } catch (error) {
-    await runtime.stop()
-    throw error
-  }
+  await (await import('./backup/restored-commands.js')).applyRestoredCommands(path, runtime)
 }
 
 /** Imports the cluster code lazily, so that embedded programs do not load NATS. */

@@ -1,11 +1,17 @@
 /**
- * Installs the programs that `npm test` needs besides Node and nats-server, unless they are there: Chromium, promtool and PostgreSQL.
+ * Installs the programs that `npm test` needs besides Node and nats-server, unless they are there: Chromium, Litestream, promtool and PostgreSQL.
  * A program that cannot be installed is reported here, and its tests fail.
  */
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { cachedProgram, findChromium, findPostgres, findPromtool } from '../dist/test/support/programs.js'
+import {
+  cachedProgram,
+  findChromium,
+  findLitestream,
+  findPostgres,
+  findPromtool,
+} from '../dist/test/support/programs.js'
 
 const hasApt = process.platform === 'linux' && succeeds('apt-get', ['--version'], { stdio: 'ignore' })
 const isRoot = process.getuid?.() === 0
@@ -13,6 +19,7 @@ let isUpdated = false
 
 if (findChromium() === undefined) installChromium()
 if (findPromtool() === undefined) installPromtool()
+if (findLitestream() === undefined) installLitestream()
 if (findPostgres() === undefined) installPostgres()
 
 function installPostgres() {
@@ -42,6 +49,34 @@ function installPromtool() {
       return console.error('could not install promtool: it is part of Prometheus; put it on the PATH')
     execFileSync('dpkg-deb', ['--extract', readdirSync(folder)[0], 'files'], { cwd: folder })
     renameSync(join(folder, 'files/usr/bin/promtool'), target)
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+/** Takes the one file from the package of conda-forge. Debian has none. */
+function installLitestream() {
+  console.log('installing Litestream')
+  const target = cachedProgram('litestream')
+  mkdirSync(dirname(target), { recursive: true })
+  const folder = mkdtempSync(`${target}-`)
+  try {
+    const args = [
+      'create',
+      '--yes',
+      '--prefix',
+      join(folder, 'env'),
+      '--override-channels',
+      '-c',
+      'conda-forge',
+      'litestream=0.5.10',
+    ]
+    if (!['micromamba', 'mamba', 'conda'].some(program => succeeds(program, args)))
+      return console.error(
+        'could not install Litestream: put version 0.5.10 or later, or micromamba, on the PATH',
+      )
+    copyFileSync(join(folder, 'env/bin/litestream'), join(folder, 'litestream'))
+    renameSync(join(folder, 'litestream'), target)
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }

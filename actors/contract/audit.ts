@@ -25,6 +25,7 @@ export const AuditView = object(
     caller: described(string, 'Absent if the caller was not identified.'),
     reason: string,
     address: described(string, 'Absent once the actor is erased.'),
+    actorHash: described(string, 'Of an erasure: a hash of the address, by which a restore finds the actor.'),
     seq: described(integer, "The entry in the actor's history."),
     detail: described(string, 'Such as the type of an event.'),
   },

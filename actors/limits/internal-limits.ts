@@ -43,6 +43,8 @@ export const internalLimits = {
   settleAfterMs: 50,
   /** Size at which the write-ahead log is emptied during a pause between commits. */
   walPauseBytesMax: 1024 * 1024,
+  /** Time between two syncs of Litestream. */
+  replicaSyncMs: 1_000,
   /** Commits after which the high-water mark is synced. */
   markSyncCommitsMax: 256,
   /** Expired actors of one type that a commit removes. */

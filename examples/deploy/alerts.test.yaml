@@ -120,11 +120,33 @@ tests:
           eval_time: 25m,
           exp_samples: [{ labels: '{alertname="PerdureLeasesLost"}', value: 1 }],
         }
+  - name: PerdureBackupOld
+    interval: 1m
+    input_series:
+      - { series: 'perdure_backup_age_seconds{kind="backup"}', values: 93600+60x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureBackupOld"}', value: 1 }],
+        }
+  - name: PerdureReplicaBehind
+    interval: 1m
+    input_series:
+      - { series: 'perdure_backup_age_seconds{kind="litestream"}', values: 0+60x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureReplicaBehind"}', value: 1 }],
+        }
   - name: healthy
     interval: 1m
     input_series:
       - { series: 'perdure_storage_failing{place="journal"}', values: 0x30 }
       - { series: "perdure_dead_letters", values: 0x30 }
+      - { series: 'perdure_backup_age_seconds{kind="backup"}', values: 999999x30 }
+      - { series: 'perdure_backup_age_seconds{kind="litestream"}', values: 1x30 }
       - {
           series: 'perdure_activity_attempts_total{type="order",src="charge",outcome="error"}',
           values: 0+1x30,

@@ -13,6 +13,18 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A replay gave another state than was committed. The log names the actor."
+      - alert: PerdureBackupOld
+        expr: min without (kind) (perdure_backup_age_seconds) > 26 * 3600
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "There is no backup from the last 26 hours. Run 'perdure backup'."
+      - alert: PerdureReplicaBehind
+        expr: perdure_backup_age_seconds{kind="litestream"} > 60
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Litestream does not reach its replica. The log says why."
       - alert: PerdureDeadLetters
         expr: perdure_dead_letters > 0
         for: 5m

@@ -1,5 +1,6 @@
 /**
  * A service to deploy: a runtime with its probes and metrics on one port. It is a member of a cluster if NATS_URL is set.
+ * Otherwise REPLICA_URL turns on continuous backup by Litestream.
  * Clients reach its actors through NATS or the data directory, so the port serves nothing else.
  */
 import { createServer } from 'node:http'
@@ -20,6 +21,7 @@ const order = workflow({
 
 const {
   PERDURE_PATH,
+  REPLICA_URL,
   NATS_URL,
   NATS_CREDS,
   REPLICAS = '1',
@@ -32,6 +34,7 @@ const runtime = await createRuntime({
   actors: [order],
   path: PERDURE_PATH,
   metrics: true,
+  litestream: REPLICA_URL ? { replica: REPLICA_URL } : undefined,
   cluster: NATS_URL
     ? { servers: NATS_URL, credentialsFile: NATS_CREDS, replicas: Number(REPLICAS), shards: Number(SHARDS) }
     : undefined,

@@ -18,7 +18,7 @@ import { journalFiles, makeDirectory, OWNER_ONLY, syncDirectory } from '../files
 import { assertNotLocked } from '../files/lock.js'
 import { readByThread } from '../threads/reading-threads.js'
 import { inWorker } from '../threads/start-thread.js'
-import { type BackupJob, readManifest } from './jobs.js'
+import { type BackupJob, isBareJournal, readManifest } from './jobs.js'
 
 /** Pages that a backup copies at a time, and bytes after which it syncs. */
 const BACKUP_STEP_PAGES = 256
@@ -27,6 +27,8 @@ const BACKUP_SYNC_BYTES = 2 * 1024 * 1024
 export interface CopyOptions {
   /** Aborts the copy and removes its files. */
   readonly signal?: AbortSignal
+  /** Changes the copy before it gets its name. */
+  readonly amend?: (unfinished: string) => Promise<void>
 }
 
 /**
@@ -39,7 +41,7 @@ export function backupJournal(from: string, to: string, options: CopyOptions = {
 }
 
 /**
- * Creates a data directory from a backup, after verifying its checksum and every commit.
+ * Creates a data directory from a backup or a bare journal file, after verifying it and every commit.
  * @throws SetupError `JournalMissing` if there is no backup, `JournalCorrupt` or `JournalTruncated` if it is damaged,
  *   `DirectoryHeld`, `DirectoryNotEmpty`, `DirectoryUnwritable`, `JournalFull`; the signal's reason.
  */
@@ -48,13 +50,20 @@ export async function restoreJournal(
   directory: string,
   options: CopyOptions = {},
 ): Promise<BackedUp> {
-  readManifest(backup)
-  assertNotLocked(backup)
+  if (!isBareJournal(backup)) {
+    readManifest(backup)
+    assertNotLocked(backup)
+  }
   return copy('restore', backup, directory, options)
 }
 
-function copy(kind: BackupJob['kind'], from: string, to: string, { signal }: CopyOptions): Promise<BackedUp> {
-  return atomicDirectory(to, unfinished => {
+function copy(
+  kind: BackupJob['kind'],
+  from: string,
+  to: string,
+  { signal, amend }: CopyOptions,
+): Promise<BackedUp> {
+  return atomicDirectory(to, async unfinished => {
     signal?.throwIfAborted()
     const job: BackupJob = {
       kind,
@@ -63,7 +72,9 @@ function copy(kind: BackupJob['kind'], from: string, to: string, { signal }: Cop
       stepPages: BACKUP_STEP_PAGES,
       syncBytes: BACKUP_SYNC_BYTES,
     }
-    return readByThread(from, inWorker<BackedUp>('copy', job, `a ${kind}`, signal))
+    const copied = await readByThread(from, inWorker<BackedUp>('copy', job, `a ${kind}`, signal))
+    await amend?.(unfinished)
+    return copied
   })
 }
 

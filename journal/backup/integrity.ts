@@ -35,7 +35,7 @@ export function checkIntegrity(directory: string): JournalIntegrity {
       migrate(db, true)
       db.exec('BEGIN')
       const end = endOf(new SegmentTable(db).newest())
-      assertQuickCheck(db)
+      assertPagesIntact(db)
       assertChainIntact(db, end)
       const damagedRecords = findDamagedRecords(db)
       return {
@@ -87,8 +87,12 @@ export function assertChainIntact(db: Connection, end: HighWaterMark): void {
   for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
 }
 
-export function assertQuickCheck(db: Connection): void {
-  const [found] = db.pragma('quick_check(1)') as { quick_check: string }[]
-  if (found?.quick_check !== 'ok')
-    throw new SetupError('JournalCorrupt', `${db.name} is damaged: ${found?.quick_check}`, { file: db.name })
+/** @param check `integrity_check` takes longer, and also compares indexes with their tables. */
+export function assertPagesIntact(
+  db: Connection,
+  check: 'quick_check' | 'integrity_check' = 'quick_check',
+): void {
+  const found = db.pragma(`${check}(1)`, { simple: true })
+  if (found !== 'ok')
+    throw new SetupError('JournalCorrupt', `${db.name} is damaged: ${found}`, { file: db.name })
 }

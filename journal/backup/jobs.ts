@@ -6,20 +6,32 @@
  */
 
 import { createHash } from 'node:crypto'
-import { closeSync, copyFileSync, existsSync, openSync, readFileSync, readSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import {
+  chmodSync,
+  closeSync,
+  copyFileSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  readSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { dirname, join } from 'node:path'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { BackedUp } from '../../actors/ports/journal.js'
-import { type Connection, connect } from '../files/database.js'
+import { type Connection, connect, fileBytes, openDatabase, translated } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { HighWaterFile, type HighWaterMark, readHighWater } from '../files/high-water.js'
 import { checkHighWater, endOf } from '../sqlite/memtable/load.js'
+import { dropLitestreamTables } from '../sqlite/tables/litestream-tables.js'
+import { assertJournal } from '../sqlite/tables/migrate.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
-import { assertChainIntact, assertQuickCheck } from './integrity.js'
+import { assertChainIntact, assertPagesIntact } from './integrity.js'
 
 export interface BackupJob {
   readonly kind: 'backup' | 'restore'
-  /** Source and target directory. */
+  /** Source and target directory. A restore also takes a bare journal file. */
   readonly from: string
   readonly to: string
   /** Pages copied per step. */
@@ -31,7 +43,17 @@ export interface BackupJob {
 const READ_BYTES = 1024 * 1024
 
 export async function runBackupJob(job: BackupJob): Promise<BackedUp> {
+  if (isBareJournal(job.from)) return restoreBare(job)
+  const [from, to] = [journalFiles(job.from), journalFiles(job.to)]
+  if (existsSync(from.legacyRedact)) {
+    copyFileSync(from.legacyRedact, to.legacyRedact)
+    syncFile(to.legacyRedact)
+  }
   return job.kind === 'backup' ? backup(job) : restore(job)
+}
+
+export function isBareJournal(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isFile() === true
 }
 
 async function backup(job: BackupJob): Promise<BackedUp> {
@@ -56,8 +78,9 @@ async function backup(job: BackupJob): Promise<BackedUp> {
   try {
     // Leaves a single file, which can be opened on a read-only disk.
     copy.pragma('journal_mode = DELETE')
+    dropLitestreamTables(copy)
     assertChainIntact(copy, end)
-    assertQuickCheck(copy)
+    assertPagesIntact(copy)
   } finally {
     copy.close()
   }
@@ -105,6 +128,43 @@ function restore({ from, to }: BackupJob): BackedUp {
   }
   syncFile(target.journal)
   return { position: manifest.position, bytes }
+}
+
+/** A file that Litestream has restored. It has no mark: whoever names it accepts that it ends where it does. */
+function restoreBare({ from, to }: BackupJob): BackedUp {
+  const beside = journalFiles(dirname(from))
+  if (fileBytes(`${from}-wal`) > 0 || (from === beside.journal && existsSync(beside.highWater)))
+    throw new SetupError(
+      'InvalidDefinition',
+      `${from} is not a bare journal, since it has a write-ahead log or a high-water mark: name a file that 'litestream restore' wrote, or the directory of a backup`,
+      { file: from },
+    )
+  const target = journalFiles(to)
+  copyFileSync(from, target.journal)
+  chmodSync(target.journal, 0o600)
+  let db: Connection | undefined
+  try {
+    db = openDatabase(target.journal, {})
+    assertJournal(db)
+    assertPagesIntact(db, 'integrity_check')
+    const end = endOf(new SegmentTable(db).newest())
+    assertChainIntact(db, end)
+    db.pragma('journal_mode = DELETE')
+    dropLitestreamTables(db)
+    writeMark(target, end)
+    return { position: end.position, bytes: fileBytes(target.journal) }
+  } catch (thrown) {
+    const error = translated(thrown, target.journal)
+    if (!(error instanceof SetupError) || error.code === 'JournalFull') throw error
+    throw new SetupError(
+      error.code,
+      error.message.replace(target.journal, () => from),
+      { ...error.details, file: from },
+    )
+  } finally {
+    db?.close()
+    syncFile(target.journal)
+  }
 }
 
 /** Returns the SHA-256 of the file; undefined if there is none. */

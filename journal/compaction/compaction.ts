@@ -38,6 +38,8 @@ export interface CompactionDeps {
   materialize(): void
   /** Replaces the journal's file by the one in that directory, as `replaceByCopy` does. */
   replace(directory: string, replaced: number[]): void
+  /** What else has the file open, and must be stopped while that is replaced. */
+  replication(): { restartAround(work: () => Promise<void>): Promise<void> } | undefined
   onFailed(error: unknown): void
 }
 
@@ -193,12 +195,21 @@ export class Compaction {
   async #vacuum(upTo: number): Promise<void> {
     const { writing, files } = this.#deps
     await this.#clean(upTo)
-    await this.#afterReaders(
+    await this.#exclusively(
       async () => {},
       () => {
         if (writing.run({ kind: 'vacuum', upTo }) === 0) throw inUse(files.journal)
       },
     )
+  }
+
+  /** Replication continues during the first `prepare`, which is the long one. */
+  async #exclusively(prepare: () => Promise<void>, finish: () => void): Promise<void> {
+    const replication = this.#deps.replication()
+    if (replication === undefined) return this.#afterReaders(prepare, finish)
+    await prepare()
+    await Promise.allSettled(readingThreads(this.#deps.files.directory))
+    await replication.restartAround(() => this.#afterReaders(prepare, finish))
   }
 
   /** Calls `finish` right after a `prepare` at whose end no thread reads the journal. Queries wait only from the second try on. */
@@ -246,7 +257,7 @@ export class Compaction {
         this.fileClosed()
         for (const page of attributes) writing.runLater({ kind: 'attributes', page })
       }
-      await this.#afterReaders(() => copyInThread(job), replace)
+      await this.#exclusively(() => copyInThread(job), replace)
     } finally {
       for (const file of replaced) await releaseFile(file, () => this.#isStopped)
       await rm(to, { recursive: true, force: true })

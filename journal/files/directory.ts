@@ -13,6 +13,8 @@ export interface JournalFiles {
   readonly holder: string
   /** Commands that a restore has left for the next runtime to apply. Usually absent. */
   readonly commands: string
+  /** The option `redact`, as releases before format 6 kept it. */
+  readonly legacyRedact: string
 }
 
 export function journalFiles(directory: string): JournalFiles {
@@ -24,6 +26,7 @@ export function journalFiles(directory: string): JournalFiles {
     election: join(directory, 'election.db'),
     holder: join(directory, 'holder.json'),
     commands: join(directory, 'restored-commands'),
+    legacyRedact: join(directory, 'redact.json'),
   }
 }
 

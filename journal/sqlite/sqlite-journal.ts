@@ -43,6 +43,7 @@ import type {
   WorkCursor,
 } from '../../actors/ports/journal.js'
 import { backupJournal, type CopyOptions } from '../backup/backup.js'
+import { noteBackup } from '../backup/last-backup.js'
 import { checkCommit, emptyMetadata, type JournalMetadata, metadataAfter } from '../common/commits.js'
 import { runToCompletion } from '../common/query.js'
 import { replaceByCopy } from '../compaction/compact-copy.js'
@@ -52,6 +53,8 @@ import { directoryBytes, type JournalFiles } from '../files/directory.js'
 import type { FileGuard } from '../files/file-guard.js'
 import { fileSpace } from '../files/file-space.js'
 import type { HighWaterMark } from '../files/high-water.js'
+import type { LitestreamOptions } from '../replication/litestream.js'
+import { Replication } from '../replication/replication.js'
 import {
   type PackedSegment,
   packSegment,
@@ -122,6 +125,7 @@ export class SqliteJournal implements Journal {
   /** The same writer, if commits that are durable in a log are written later. */
   readonly #copy: CopyWriter | undefined
   readonly #compaction: Compaction | undefined
+  #replication: Replication | undefined
   #readers: Readers
   #end: Omit<HighWaterMark, 'hash'> = endOf(undefined)
   #pendingCommit: PendingCommit | undefined
@@ -165,6 +169,7 @@ export class SqliteJournal implements Journal {
         hasErasure: () => this.hasErasure,
         materialize: () => this.materialize(),
         replace: (directory, replaced) => this.#replaceFile(directory, replaced),
+        replication: () => this.#replication,
         onFailed: error => onDamage({ what: 'compaction', reason: (error as Error).message }),
       })
     if (this.hasErasure) this.#compaction?.runIfDue()
@@ -427,12 +432,12 @@ export class SqliteJournal implements Journal {
     this.#reopen(db => translating(files.journal, () => replaceByCopy(db, directory, replaced)))
   }
 
-  /** New connections take the locks again. Those of a thread or a compaction would keep them from that. */
+  /** New connections take the locks again. Those of a thread, a compaction or replication would keep them from that. */
   #lockAgain(): void {
     const { files, onDamage } = this.#opened
     onDamage({ what: 'write-ahead-log', reason: LOG_DELETED })
     if (!this.#isOpen || this.#failure !== undefined || this.#compaction?.isRunning === true) return
-    if (readingThreads(files.directory).length > 0) return
+    if (readingThreads(files.directory).length > 0 || this.#replication !== undefined) return
     try {
       this.flush()
       if (this.#copy?.lag.isNone !== false) this.#reopen(() => {})
@@ -481,9 +486,21 @@ export class SqliteJournal implements Journal {
     return this.#read(() => this.#readers.memTables.load())
   }
 
-  backup(directory: string, options?: CopyOptions): Promise<BackedUp> {
-    if (!this.#isOpen) return Promise.reject(new Error(`${this.#opened.files.directory} is closed`))
-    return backupJournal(this.#opened.files.directory, directory, options)
+  async backup(directory: string, options?: CopyOptions): Promise<BackedUp> {
+    this.#assertOpen()
+    const { files, clock } = this.#opened
+    const at = clock?.now()
+    const backedUp = await backupJournal(files.directory, directory, options)
+    if (at !== undefined) noteBackup(files.directory, at)
+    return backedUp
+  }
+
+  /** For a journal with a thread of its own. The caller begins and ends it. */
+  replicate(options: LitestreamOptions, onError: (reason: string) => void): Replication {
+    const { files, limits } = this.#opened
+    const db = () => this.#readers.db
+    this.#replication = new Replication(options, { ...files, limits, writing: this.#writer(), db, onError })
+    return this.#replication
   }
 
   materialize(): void {
@@ -595,6 +612,7 @@ export class SqliteJournal implements Journal {
   #run(job: MaintenanceJob): number {
     const writing = this.#writer()
     if (this.#failure !== undefined) throw this.#failure
+    this.#replication?.openGate()
     try {
       return writing.run(job)
     } finally {

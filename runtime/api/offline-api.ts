@@ -60,7 +60,7 @@ export function offlineApi(deps: OfflineDeps): Api {
       mode: 'offline',
       path,
       pid: deps.holderPid,
-      ...defined({ redact: storedRedactedFields(path) }),
+      ...defined({ redact: storedRedactedFields(journal, path) }),
       position: journal.position,
       types: typesIn(deps),
     }),

@@ -1,4 +1,5 @@
 /** Checks a backup of a cluster or of an embedded runtime, and presents both alike to a restore. The backup itself is only read. */
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BlobSource } from '../../actors/codec/blob.js'
@@ -20,6 +21,7 @@ import {
   VALUE_FILES,
 } from './backup-format.js'
 import { BlobFiles } from './blob-files.js'
+import type { LaterErasures } from './later-erasures.js'
 import { unappliedCommands } from './restored-commands.js'
 import { assertChecksum, readValues } from './value-file.js'
 
@@ -45,6 +47,7 @@ export interface RestoreDeps {
   readonly holder: Holder
   readonly signal: AbortSignal
   readonly onProgress: OnProgress
+  readonly erasures?: LaterErasures | undefined
 }
 
 /**
@@ -60,17 +63,33 @@ export async function withContents<Result>(
   const manifest = readClusterManifest(backup)
   if (manifest !== undefined) await assertComplete(backup, manifest)
   const directories = manifest?.shards.map((_, shard) => shardDirectory(shard, { path: backup })) ?? [backup]
+  const copies: string[] = []
   const journals: JournalSource[] = []
   try {
     for (const [shard, directory] of directories.entries()) {
       deps.onProgress('checking the journals of the backup', shard, directories.length)
       const copy = join(work, `from-${shard}`)
       await restoreJournal(directory, copy, deps)
+      copies.push(copy)
+    }
+    await deps.erasures?.applyTo(copies)
+    for (const copy of copies) {
       journals.push(new JournalSource(copy, { ...deps, cacheKib: cacheKibEach(directories.length) }))
     }
-    return await use(manifest === undefined ? ofEmbedded(backup, journals[0]!) : ofCluster(backup, journals))
+    const contents = manifest === undefined ? ofEmbedded(backup, journals[0]!) : ofCluster(backup, journals)
+    return await use(deps.erasures === undefined ? contents : withoutErased(contents, deps.erasures))
   } finally {
     for (const journal of journals) journal.close()
+  }
+}
+
+function withoutErased(all: BackupContents, erasures: LaterErasures): BackupContents {
+  return {
+    ...all,
+    events: () => erasures.keptEvents(all.events()),
+    messages: () => erasures.keptCommands(all.messages()),
+    commands: () => erasures.keptCommands(all.commands()),
+    blobHashes: () => erasures.keptBlobs(all.blobHashes(), all.journals, all.messages(), all.commands()),
   }
 }
 

@@ -7,6 +7,7 @@
  * 3. The blobs that all this names are saved; their collection has been suspended since the start.
  * 4. The event log is saved up to the cut, and each journal is checked.
  */
+
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { blobHashesIn } from '../../actors/codec/blob.js'
@@ -44,9 +45,11 @@ import {
 import { MARKER_TYPE } from '../member/api/cluster-erasure.js'
 import { fetchJournal } from '../member/api/journal-transfer.js'
 import type { LocalShard } from '../member/api/member-views.js'
+import { noteClusterBackup, sharedRedactedFields } from '../member/backup-notes.js'
 import { ColdStart } from '../member/repair/cold-start.js'
 import { assertNext } from '../member/shards/replicated-log.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
+import { storeRedactedFields } from '../shard/redacted-fields.js'
 import { ensureStoreId } from '../shard/store-id.js'
 import type { ClusterAccess } from '../transports/cluster/connect-cluster.js'
 import type { ClusterManifest, OnProgress, SavedCommand } from './backup-format.js'
@@ -97,7 +100,17 @@ interface CopyState {
 export async function backupCluster(to: string, deps: BackupDeps): Promise<ClusterBackupReport> {
   const outages = new Outages(deps)
   try {
-    return await atomicDirectory(to, directory => new ClusterBackup(directory, deps, outages).run())
+    const report = await atomicDirectory(to, directory => new ClusterBackup(directory, deps, outages).run())
+    const notes = new ClusterNotes(deps.connection, deps.layout.names)
+    const warnings = await outages
+      .retry(() => noteClusterBackup(notes, report.at))
+      .then(
+        () => [],
+        error => [
+          `the backup is complete, but the members' metrics do not show it: ${toErrorValue(error).message}`,
+        ],
+      )
+    return { ...report, warnings: [...report.warnings, ...warnings] }
   } finally {
     outages.close()
   }
@@ -115,6 +128,7 @@ class ClusterBackup {
   readonly #reasons = new Map<number, string>()
   readonly #missingBlobs = new Set<string>()
   #storeId: string | undefined
+  #redact: readonly string[] | undefined
 
   constructor(directory: string, deps: BackupDeps, outages: Outages) {
     this.#outages = outages
@@ -129,6 +143,7 @@ class ClusterBackup {
     const notes = new ClusterNotes(connection, layout.names)
     await this.#outages.retry(() => assertRestoreComplete(notes, layout.names.name))
     this.#storeId = await this.#outages.retry(() => readStoreId(notes))
+    this.#redact = await this.#outages.retry(() => sharedRedactedFields(notes))
     const reservation = await Reservation.take('backup', notes, clock, write => this.#outages.retry(write))
     const { cut, at, states, ...files } = await this.#copyUpToCut(reservation).finally(async () => {
       await this.#checkpointFiles.close()
@@ -342,6 +357,8 @@ class ClusterBackup {
       signal.throwIfAborted()
       const storeId = this.#storeId
       if (storeId !== undefined) ensureStoreId(journal, () => storeId)
+      if (this.#redact !== undefined)
+        storeRedactedFields(journal, shardDirectory(shard, this.#work), this.#redact)
       // Deletes what was removed or erased, so that the backup does not keep it.
       journal.materialize()
       if (cut !== undefined && journal.hasErasure) await journal.compact()

@@ -13,6 +13,7 @@ import type { Definition } from '../../actors/model/definition.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { within } from '../../actors/ports/timers.js'
+import { lastBackupAt, type Replication } from '../../journal/index.js'
 import { type About, type LiveDeps, liveApi } from '../api/live-api.js'
 import { LocalClient } from '../client/local-client.js'
 import type { Runtime } from '../client/types.js'
@@ -81,6 +82,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   readonly bindings: Bindings
   /** Address of the inspector, if there is one. */
   inspectUrl: string | undefined
+  replication: Replication | undefined
   readonly #options: EmbeddedOptions
   readonly #followers: Followers
   readonly #observer: EngineObserver | undefined
@@ -215,8 +217,11 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   }
 
   async metrics(): Promise<string> {
-    const { metrics } = this.#options
+    const { metrics, clock, directory } = this.#options
     if (metrics === undefined) throw metricsOff()
+    metrics.backedUp('backup', directory === undefined ? undefined : lastBackupAt(directory), clock.now())
+    if (this.replication !== undefined)
+      metrics.backedUp('litestream', this.replication.uploadedAt, clock.now())
     metrics.queues.set(this.#shard.host.queues.backlogs())
     return metrics.text(this.service.load(), this.#storage)
   }
@@ -286,6 +291,12 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   async #close(stopHost: () => Promise<void>): Promise<void> {
     for (const endpoint of this.#endpoints) endpoint.retire()
     await stopHost()
+    if (this.replication !== undefined)
+      await this.replication
+        .end()
+        .catch(error =>
+          this.#options.logger.error({ error: toErrorValue(error) }, 'Litestream did not stop cleanly'),
+        )
     try {
       this.#shard.journal.close()
     } finally {

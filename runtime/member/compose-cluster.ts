@@ -66,6 +66,7 @@ import { AnnouncedCode } from './announced-code.js'
 import { ClusterErasure } from './api/cluster-erasure.js'
 import { JournalTransfers } from './api/journal-transfer.js'
 import { openMemberEndpoints } from './api/member-endpoints.js'
+import { shareRedactedFields } from './backup-notes.js'
 import { followClusterChanges } from './cluster-changes.js'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
 import { clusterFindings } from './doctor/cluster-findings.js'
@@ -207,6 +208,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const membership = membershipOf(id, parts, error => member.fail(error))
   const client = clientFor(id, parts)
   const { histories, deploy } = await versioningOf(parts, client, membership)
+  await waitForServers(parts, () => shareRedactedFields(parts.notes, parts.about?.redact))
   await waitForServers(parts, () => client.blobs.setQuota(parts.cluster.blobQuotaBytes))
   const checkCluster = () => clusterFindings({ ...parts, client }, parts)
   const api = clusterApi(client, { ...parts, deploy, checkCluster })
@@ -526,10 +528,10 @@ function repairOf(
 }
 
 /** The module is loaded only with metrics. */
-async function metricsOf({ metrics }: MemberParts): Promise<MemberMetrics | undefined> {
+async function metricsOf({ metrics, notes, clock }: ConnectedParts): Promise<MemberMetrics | undefined> {
   if (metrics === undefined) return undefined
   const { ClusterMetrics } = await import('../observe/cluster-metrics.js')
-  return new MemberMetrics(metrics, new ClusterMetrics())
+  return new MemberMetrics(metrics, new ClusterMetrics(), notes, clock)
 }
 
 /** All shards share one observer. */

@@ -1,9 +1,11 @@
 /** A member's metrics as text: those of the engine, over all its shards, and those of its part in the cluster. */
-import type { ClusterCommitLog } from '../../cluster/index.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { ClusterCommitLog, ClusterNotes } from '../../cluster/index.js'
 import type { ClusterMetrics, MemberState } from '../observe/cluster-metrics.js'
 import type { EngineMetrics } from '../observe/engine-metrics.js'
 import type { Load } from '../observe/load.js'
 import type { StorageHealth } from '../util/storage-health.js'
+import { lastClusterBackupAt } from './backup-notes.js'
 import type { MemberCounts, WatchedMember } from './member-health.js'
 import type { MemberShard } from './shards/member-shard.js'
 
@@ -18,14 +20,24 @@ export class MemberMetrics {
   readonly engine: EngineMetrics
   readonly cluster: ClusterMetrics
   readonly #load = new MemberLoad()
+  readonly #notes: ClusterNotes
+  readonly #clock: Clock
+  #backupAt: number | undefined
 
-  constructor(engine: EngineMetrics, cluster: ClusterMetrics) {
+  constructor(engine: EngineMetrics, cluster: ClusterMetrics, notes: ClusterNotes, clock: Clock) {
+    this.#notes = notes
+    this.#clock = clock
     this.engine = engine
     this.cluster = cluster
   }
 
   async text(member: MeasuredMember, deps: MeasuredDeps): Promise<string> {
-    const state = await stateOf(member, deps.log)
+    const [state, backupAt] = await Promise.all([
+      stateOf(member, deps.log),
+      member.isConnected ? lastClusterBackupAt(this.#notes).catch(() => undefined) : undefined,
+    ])
+    this.#backupAt = backupAt ?? this.#backupAt
+    this.engine.backedUp('backup', this.#backupAt, this.#clock.now())
     this.engine.queues.set(member.shards.flatMap(({ shard }) => shard?.host.queues.backlogs() ?? []))
     const load = this.#load.of(loadsOf(member))
     return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text(state)}`

@@ -50,6 +50,12 @@ export class EngineMetrics {
     labelNames: ['place'],
     registers: [this.#registry],
   })
+  readonly #backupAge = new Gauge({
+    name: 'perdure_backup_age_seconds',
+    help: 'Age of the last complete backup (kind backup), and of the last upload to the replica (kind litestream); +Inf without one',
+    labelNames: ['kind'],
+    registers: [this.#registry],
+  })
 
   /** @param types types that have a definition */
   constructor(types: Iterable<string>) {
@@ -87,6 +93,10 @@ export class EngineMetrics {
   verified(entries: number, differing: Address | undefined): void {
     this.#counters.verifiedEntries.inc(entries)
     if (differing !== undefined) this.#counters.differences.inc({ type: this.#label(typeOf(differing)) })
+  }
+
+  backedUp(kind: 'backup' | 'litestream', at: number | undefined, now: number): void {
+    this.#backupAge.set({ kind }, at === undefined ? Number.POSITIVE_INFINITY : Math.max(0, now - at) / 1000)
   }
 
   /** All metrics in Prometheus' text format, including those of the process. */

@@ -2,8 +2,13 @@
 
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { Journal } from '../../actors/ports/journal.js'
-import { type Durability, type Holder, type JournalThread, openJournal } from '../../journal/index.js'
+import {
+  type Durability,
+  type Holder,
+  type JournalThread,
+  openJournal,
+  type SqliteJournal,
+} from '../../journal/index.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { assertMode } from './directory-mode.js'
 
@@ -28,7 +33,7 @@ export interface DataDirectory {
 }
 
 /** The directory is held exclusively until the journal is closed. @throws SetupError */
-export function openDataDirectory(options: DataDirectory): Journal {
+export function openDataDirectory(options: DataDirectory): SqliteJournal {
   const {
     path,
     limits,

@@ -7,7 +7,7 @@ import type { EraseReply, ReceiptReply } from '../../actors/contract/views.js'
 import { NotStartedError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { type Address, rootOf } from '../../actors/model/address.js'
-import { ERASED } from '../../actors/model/audit.js'
+import { type AuditRecord, ERASED } from '../../actors/model/audit.js'
 import type { Caller } from '../../actors/model/caller.js'
 import type { Command, OperatorCommand } from '../../actors/model/command.js'
 import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
@@ -79,35 +79,43 @@ export async function eraseOffline(
   caller?: Caller,
 ): Promise<EraseReply> {
   assertErasable(root)
+  const existed = deps.journal.stateOf(root) !== undefined
+  await commitErasures([root], [erasureRecord(root, caller, deps.clock.now())], deps)
+  return { existed }
+}
+
+/** As `eraseOffline`, for any number of roots in one commit and one compaction. */
+export async function commitErasures(
+  roots: readonly Address[],
+  audit: readonly AuditRecord[],
+  deps: OfflineDeps & OfflineFeatures,
+): Promise<void> {
   const { journal } = deps
-  const pending = journal.pending().filter(({ target }) => rootOf(target) !== root)
-  const existed = journal.stateOf(root) !== undefined
-  const operations: Command[] = [
-    {
+  const erased = new Set(roots)
+  const pending = journal.pending().filter(({ target }) => !erased.has(rootOf(target)))
+  const operations = roots.map(
+    (target): Command => ({
       kind: 'operator',
       commandId: `${ERASED}.${journal.position}`,
-      target: root,
+      target,
       order: { type: 'terminate', reason: ERASED },
-    },
-  ]
+    }),
+  )
   for (const command of operations) {
     if (command.kind !== 'operator' || journal.stateOf(command.target) === undefined) continue
     const application = applyOffline(command, journal.position + 1, deps)
     if (application.kind !== 'applied') continue
-    for (const sent of application.sends) (rootOf(sent.target) === root ? operations : pending).push(sent)
+    for (const sent of application.sends)
+      if (rootOf(sent.target) === rootOf(command.target)) operations.push(sent)
+      else if (!erased.has(rootOf(sent.target))) pending.push(sent)
   }
-  const audit = [erasureRecord(root, caller, deps.clock.now())]
-  const { bases, ...ofGroups } = eraseEventsOffline(root, deps)
-  await commitOffline(
-    { ...ofGroups, pending, audit, removals: { roots: [root], bases, isErasure: true } },
-    deps,
-  )
+  const { bases, ...ofGroups } = eraseEventsOffline(roots, deps)
+  await commitOffline({ ...ofGroups, pending, audit, removals: { roots, bases, isErasure: true } }, deps)
   if (journal.hasErasure) await journal.compact()
-  return { existed }
 }
 
 /** The changes of the consumer groups, which run the only code that an erasure needs. */
-function eraseEventsOffline(root: Address, deps: OfflineDeps & OfflineFeatures) {
+function eraseEventsOffline(roots: readonly Address[], deps: OfflineDeps & OfflineFeatures) {
   const { journal, bindings, limits, clock } = deps
   const get = (address: Address) => {
     const { record } = readActor(address, journal)
@@ -117,7 +125,7 @@ function eraseEventsOffline(root: Address, deps: OfflineDeps & OfflineFeatures) 
   // The journal may be in event time, so the groups keep their own time.
   const open = new OpenCommit({ bindings, limits, time: 'event' }, base, clock.now(), FIRST_FORMAT)
   const bases: ActorRecord[] = []
-  deps.eraseEvents([root], erasingCommit(open, bases), journal)
+  deps.eraseEvents(roots, erasingCommit(open, bases), journal)
   const { entries, records, settledLetters } = open.toCommit()
   return { bases, entries, records, settledLetters }
 }

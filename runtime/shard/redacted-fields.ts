@@ -1,20 +1,35 @@
-/** Keeps the option `redact` in the data directory, so that exports and the console apply it while no runtime is running. */
+/**
+ * Keeps the option `redact` in the journal, so that exports and the console apply it while no runtime is running, and to backups. Each
+ * change is one more row among the fingerprints, which restores, checkpoints and compactions carry along.
+ */
 
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
+import type { Journal } from '../../actors/ports/journal.js'
+import { journalFiles } from '../../journal/index.js'
 
-const FILE = 'redact.json'
+const TYPE = '$redact'
 
-export function storeRedactedFields(directory: string, names: readonly string[] = []): void {
-  const file = join(directory, FILE)
-  if (names.length === 0) return rmSync(file, { force: true })
-  if (existsSync(file) && readFileSync(file, 'utf8') === JSON.stringify(names)) return
-  writeFileSync(`${file}.new`, JSON.stringify(names), { flush: true })
-  renameSync(`${file}.new`, file)
+export function storeRedactedFields(
+  journal: Journal,
+  directory: string,
+  names: readonly string[] = [],
+): void {
+  const { count, last } = rowsOf(journal)
+  if (last !== JSON.stringify(names)) journal.fingerprint(TYPE, String(count), JSON.stringify(names))
+  rmSync(journalFiles(directory).legacyRedact, { force: true })
 }
 
 /** Undefined if the last runtime had none. */
-export function storedRedactedFields(directory: string): readonly string[] | undefined {
-  const file = join(directory, FILE)
-  return existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined
+export function storedRedactedFields(journal: Journal, directory: string): readonly string[] | undefined {
+  const file = journalFiles(directory).legacyRedact
+  const names: string[] = JSON.parse(existsSync(file) ? readFileSync(file, 'utf8') : rowsOf(journal).last)
+  return names.length === 0 ? undefined : names
+}
+
+function rowsOf(journal: Journal): { readonly count: number; readonly last: string } {
+  for (let count = 0, last = '[]'; ; count++) {
+    const next = journal.findFingerprint(TYPE, String(count))
+    if (next === undefined) return { count, last }
+    last = next
+  }
 }

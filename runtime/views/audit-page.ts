@@ -25,5 +25,7 @@ export function auditPage(
     since: clock.now() - limits.auditRetainMs,
     limit: Math.min(limit ?? limits.pageRowsMax, limits.pageRowsMax),
   })
-  return records.map(({ actor: _, ...view }) => view)
+  return records.map(({ actor, ...view }) =>
+    view.operation === 'erase' ? { ...view, actorHash: actor } : view,
+  )
 }

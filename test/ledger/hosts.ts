@@ -1,6 +1,7 @@
 /** Where a plan runs: on the test runtime, on a data directory, or on a cluster. Only the first has virtual time. */
+
 import { execFile } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises'
@@ -213,10 +214,13 @@ export class DirectoryHost extends Host {
     return differences.map(({ actor, seq, what }) => `${actor} at entry ${seq}: ${what}`)
   }
 
-  async restore(backup: string, code: Code): Promise<void> {
+  async restore(backup: string, code: Code, hasErasures: boolean): Promise<void> {
+    const perdure = (...words: string[]) => promisify(execFile)(process.execPath, [COMMAND_LINE, ...words])
     await this.client.stop()
+    const list = `${backup}.erasures`
+    if (hasErasures) writeFileSync(list, (await perdure('audit', '--erasures', '--path', this.#path)).stdout)
     this.#path = this.newPath()
-    await promisify(execFile)(process.execPath, [COMMAND_LINE, 'restore', backup, this.#path])
+    await perdure('restore', backup, this.#path, ...(hasErasures ? ['--erasures', list] : []))
     await this.database?.outbox.redeliver({ since: new Date(0) })
     await this.#open(code)
   }

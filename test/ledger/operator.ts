@@ -104,10 +104,10 @@ export async function erase(scene: Scene, actor: Actor): Promise<string> {
 }
 
 export async function backUp(scene: Scene): Promise<string> {
-  const { host, outside, requests, erased } = scene
+  const { host, outside, requests } = scene
   const path = host.newPath()
   const acknowledged = requests.filter(isAcknowledged)
-  scene.backup = { path, code: host.code, calls: outside.calls.length, acknowledged, erased: erased.size }
+  scene.backup = { path, code: host.code, calls: outside.calls.length, acknowledged }
   await host.awaited(host.client.backup(path))
   noteRemainsIn(path, scene)
   return 'done'
@@ -120,7 +120,7 @@ export async function restore(scene: Scene, backup: NonNullable<Scene['backup']>
   const later = outside.calls.slice(backup.calls)
   const code: Code = { version: scene.version, changes: {} }
   await scene.withoutConsumers(async () => {
-    await (scene.host as DirectoryHost).restore(backup.path, code)
+    await (scene.host as DirectoryHost).restore(backup.path, code, scene.erased.size > 0)
     scene.restoredAtMails.push(outside.mails.length)
   })
   const isLater = (step: string) => !earlier.some(call => call.step === step)

@@ -3,7 +3,7 @@
  *
  * Left out, because Perdure does not keep its promises there yet:
  * - consumer groups of a cluster whose event stream expires or is lost, and blobs in published events;
- * - a restore of a backup that was made before an erasure, and a restore under running clients of a cluster.
+ * - a restore under running clients of a cluster.
  */
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, nodesOf } from './actors/programs.js'
@@ -105,7 +105,7 @@ function inTurn(...runs: readonly Row['run'][]): Row['run'] {
 const backsUp: Row['run'] = async scene => `an operator makes a backup: ${await operator.backUp(scene)}`
 
 const restores: Row['run'] = async scene =>
-  scene.backup?.erased === scene.erased.size
+  scene.backup !== undefined
     ? `an operator restores the backup: ${await operator.restore(scene, scene.backup)}`
     : undefined
 
@@ -339,6 +339,7 @@ const operators = {
   },
   backUp: { weight: 3, hosts: ['directory'], run: backsUp },
   restore: { weight: 3, hosts: ['directory'], run: restores },
+  eraseAfterBackup: { weight: 2, hosts: ['directory'], run: inTurn(sends, backsUp, erases, restores) },
   loseEventsAfterBackup: { weight: 4, hosts: ['directory'], run: inTurn(backsUp, sends, restores, sends) },
 } satisfies Record<string, Row>
 

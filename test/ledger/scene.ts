@@ -62,7 +62,7 @@ export class Scene {
   readonly restoredAtMails: number[] = []
   /** Broken promises that a row has seen. */
   readonly findings: string[] = []
-  backup: { path: string; code: Code; calls: number; acknowledged: Request[]; erased: number } | undefined
+  backup: { path: string; code: Code; calls: number; acknowledged: Request[] } | undefined
   /** The newest version that was deployed. */
   version: Code['version'] = 1
   /** Whether a deploy of changed code was accepted. */

@@ -24,6 +24,10 @@ export function findPostgres(): string | undefined {
   return found && dirname(realpathSync(found))
 }
 
+export function findLitestream(): string | undefined {
+  return [cachedProgram('litestream'), ...onPath('litestream')].find(existsSync)
+}
+
 export function cachedProgram(name: string): string {
   return join(homedir(), '.cache', 'perdure', name)
 }

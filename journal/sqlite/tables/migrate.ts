@@ -27,19 +27,7 @@ export function migrate(db: Connection, readOnly: boolean, downgradeTo?: number)
   const found = schemaOf(db)
   const mark = Math.max(marked, downgradeTo ?? schemaVersion)
   const target = Math.max(mark, SCHEMA_WITHOUT_IDS)
-  const owner = db.pragma('application_id', { simple: true }) as number
-  const empty = db.value('SELECT count(*) FROM sqlite_schema') === 0
-  if (owner !== APPLICATION_ID && !(empty && owner === 0 && !readOnly))
-    throw new SetupError('JournalCorrupt', `${file} is a SQLite database, but not a Perdure journal`, {
-      file,
-      owner,
-    })
-  if (found > schemaVersion)
-    throw new SetupError(
-      'JournalTooNew',
-      `${file} has schema ${found}, but this version of Perdure supports schemas up to ${schemaVersion}: upgrade Perdure`,
-      { file, found, known: schemaVersion },
-    )
+  assertJournal(db, !readOnly)
   // It was not closed since it was opened with `downgradeTo`.
   if (found !== marked) resetSummaries(db, readOnly)
   if (found === target && (readOnly || marked === mark)) return
@@ -55,6 +43,24 @@ export function migrate(db: Connection, readOnly: boolean, downgradeTo?: number)
     db.pragma(`application_id = ${APPLICATION_ID}`)
     db.pragma(`user_version = ${mark}`)
   }).immediate()
+}
+
+/** @throws SetupError `JournalCorrupt` for another database, `JournalTooNew` */
+export function assertJournal(db: Connection, mayBeEmpty = false): void {
+  const [file, found] = [db.name, schemaOf(db)]
+  const owner = db.pragma('application_id', { simple: true }) as number
+  const empty = db.value('SELECT count(*) FROM sqlite_schema') === 0
+  if (owner !== APPLICATION_ID && !(empty && owner === 0 && mayBeEmpty))
+    throw new SetupError('JournalCorrupt', `${file} is a SQLite database, but not a Perdure journal`, {
+      file,
+      owner,
+    })
+  if (found > schemaVersion)
+    throw new SetupError(
+      'JournalTooNew',
+      `${file} has schema ${found}, but this version of Perdure supports schemas up to ${schemaVersion}: upgrade Perdure`,
+      { file, found, known: schemaVersion },
+    )
 }
 
 /** For a journal that was opened with `downgradeTo` and is closed now. Without `downgradeTo` it makes the migration final. */

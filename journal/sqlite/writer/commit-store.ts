@@ -14,6 +14,7 @@ import { HighWaterFile, type HighWaterMark } from '../../files/high-water.js'
 import { type PackedSegment, type Segment, sealSegment } from '../../segment/segment.js'
 import { endOf } from '../memtable/load.js'
 import { clearErasureMark, writeMetadata } from '../tables/facts.js'
+import { litestreamWrites } from '../tables/litestream-tables.js'
 import { RecordPatches, SegmentTable } from '../tables/segment-table.js'
 import type { JournalLimits, Report } from './journal-writer.js'
 import { type CopierJob, WalCopier } from './wal-copier.js'
@@ -46,6 +47,7 @@ export class CommitStore {
   readonly #immediate: Transaction
   /** Changes when another connection has written, or has built the index of the WAL again. */
   #dataVersion: number | undefined
+  #litestreamWrites: number | undefined
   #end: HighWaterMark
   #synchronous: Durability
 
@@ -144,10 +146,12 @@ export class CommitStore {
     return this.wal.restart()
   }
 
-  /** A WAL checkpoint that truncates the file. */
-  emptyWal(): void {
+  /** A WAL checkpoint that truncates the file. Returns whether it was done. */
+  emptyWal(): boolean {
     this.checkFiles()
-    if (this.wal.empty()) this.#markEnd()
+    const isDone = this.wal.empty()
+    if (isDone) this.#markEnd()
+    return isDone
   }
 
   syncMark(): void {
@@ -195,8 +199,11 @@ export class CommitStore {
   }
 
   #rebuildIndex(): void {
-    const { guard } = this.#deps
-    guard?.invalidateIndex()
+    const { db, guard } = this.#deps
+    // Litestream keeps to SQLite's locks, and writes each second while the log is long. A new index takes a read of the whole log.
+    const isByLitestream =
+      this.#litestreamWrites !== undefined && litestreamWrites(db) !== this.#litestreamWrites
+    if (!isByLitestream) guard?.invalidateIndex()
     this.#noteDataVersion()
     if (guard !== undefined && !endOf(this.segments.newest()).hash.equals(this.#end.hash))
       throw guard.failure(`another program has changed it: its last commit is no longer ${this.#end.number}`)
@@ -204,6 +211,7 @@ export class CommitStore {
 
   #noteDataVersion(): void {
     this.#dataVersion = this.#deps.db.value('PRAGMA data_version')
+    this.#litestreamWrites = litestreamWrites(this.#deps.db)
   }
 
   /** Sets `PRAGMA synchronous` for the following transactions. It does not sync anything itself. */

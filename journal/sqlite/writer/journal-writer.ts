@@ -32,6 +32,7 @@ export type JournalLimits = Pick<
   | 'compactInPlaceBytesMax'
   | 'blobUnusedMs'
   | 'auditRetainMs'
+  | 'replicaSyncMs'
 >
 
 export type Report =
@@ -63,6 +64,10 @@ export type MaintenanceJob =
   | { readonly kind: 'blob'; readonly job: BlobJob }
   /** Compacts the file in place. The result is 0 when a reader kept the write-ahead log from being emptied. */
   | { readonly kind: 'vacuum'; readonly upTo: number }
+  /** The result is 0 when a reader prevented it. */
+  | { readonly kind: 'empty-wal' }
+  /** Blocks the writer's thread (writer-gate.ts). */
+  | { readonly kind: 'wait'; readonly gate: Int32Array }
   | ({ readonly kind: 'fingerprint' } & FingerprintRow)
 
 export interface JournalWriter {

@@ -21,6 +21,7 @@ import { Backfill } from './legacy-backfill.js'
 import { backfillAttributes, Materializer } from './materializer.js'
 import { type Demand, Pacing } from './pacing.js'
 import { SegmentCleaner } from './segment-cleaner.js'
+import { waitAtGate } from './writer-gate.js'
 
 export interface WriterDeps extends CommitStoreDeps, Demand {}
 
@@ -141,6 +142,12 @@ export class Writer {
         this.#restartLongWal()
         return count
       }
+      case 'empty-wal':
+        return store.emptyWal() ? 1 : 0
+      case 'wait':
+        store.wal.copier?.finish()
+        waitAtGate(job.gate)
+        return 0
       case 'vacuum':
         return store.vacuum(job.upTo) ? 1 : 0
     }

@@ -1,5 +1,5 @@
 /** `perdure audit`: who asked for which operation, when and why. */
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import type { AuditView } from '../../../actors/contract/audit.js'
 import { idOf, rootOf } from '../../../actors/model/address.js'
 import { address, nonEmpty, parseInteger } from '../input/arguments.js'
@@ -11,6 +11,7 @@ import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../source
 interface Flags extends SourceFlags {
   readonly by?: string
   readonly limit: number
+  readonly erasures?: boolean
 }
 
 export function auditCommand(): Command {
@@ -22,6 +23,12 @@ export function auditCommand(): Command {
     .argument('[what]', 'an actor (order/o-1), even an erased one, or a type (order)')
     .option('--by <caller>', 'only what this caller asked for', nonEmpty)
     .option('--limit <n>', 'at most this many records', parseInteger, 50)
+    .addOption(
+      new Option('--erasures', "print all erasures as JSON, for 'restore --erasures'").implies({
+        json: true,
+        limit: Number.POSITIVE_INFINITY,
+      }),
+    )
     .action(audit)
   return withHelp(withSourceOptions(command), [
     'audit',
@@ -36,8 +43,9 @@ async function audit(what: string | undefined, flags: Flags): Promise<void> {
   let count = 0
   await withApi(flags, async api => {
     const page = (last: AuditView | undefined) =>
-      api.audit({ ...filter, by, after: last?.id, limit: limit + 1 })
+      api.audit({ ...filter, by, after: last?.id, limit: flags.erasures ? undefined : limit + 1 })
     for await (const record of pagesOf(page, limit + 1)) {
+      if (flags.erasures && record.operation !== 'erase') continue
       if (++count > limit) break
       if (json) printJson(record)
       else printLine(auditLine(record))

@@ -1,4 +1,5 @@
 /** `perdure backup` and `perdure restore`: back up a runtime or a cluster, and make a data directory or a new cluster from a backup. */
+import { existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, dirname, resolve } from 'node:path'
 import { Command } from 'commander'
@@ -23,6 +24,7 @@ interface RestoreFlags extends ClusterFlags {
   readonly shards?: number
   readonly replicas?: number
   readonly workDir?: string
+  readonly erasures?: string
 }
 
 const CLUSTER_OPTIONS = {
@@ -69,7 +71,11 @@ export function restoreCommand(): Command {
         `${LATER_CALLS} ` +
         'Never run the result at the same time as the original.',
     )
-    .argument('<backup>', "a directory that 'perdure backup' wrote", nonEmpty)
+    .argument(
+      '<backup>',
+      "a directory that 'perdure backup' wrote, or a file that 'litestream restore' wrote",
+      nonEmpty,
+    )
     .argument('[dir]', 'a new or empty data directory; omit it to create a cluster', nonEmpty)
     .addOption(natsOption('create the cluster on these NATS servers, comma-separated'))
     .addOption(clusterNameOption())
@@ -82,6 +88,11 @@ export function restoreCommand(): Command {
     .option(
       '--work-dir <dir>',
       "where a cluster's journals are rebuilt, with space for twice the backup; default: the temporary directory",
+      nonEmpty,
+    )
+    .option(
+      '--erasures <file>',
+      "erase these actors from the result: the output of 'perdure audit --erasures', or TYPE/KEY on each line",
       nonEmpty,
     )
     .option('--json', 'print JSON instead of text')
@@ -137,11 +148,15 @@ async function restore(
   return restoreDirectory(resolve(from), resolve(dir), flags)
 }
 
-async function restoreDirectory(from: string, to: string, flags: ClusterFlags): Promise<void> {
-  const { restoreJournal } = await import('../../../journal/index.js')
+async function restoreDirectory(from: string, to: string, flags: RestoreFlags): Promise<void> {
+  const { journalFiles, restoreJournal } = await import('../../../journal/index.js')
   const { readClusterManifest } = await import('../../backup/backup-format.js')
-  if (readClusterManifest(from) === undefined) {
-    const copied = await interruptible(signal => restoreJournal(from, to, { signal }))
+  // Only a rebuild leaves out commands that an earlier restore has yet to apply.
+  const needsRebuild = flags.erasures !== undefined && existsSync(journalFiles(from).commands)
+  if (readClusterManifest(from) === undefined && !needsRebuild) {
+    const copied = await runRestore(flags, ({ signal, erasures }) =>
+      restoreJournal(from, to, { signal, amend: async copy => erasures?.applyTo([copy]) }),
+    )
     const whole = dirname(from)
     if (/^shard-\d+$/.test(basename(from)) && readClusterManifest(whole) !== undefined)
       printError(`warning: ${from} is only one shard of a cluster: to get all actors, restore ${whole}`)
@@ -150,7 +165,7 @@ async function restoreDirectory(from: string, to: string, flags: ClusterFlags): 
     return
   }
   const { restoreToDirectory } = await import('../../backup/restore.js')
-  const report = await run('restore', flags, deps => restoreToDirectory(from, to, deps))
+  const report = await runRestore(flags, deps => restoreToDirectory(from, to, deps))
   printReport({ to, ...report }, flags, [
     `${to} is restored and checked`,
     ...restoredCounts(report),
@@ -163,7 +178,7 @@ async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> 
   const { clusterOf } = await import('../sources/cluster.js')
   const { restoreToCluster } = await import('../../backup/restore.js')
   const { clusterName: name, shards, replicas, workDir: workDirectory = tmpdir() } = flags
-  const report = await run('restore', flags, async deps => {
+  const report = await runRestore(flags, async deps => {
     const connection = await connectCluster(clusterOf(flags), 'perdure-restore', limits)
     try {
       const work = restoreToCluster(from, { connection, name, shards, replicas, workDirectory }, deps)
@@ -177,6 +192,25 @@ async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> 
     ...restoredCounts(report),
     LATER_CALLS,
   ])
+}
+
+/** With `--erasures`, the report has the number of actors that were erased. */
+function runRestore<Report>(
+  flags: RestoreFlags,
+  work: (deps: RebuildDeps) => Promise<Report>,
+): Promise<Report> {
+  return run('restore', flags, async deps => {
+    if (flags.erasures === undefined) return work(deps)
+    const { readErasureList } = await import('../input/erasure-list.js')
+    const { LaterErasures } = await import('../../backup/later-erasures.js')
+    const list = readErasureList(flags.erasures, deps.clock.now())
+    const erasures = new LaterErasures(list, deps)
+    const report = await work({ ...deps, erasures })
+    const erased = erasures.roots.size
+    if (!flags.json)
+      printLine(formatCounts({ 'listed actors': list.size, 'found in the backup and erased': erased }))
+    return { ...report, erased }
+  })
 }
 
 /** Errors of the NATS client have no code of ours, and are no faults of Perdure. */

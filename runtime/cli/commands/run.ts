@@ -34,6 +34,7 @@ import { dataDirectory, pathOption } from '../sources/source.js'
 
 interface Flags extends ClusterFlags, AccessFlags {
   readonly path: string
+  readonly litestream?: string
   readonly member?: string
   readonly shards?: number
   readonly replicas?: number
@@ -69,6 +70,7 @@ export function runCommand(): Command {
         'after a signal, time for running activities to finish (5s for those with once, else 0s)',
         duration,
       )
+      .option('--litestream <url>', 'back up each second to this replica, by running Litestream', nonEmpty)
       .addOption(natsOption('join the cluster on these NATS servers, comma-separated'))
       .addOption(clusterNameOption())
       .option('--member <id>', "the member's name; default: made from host and process", nonEmpty)
@@ -161,6 +163,7 @@ async function run(module: string, flags: Flags): Promise<void> {
       path,
       cluster,
       acceptBrokenRuns: flags.acceptBrokenRuns,
+      litestream: flags.litestream === undefined ? undefined : { replica: flags.litestream },
       metrics: flags.metrics === true,
       queues: flags.queues,
       ...hooks,

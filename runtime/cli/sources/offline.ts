@@ -35,7 +35,7 @@ export async function withJournal<Result>(
   use: (api: Api) => Promise<Result>,
 ): Promise<Result> {
   const bindings = actors === undefined ? undefined : await bindingsOf(actors)
-  const journal = openReadOnly(path)
+  const journal = openReadOnly(path, clock)
   try {
     if (bindings !== undefined) bindHistories(bindings, journal)
     const perdure = packageVersion()
@@ -104,9 +104,9 @@ async function withLockedJournal<Result>(
 }
 
 /** Opens a journal for reading, whether a runtime is running or not. @throws SetupError */
-export function openReadOnly(path: string) {
+export function openReadOnly(path: string, clock?: Clock) {
   try {
-    return openJournal({ path, readOnly: true })
+    return openJournal({ path, readOnly: true, clock })
   } catch (error) {
     if (!(error instanceof SetupError) || error.code !== 'JournalMissing') throw error
     const shard = existsSync(path) ? readdirSync(path).find(name => /^shard-\d+$/.test(name)) : undefined

@@ -41,7 +41,7 @@ function signal(pid: number, name: NodeJS.Signals): void {
 }
 
 /** The process state as in `ps`: T is stopped, Z is a zombie; `gone` if there is no such process. */
-async function stateOf(pid: number): Promise<string> {
+export async function stateOf(pid: number): Promise<string> {
   if (process.platform === 'linux') {
     const text = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '')
     return text === '' ? 'gone' : text.slice(text.lastIndexOf(')') + 2)
@@ -50,6 +50,6 @@ async function stateOf(pid: number): Promise<string> {
   return printed?.stdout.trim() || 'gone'
 }
 
-function isGone(state: string): boolean {
+export function isGone(state: string): boolean {
   return state === 'gone' || state.startsWith('Z')
 }

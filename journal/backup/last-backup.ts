@@ -1,0 +1,22 @@
+/** The time of a directory's last backup. It is kept in a file, since the process that makes a backup may not hold the journal. */
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+
+const FILE = 'last-backup'
+
+export function noteBackup(directory: string, at: number): void {
+  try {
+    writeFileSync(join(directory, FILE), `${new Date(at).toISOString()}\n`)
+  } catch {
+    // A disk that is full or read-only must not fail its backup. The last one then seems older than it is.
+  }
+}
+
+/** In ms since 1970. */
+export function lastBackupAt(directory: string): number | undefined {
+  try {
+    return Date.parse(readFileSync(join(directory, FILE), 'utf8').trim()) || undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,178 @@
+/**
+ * Litestream 0.5 as a child process. It is configured to read the journal only in `sync` and for its periodic snapshot, so that
+ * replication.ts knows when the write-ahead log may be reused.
+ */
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { request } from 'node:http'
+import { tmpdir } from 'node:os'
+import { basename, dirname, join, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
+import { json } from 'node:stream/consumers'
+import { promisify } from 'node:util'
+
+export interface LitestreamOptions {
+  /** A URL such as `s3://bucket/orders`, or the settings of a `replica` in Litestream's configuration. */
+  readonly replica: string | Readonly<Record<string, unknown>>
+  /** Top-level settings of Litestream's configuration, such as `snapshot`. Perdure sets `dbs`, `socket` and `logging`. */
+  readonly config?: Readonly<Record<string, unknown>>
+  /** The path of the program. Default: `litestream` on the PATH. */
+  readonly program?: string
+}
+
+export interface LitestreamDeps extends LitestreamOptions {
+  readonly journal: string
+  /** Length of the write-ahead log from which a sync makes a WAL checkpoint. */
+  readonly walPages: number
+  readonly onError: (reason: string) => void
+}
+
+const COMMAND_MS_MAX = 30_000
+/** The first sync copies the whole journal. */
+const SYNC_MS_MAX = 30 * 60_000
+const STOP_MS_MAX = 10_000
+const SNAPSHOT_LEVEL = 9
+/** Its input ends when this process dies. Otherwise two Litestreams would write to one replica after a restart. */
+const WATCHDOG = 'read _; kill -9 "$0"; rm -rf "$1"'
+
+export class Litestream {
+  /** Whether it is reading the journal for a snapshot. */
+  isSnapshotting = false
+  readonly #deps: LitestreamDeps
+  readonly #journal: string
+  /** Holds the configuration and the socket, whose path must be short. */
+  readonly #folder = mkdtempSync(join(tmpdir(), 'perdure-litestream-'))
+  readonly #config = join(this.#folder, 'config.yml')
+  readonly #socket = join(this.#folder, 'socket')
+  #running: { readonly child: ChildProcess; readonly ended: Promise<unknown> } | undefined
+
+  constructor(deps: LitestreamDeps) {
+    this.#deps = deps
+    this.#journal = resolve(deps.journal)
+  }
+
+  /** Whether the replica has data although Litestream has never run in this directory. */
+  async hasForeignReplica(): Promise<boolean> {
+    if (existsSync(join(dirname(this.#journal), `.${basename(this.#journal)}-litestream`))) return false
+    // The first line is the heading.
+    return /^\d/m.test(await this.#run('ltx', '-level', 'all'))
+  }
+
+  /** Its next sync copies the whole journal, provided that the write-ahead log has been emptied since it last ran. */
+  async start(): Promise<void> {
+    await this.#run('reset')
+    // Detached, so that Ctrl-C does not end it before the last commit.
+    const child = spawn(this.#program, ['replicate', '-config', this.#config], { detached: true })
+    await once(child, 'spawn')
+    const watchdog = spawn('/bin/sh', ['-c', WATCHDOG, String(child.pid), this.#folder], { detached: true })
+    child.once('exit', () => watchdog.kill('SIGKILL'))
+    const ended = once(child, 'close')
+    this.#running = { child, ended }
+    await once(watchdog, 'spawn')
+    const timeout = setTimeout(() => child.kill('SIGKILL'), COMMAND_MS_MAX)
+    let last = ''
+    await new Promise<void>((ready, reject) => {
+      for (const input of [child.stdout, child.stderr])
+        createInterface({ input }).on('line', line => {
+          last = line
+          if (line.includes('msg="initialized db"')) ready()
+          this.#read(line)
+        })
+      ended.then(() => reject(new Error(`it ended at its start: ${last}`)), reject)
+    }).finally(() => clearTimeout(timeout))
+  }
+
+  /** Has it read the write-ahead log to its end; it uploads in the background. */
+  async sync(): Promise<void> {
+    // With `wait` or `timeout`, Litestream's read lock would end with the request.
+    await this.#request('/sync', { path: this.#journal })
+  }
+
+  /** When its last upload was complete, in ms since 1970. */
+  async uploadedAt(): Promise<number | undefined> {
+    const { databases } = await this.#request<{ databases: { last_sync_at?: string }[] }>('/list')
+    const at = databases[0]?.last_sync_at
+    return at === undefined ? undefined : Date.parse(at)
+  }
+
+  /** Ends it after a last upload. Its own command `stop` would keep a position in the old write-ahead log in memory. */
+  async stop(): Promise<void> {
+    if (this.#running === undefined) return
+    const { child, ended } = this.#running
+    const timeout = setTimeout(() => {
+      this.#deps.onError(`its last upload took more than ${STOP_MS_MAX} ms, and was given up`)
+      child.kill('SIGKILL')
+    }, STOP_MS_MAX)
+    // It makes a last sync of its own only if it has made one before.
+    await this.sync().catch(() => {})
+    child.kill('SIGTERM')
+    await ended
+    clearTimeout(timeout)
+    this.#running = undefined
+    this.isSnapshotting = false
+    // Its local files are copies of pages, which an erasure must not leave behind.
+    await this.#run('reset').catch((error: Error) => this.#deps.onError(error.message))
+  }
+
+  close(): void {
+    rmSync(this.#folder, { recursive: true, force: true })
+  }
+
+  get #program(): string {
+    return this.#deps.program ?? 'litestream'
+  }
+
+  #read(line: string): void {
+    const isFailure = line.includes('msg="compaction failed"') && line.includes(`level=${SNAPSHOT_LEVEL}`)
+    if (line.includes('msg=snapshot ')) this.isSnapshotting = true
+    if (line.includes('msg="snapshot complete"') || isFailure) this.isSnapshotting = false
+    if (/level=(WARN|ERROR)|^panic/.test(line)) this.#deps.onError(line)
+  }
+
+  /** Each time, since the system may clean its temporary directory. JSON is valid YAML. */
+  #writeConfig(): void {
+    const { replica, config, walPages } = this.#deps
+    const db = {
+      path: this.#journal,
+      replica: typeof replica === 'string' ? { url: replica } : replica,
+      'monitor-interval': '0s',
+      'checkpoint-interval': '0s',
+      'min-checkpoint-page-count': walPages,
+      'truncate-page-n': 2 ** 31 - 1,
+      'busy-timeout': '5s',
+    }
+    const own = { dbs: [db], socket: { enabled: true, path: this.#socket }, logging: { level: 'debug' } }
+    writeFileSync(this.#config, JSON.stringify({ 'sync-interval': '100ms', ...config, ...own }))
+  }
+
+  async #run(...words: string[]): Promise<string> {
+    this.#writeConfig()
+    const args = [...words, '-config', this.#config, this.#journal]
+    const options = { timeout: COMMAND_MS_MAX, maxBuffer: 64 * 1024 * 1024 }
+    try {
+      return (await promisify(execFile)(this.#program, args, options)).stdout
+    } catch (error) {
+      const { code, message, stdout = '', stderr = '' } = error as Record<string, string>
+      if (code === 'ENOENT')
+        throw new Error(`${this.#program} was not found: install version 0.5.10 or later`)
+      throw new Error((stdout + stderr).trim() || message)
+    }
+  }
+
+  #request<Reply>(path: string, body?: object): Promise<Reply> {
+    const method = body === undefined ? 'GET' : 'POST'
+    return new Promise((respond, reject) => {
+      const options = { socketPath: this.#socket, path, method, agent: false, timeout: SYNC_MS_MAX }
+      const sent = request(options, response => {
+        json(response).then(reply => {
+          if (response.statusCode === 200) respond(reply as Reply)
+          else reject(new Error(Object(reply).error))
+        }, reject)
+      })
+      sent.on('timeout', () => sent.destroy(new Error(`no response within ${SYNC_MS_MAX} ms`)))
+      sent.on('error', error => reject(new Error(`it does not respond: ${error.message}`)))
+      sent.end(JSON.stringify(body))
+    })
+  }
+}

@@ -1,0 +1,24 @@
+/** What members and backups tell each other through the bucket of shards, since each may run while the other does not. */
+import type { ClusterNotes } from '../../cluster/index.js'
+
+const REDACT = 'redact'
+const LAST_BACKUP = 'last-backup'
+
+/** The member that starts last decides. */
+export async function shareRedactedFields(notes: ClusterNotes, names: readonly string[] = []): Promise<void> {
+  await notes.update<readonly string[]>(REDACT, known =>
+    String(known ?? []) === String(names) ? undefined : names,
+  )
+}
+
+export function sharedRedactedFields(notes: ClusterNotes): Promise<readonly string[] | undefined> {
+  return notes.get(REDACT)
+}
+
+export async function noteClusterBackup(notes: ClusterNotes, at: number): Promise<void> {
+  await notes.update(LAST_BACKUP, () => ({ at }))
+}
+
+export async function lastClusterBackupAt(notes: ClusterNotes): Promise<number | undefined> {
+  return (await notes.get<{ readonly at: number }>(LAST_BACKUP))?.at
+}

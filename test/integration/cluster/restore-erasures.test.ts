@@ -1,0 +1,107 @@
+/** What a restore keeps from being read: actors that were erased after the backup, and hidden fields. Also the age of the last backup. */
+import assert from 'node:assert/strict'
+import { existsSync, writeFileSync } from 'node:fs'
+import { test } from 'node:test'
+import type { Runtime } from '../../../runtime/index.js'
+import { perdure } from '../../scenarios/cli/terminal.js'
+import { all, BackupFixture, report, textsIn, vault } from '../../support/bank.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
+import { person } from '../../support/note-taker.js'
+import { filesWith } from '../../support/stored-text.js'
+import { until } from '../../support/until.js'
+
+const ageOf = async (runtime: Runtime) =>
+  /^perdure_backup_age_seconds{kind="backup"} (.*)/m.exec(await runtime.metrics())?.[1] ?? ''
+
+for (const source of ['an embedded runtime', 'a cluster'])
+  test(`a backup of ${source} is restored without the actors that were erased later`, async t => {
+    const fixture = await BackupFixture.open(t, [person, vault])
+    const { url } = await serverFor(t)
+    const cluster = source === 'a cluster' ? { servers: url, shards: 2 } : undefined
+    const [backup, list] = [fixture.path('backup'), fixture.path('erasures')]
+    const first = await fixture.start('first', { cluster, redact: ['text'], metrics: true })
+    const note = (key: string, text: string) => first.actor(person, key).send({ type: 'NOTE', text })
+    await note('again', 'former')
+    await first.actor(person, 'again').erase()
+    await first.consumerGroup('readers', person)
+    for (const key of ['secret-ann', 'secret-listed', 'again', 'bob']) await note(key, `${key} says`)
+    await assert.rejects(first.actor(person, 'secret-ann').send({ type: 'FAIL', text: 'secret-letter' }))
+    for (const [key, text] of [
+      ['v', 'secret-deed'],
+      ['v', 'shared'],
+      ['w', 'shared'],
+    ] as const)
+      await first.actor(vault, key).send({ type: 'put', file: new Blob([text]) })
+    assert.equal(await ageOf(first), '+Inf')
+    await first.backup(backup)
+    assert.match(await ageOf(first), /^\d{1,3}(\.|$)/)
+    await Promise.all([first.actor(person, 'secret-ann').erase(), first.actor(vault, 'v').erase()])
+    const where = cluster === undefined ? ['--path', fixture.path('first')] : ['--nats', url]
+    const { stdout, stderr } = await perdure(undefined, 'audit', '--erasures', ...where)
+    assert.equal(stderr, '')
+    assert.doesNotMatch(stdout, /secret-/)
+    writeFileSync(list, `${stdout}person/secret-listed\r\n`)
+    await fixture.stopAll()
+
+    const check = async (runtime: Runtime) => {
+      assert.equal(await runtime.count(person), 2)
+      assert.equal((await runtime.actor(person, 'again').getSnapshot())?.context.text, 'again says')
+      assert.deepEqual(await textsIn(runtime, 'w'), ['shared'])
+      assert.deepEqual(await all(runtime.deadLetters.list()), [])
+      const texts: string[] = []
+      const consumer = (await runtime.consumerGroup('readers', person)).consume(
+        ({ event }) => void texts.push(event.text),
+      )
+      await until(() => texts.length >= 2 || undefined)
+      await consumer.stop()
+      assert.deepEqual(texts.sort(), ['again says', 'bob says'])
+      await fixture.stopAll()
+    }
+    const path = fixture.path('restored')
+    assert.equal((await report('restore', backup, path, '--erasures', list)).erased, 3)
+    assert.notDeepEqual(filesWith(backup, 'secret-'), [])
+    assert.deepEqual(filesWith(path, 'secret-'), [])
+    assert.equal((await perdure(path, 'audit', '--erasures')).stdout.trim().split('\n').length, 4)
+    const exported = (await perdure(path, 'export', 'person/bob')).stdout
+    assert.match(exported, /\[redacted\]/)
+    assert.doesNotMatch(exported, /bob says/)
+    await check(await fixture.start('restored'))
+
+    const second = await report(
+      'restore',
+      backup,
+      '--nats',
+      url,
+      '--cluster-name',
+      'second',
+      '--shards',
+      '1',
+      '--erasures',
+      list,
+    )
+    assert.deepEqual([second.erased, second.blobs, second.events], [3, 1, 2])
+    await check(await fixture.start('member', { cluster: { servers: url, name: 'second' } }))
+    assert.deepEqual(filesWith(fixture.path('member'), 'secret-'), [])
+    for (const name of ['restored', 'member']) fixture.verify(name)
+    assert.deepEqual(fixture.errors, [])
+  })
+
+test('a stopped directory of an earlier release keeps its hidden fields, and a wrong list restores nothing', async t => {
+  const fixture = await BackupFixture.open(t, [person])
+  const [backup, list, path] = [fixture.path('backup'), fixture.path('list'), fixture.path('restored')]
+  await (await fixture.start('data')).actor(person, 'bob').send({ type: 'NOTE', text: 'hidden' })
+  await fixture.stopAll()
+  writeFileSync(fixture.path('data/redact.json'), '["text"]')
+  await report('backup', backup, '--path', fixture.path('data'))
+  assert.match(await ageOf(await fixture.start('data', { metrics: true })), /^\d/)
+  for (const line of ['bob', 'person/bob/diary', '{"operation":"terminate"}', '{"at":']) {
+    writeFileSync(list, `person/ann\n${line}\n`)
+    assert.match(
+      (await perdure(undefined, 'restore', backup, path, '--erasures', list)).stderr,
+      /cannot read line 2 of/,
+    )
+    assert.equal(existsSync(path), false)
+  }
+  await report('restore', backup, path)
+  assert.match((await perdure(path, 'export', 'person/bob')).stdout, /\[redacted\]/)
+})

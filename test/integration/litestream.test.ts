@@ -1,0 +1,181 @@
+/** Continuous backup by the real Litestream, to a replica on the disk. */
+
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { type TestContext, test } from 'node:test'
+import { promisify } from 'node:util'
+import { openDatabase } from '../../journal/files/database.js'
+import { connect, type Runtime } from '../../runtime/index.js'
+import { perdure } from '../scenarios/cli/terminal.js'
+import { BackupFixture, report } from '../support/bank.js'
+import { ChildProgram } from '../support/child-program.js'
+import { isGone, stateOf } from '../support/faults/processes.js'
+import { person } from '../support/note-taker.js'
+import { findLitestream } from '../support/programs.js'
+import { filesWith } from '../support/stored-text.js'
+import { until } from '../support/until.js'
+
+const PROGRAM = new URL('../support/replicated-program.js', import.meta.url)
+const LIMITS = { replicaSyncMs: 100, walBytesMax: 256 * 1024 }
+const run = promisify(execFile)
+
+async function setUp(t: TestContext) {
+  const fixture = await BackupFixture.open(t, [person])
+  const real = findLitestream() ?? assert.fail('Litestream is not installed: run test/install-programs.mjs')
+  const [program, pidFile] = [fixture.path('litestream'), fixture.path('pid')]
+  const script = `#!/bin/sh\n[ "$1" = replicate ] && echo $$ > '${pidFile}'\nexec '${real}' "$@"\n`
+  writeFileSync(program, script, { mode: 0o700 })
+  const replica = `file://${fixture.path('replica')}`
+  const download = async (...flags: string[]) => {
+    const file = fixture.path('bare.db')
+    rmSync(file, { force: true })
+    await run(real, ['restore', ...flags, '-o', file, replica])
+    return file
+  }
+  return {
+    fixture,
+    options: { litestream: { replica, program }, limits: LIMITS, metrics: true },
+    pid: () => Number(readFileSync(pidFile, 'utf8')),
+    download,
+    /** Waits until the replica's newest transaction is one that began after this call. */
+    async synced() {
+      const newest = async () => {
+        const ids = (await run(real, ['ltx', replica])).stdout.match(/\b[0-9a-f]{16}\b/g) ?? []
+        return Number.parseInt(ids.sort().at(-1) ?? '0', 16)
+      }
+      const local = fixture.path('data/.journal.db-litestream/ltx/0')
+      const last = await until(() => (existsSync(local) ? readdirSync(local).sort().at(-1) : undefined))
+      // The next one may have read the log already.
+      await until(async () => (await newest()) > Number.parseInt(last, 16) + 1 || undefined)
+    },
+  }
+}
+
+const note = (runtime: Pick<Runtime, 'actor'>, key: string, text: string) =>
+  runtime.actor(person, key).send({ type: 'NOTE', text })
+const contextOf = async (runtime: Runtime, key: string) =>
+  (await runtime.actor(person, key).getSnapshot())?.context
+
+test('after a kill and the loss of the directory, the replica has all that was acknowledged before the last sync', async t => {
+  const { fixture, options, pid, download, synced } = await setUp(t)
+  const path = fixture.path('data')
+  /** Each continues on the restore of the one before, and with the same replica. */
+  const round = (
+    name: string,
+    limits: object,
+    act: (client: Pick<Runtime, 'actor' | 'compact'>) => Promise<unknown>,
+  ) =>
+    t.test(name, async t => {
+      const settings = { ...options, redact: ['text'], limits: { ...LIMITS, ...limits } }
+      const child = await ChildProgram.start(PROGRAM, [path, JSON.stringify(settings)])
+      t.after(() => child.end())
+      const acknowledged = new Map<string, number>()
+      child.output.on('line', line => acknowledged.set(line.slice(0, 1), Number(line.slice(2))))
+      {
+        await using client = await connect({ actors: [person], path })
+        await act(client)
+      }
+      // The header of the log has a salt, which changes whenever the log is reused.
+      const salts = new Set<string>()
+      await until(
+        () => salts.add(readFileSync(`${path}/journal.db-wal`).toString('hex', 16, 24)).size > 3 || undefined,
+      )
+      const expected = await until(() => (acknowledged.size === 4 ? [...acknowledged] : undefined))
+      await synced()
+      await child.end()
+      await until(async () => isGone(await stateOf(pid())) || undefined)
+      rmSync(path, { recursive: true })
+
+      await report('restore', await download(), path)
+      assert.deepEqual(filesWith(path, 'secret-'), [])
+      assert.match((await perdure(path, 'export', 'person/a')).stdout, /\[redacted\]/)
+      const runtime = await fixture.start('data')
+      for (const [key, notes] of expected) {
+        const found = await contextOf(runtime, key)
+        assert.ok(found !== undefined && found.notes >= notes, `${key} has ${found?.notes} of ${notes} notes`)
+        assert.equal(found.text, `note ${found.notes}`)
+      }
+      assert.equal(await contextOf(runtime, 'secret-key'), undefined)
+      await fixture.stopAll()
+      fixture.verify('data')
+    })
+  await round('under load', {}, async () => {})
+  await round('after an erasure', {}, async client => {
+    await note(client, 'secret-key', 'secret-text')
+    await synced()
+    await client.actor(person, 'secret-key').erase()
+  })
+  await round('after a compaction that replaces the file', { compactInPlaceBytesMax: 1 }, async client => {
+    await synced()
+    await client.compact()
+  })
+  assert.deepEqual(fixture.errors, [])
+})
+
+test('Litestream is started again when it dies, a stop uploads all, and an earlier moment can be restored', async t => {
+  const { fixture, options, pid, download } = await setUp(t)
+  await note(await fixture.start('data', options), 'ann', 'early')
+  await fixture.stopAll()
+  const moment = new Date().toISOString()
+  const runtime = await fixture.start('data', options)
+  await until(
+    async () =>
+      /^perdure_backup_age_seconds{kind="litestream"} \d/m.test(await runtime.metrics()) || undefined,
+  )
+  assert.deepEqual(fixture.errors, [])
+  const first = pid()
+  process.kill(first, 'SIGKILL')
+  await note(runtime, 'ann', 'late')
+  await until(() => pid() !== first || undefined)
+  assert.match(fixture.errors.join(), /Litestream has failed/)
+  await fixture.stopAll()
+
+  for (const [text, flags] of Object.entries({ early: ['-timestamp', moment], late: [] })) {
+    await report('restore', await download(...flags), fixture.path(text))
+    const db = openDatabase(fixture.path(`${text}/journal.db`), { readonly: true })
+    assert.deepEqual(db.values("SELECT name FROM sqlite_schema WHERE name LIKE '%litestream%'"), [])
+    db.close()
+    assert.equal((await contextOf(await fixture.start(text), 'ann'))?.text, text)
+  }
+
+  await t.test('an empty journal does not replace the replica', async () => {
+    for (const _ of [1, 2])
+      await assert.rejects(fixture.start('empty', options), {
+        code: 'JournalMissing',
+        message: /its replica is not/,
+      })
+  })
+
+  await t.test('a bare journal is taken only by restore, and only if it is whole', async () => {
+    const file = await download()
+    mkdirSync(fixture.path('copied'))
+    copyFileSync(file, fixture.path('copied/journal.db'))
+    await assert.rejects(fixture.start('copied'), { code: 'JournalTruncated' })
+    const refusal = async (from: string) =>
+      (await perdure(undefined, 'restore', from, fixture.path('no'))).stderr
+    assert.match(await refusal(fixture.path('data/journal.db')), /is not a bare journal/)
+    for (const bytes of [readFileSync(file).subarray(0, -8192), 'no database'.repeat(100), '']) {
+      writeFileSync(file, bytes)
+      assert.match(await refusal(file), /bare\.db is (damaged|.* not a Perdure journal)/)
+    }
+    assert.equal(existsSync(fixture.path('no')), false)
+  })
+})
+
+test('a start with which Litestream cannot work is refused', async t => {
+  const { fixture, options } = await setUp(t)
+  const start = (change: object) =>
+    fixture.start('data', { litestream: { ...options.litestream, ...change } })
+  await assert.rejects(start({ program: fixture.path('absent') }), /absent was not found/)
+  await assert.rejects(start({ replica: './replica' }), /litestream\.replica/)
+  await assert.rejects(start({ replica: { type: 'tape' } }), /cannot run Litestream.*tape/s)
+})
