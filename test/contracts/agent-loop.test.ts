@@ -323,12 +323,16 @@ function respondIn({ parts }: UIMessage): void {
       })
 }
 
-/** Without ids, which are the agent's own, the text of inputs that came as deltas, and the SDK's copy of a call's metadata in its result. */
+/** Without ids, which are the agent's own, and the text of inputs that came as deltas. */
 function shown(parts: UIMessage['parts']): unknown {
   const omitted = ['id', 'toolCallId', 'sourceId', 'rawInput']
-  const own = parts.map(one =>
-    isToolUIPart(one) && !one.providerExecuted ? { ...one, resultProviderMetadata: undefined } : one,
-  )
+  const own = parts.map(one => {
+    if (!isToolUIPart(one) || one.providerExecuted) return one
+    // The SDK copies a call's metadata to its result, and for an invalid call has it only there.
+    const { resultProviderMetadata, callProviderMetadata = resultProviderMetadata, ...rest } = Object(one)
+    const unknown = one.type === 'tool-subtract' && { type: 'dynamic-tool', toolName: 'subtract' }
+    return { ...rest, callProviderMetadata, ...unknown }
+  })
   return JSON.parse(JSON.stringify(own, (key, value) => (omitted.includes(key) ? undefined : value)))
 }
 
