@@ -8,7 +8,9 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { type TestContext, test } from 'node:test'
@@ -19,6 +21,7 @@ import { perdure } from '../scenarios/cli/terminal.js'
 import { BackupFixture, report } from '../support/bank.js'
 import { ChildProgram } from '../support/child-program.js'
 import { isGone, stateOf } from '../support/faults/processes.js'
+import { serverFor } from '../support/nats/nats-fixture.js'
 import { person } from '../support/note-taker.js'
 import { findLitestream } from '../support/programs.js'
 import { filesWith } from '../support/stored-text.js'
@@ -178,4 +181,36 @@ test('a start with which Litestream cannot work is refused', async t => {
   await assert.rejects(start({ program: fixture.path('absent') }), /absent was not found/)
   await assert.rejects(start({ replica: './replica' }), /litestream\.replica/)
   await assert.rejects(start({ replica: { type: 'tape' } }), /cannot run Litestream.*tape/s)
+})
+
+test('replication outlasts a takeover and an outage of the replica, and its journal moves to a cluster', async t => {
+  const { fixture, options, download } = await setUp(t)
+  const first = await fixture.start('data', { ...options, ifHeld: 'take' })
+  await note(first, 'ann', 'first')
+  const [replica, away] = [fixture.path('replica'), fixture.path('away')]
+  const second = await fixture.start('data', { ...options, ifHeld: 'take' })
+  await note(second, 'ann', 'second')
+  await second.backup(fixture.path('backup'))
+  await first.stop()
+  await second.stop()
+
+  renameSync(replica, away)
+  writeFileSync(replica, 'not a directory')
+  const third = await fixture.start('data', options)
+  await note(third, 'ann', 'third')
+  await until(() => fixture.errors.find(error => /Litestream has failed.*not a directory/.test(error)))
+  assert.match(await third.metrics(), /{kind="litestream"} \+Inf/)
+  // In one step, since Litestream creates a replica that is missing.
+  symlinkSync(away, fixture.path('link'))
+  renameSync(fixture.path('link'), replica)
+  await until(async () => /{kind="litestream"} \d/.test(await third.metrics()) || undefined)
+  await fixture.stopAll()
+
+  const { url } = await serverFor(t)
+  for (const [name, from] of Object.entries({ second: fixture.path('backup'), third: await download() })) {
+    await report('restore', from, '--nats', url, '--cluster-name', name, '--shards', '1')
+    const member = await fixture.start(name, { cluster: { servers: url, name } })
+    assert.equal((await contextOf(member, 'ann'))?.text, name)
+  }
+  await fixture.stopAll()
 })
