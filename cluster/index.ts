@@ -49,6 +49,7 @@ export {
   readStoreId,
   type StoredCluster,
 } from './members/cluster-identity.js'
+export { ignoresPauses } from './members/cluster-pause.js'
 export { inferShards } from './members/legacy-shards.js'
 export type { MemberView } from './members/membership.js'
 export { Membership } from './members/membership.js'
@@ -60,6 +61,7 @@ export {
 } from './members/reservations.js'
 export type { LastRelease } from './members/shard-table.js'
 export { assertIdUnused } from './members/unique-id.js'
+export { holdFormat } from './members/written-format.js'
 export { type PublicReply, PublicService, type RequestHandler } from './service/public-service.js'
 export { type PublicMessage, type PublicRequest, readRequest } from './service/read-request.js'
 export {

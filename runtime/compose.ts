@@ -92,6 +92,7 @@ const LITESTREAM_OPTIONS = new OptionNames<LitestreamOptions>('litestream', {
 })
 
 const DEFAULT_PATH = './data'
+const STARTED_PAUSED = 'started paused'
 
 export interface RuntimeOptions extends Hooks, AccessOptions {
   /** The actor definitions to run. */
@@ -115,6 +116,8 @@ export interface RuntimeOptions extends Hooks, AccessOptions {
    * Default: the start is refused, and the code that runs goes on.
    */
   readonly acceptBrokenRuns?: boolean
+  /** Pause the runtime, or its whole cluster, before anything runs here. The pause lasts until `resume()`, also across starts without this option. */
+  readonly paused?: boolean
   /** Called if the journal fails, or a member no longer belongs to its cluster. The runtime then accepts no more commands: stop it and start a new one. */
   readonly onFailed?: (error: Error) => void
   /** Collect metrics, which `runtime.metrics()` returns in Prometheus text format. Default: off. */
@@ -159,6 +162,7 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   logger: true,
   acceptLoss: true,
   acceptBrokenRuns: true,
+  paused: true,
   onFailed: true,
   ...HOOK_NAMES,
   ...ACCESS_NAMES,
@@ -188,6 +192,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   assertQueueSettings(options.queues)
   assertOutbox(options)
   assertLitestream(options)
+  if (typeof (options.paused ?? false) !== 'boolean') refuseOption('paused', 'true or false', options.paused)
   const { authorize, redact = [] } = accessOf(options)
   warnOfIgnoredOptions(options.actors, options.queues, logger)
   const inspect = options.inspect && {
@@ -316,7 +321,20 @@ async function createSharedRuntime(
     }),
   })
   if (cluster !== undefined) runtime.backupCluster = clusterBackup(cluster, deps)
+  // It may become the owner long after a resume.
+  options.paused = false
+  if (given.paused === true) await pauseOwner(runtime)
   return runtime
+}
+
+/** The owner of the directory may be another process. If it cannot be paused, the runtime is stopped. */
+async function pauseOwner(runtime: Runtime & LocalClient): Promise<void> {
+  try {
+    await runtime.api.pause({ reason: STARTED_PAUSED, timeoutMs: 0 })
+  } catch (error) {
+    await runtime.stop()
+    throw error
+  }
 }
 
 /** Spares the owner a handover to code that the journal refuses. A journal that cannot be read now is checked at the start. */
@@ -483,11 +501,13 @@ async function beginInspection(
 async function engineOptions(options: RuntimeOptions) {
   const { actors, queues, verify = true } = options
   const logger = options.logger ?? quietLogger()
+  const clock = new SystemClock()
   return {
     actors,
     queues,
     hooks: hooksOf(options),
-    clock: new SystemClock(),
+    clock,
+    initialPause: options.paused ? { since: clock.now(), reason: STARTED_PAUSED } : undefined,
     limits: limitsWith(options.limits, logger),
     logger,
     about: aboutOf(options),

@@ -33,7 +33,7 @@ export type {
   WorkflowSteps,
 } from '../machines/index.js'
 export { activity, asks, calls, defineActor, each, ref, starts, workflow } from '../machines/index.js'
-export type { AttemptHandle, Backup, DeadLetter, DeadLetters } from './client/operations.js'
+export type { AttemptHandle, Backup, DeadLetter, DeadLetters, PauseOptions } from './client/operations.js'
 export type { Client, EventTimeRuntime, Runtime } from './client/types.js'
 export { createRuntime, type RuntimeOptions } from './compose.js'
 export { type ConnectOptions, connect } from './connect.js'

@@ -60,6 +60,7 @@ import {
   EraseReply,
   Event,
   ListedView,
+  PauseReply,
   PublishedPage,
   ReceiptReply,
   RetryReply,
@@ -715,6 +716,29 @@ export const contract = {
     http: get('/audit', { reply: 'records' }),
     servedBy: 'shards',
     isRead: true,
+  },
+  pause: {
+    summary: 'Lets no more activities, timers or consumers begin, and waits for those that run.',
+    role: 'operate',
+    input: object(
+      {},
+      {
+        reason: described(string, 'Why; its first 500 characters are kept.'),
+        timeoutMs: ms('Milliseconds to wait. The pause lasts also if they pass.'),
+      },
+    ),
+    response: PauseReply,
+    http: post('/pause', body('pauseBody', ['reason'], true)),
+    servedBy: 'shards',
+    isLong: true,
+  },
+  resume: {
+    summary: 'Ends a pause.',
+    role: 'operate',
+    input: object({}),
+    response: object({ wasPaused: boolean }),
+    http: post('/resume'),
+    servedBy: 'shards',
   },
   compact: {
     summary: 'Returns the unused space of the journal to the file system.',

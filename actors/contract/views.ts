@@ -13,6 +13,7 @@ import {
   array,
   boolean,
   type Described,
+  described,
   integer,
   named,
   number,
@@ -311,6 +312,17 @@ export const Description = object(
 export type Description = Described<typeof Description>
 
 /** Statistics of a runtime or a journal; offline some are missing. */
+export const Pause = object(
+  { since: described(number, 'Milliseconds since 1970.') },
+  { reason: string, by: described(string, 'Who asked for it, if that is known.') },
+)
+export type Pause = Described<typeof Pause>
+
+export const PauseReply = object({
+  running: described(integer, 'Attempts and leases of consumers that had not ended when the wait did.'),
+})
+export type PauseReply = Described<typeof PauseReply>
+
 export const Stats = object(
   {
     position: integer,
@@ -321,6 +333,8 @@ export const Stats = object(
   {
     /** When the next dead letter is dropped for its age, if that is within a week. Milliseconds since 1970. */
     deadLettersExpireAt: number,
+    /** Present while the runtime or cluster is paused. */
+    paused: Pause,
     /** Present while a runtime is running. */
     live: object({
       uptimeMs: number,

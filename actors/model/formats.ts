@@ -164,6 +164,8 @@ export const FORMAT_OF = {
   agentCalls: 6,
   /** `RestorePoint.archive`. */
   forkedArchives: 6,
+  /** A cluster's pause. Older members ignore it, so it is enough that all live ones read this format. */
+  pauses: 6,
 } as const
 
 export const FIRST_FORMAT = 1

@@ -8,6 +8,7 @@
 
 import { headers, nuid } from '@nats-io/transport-node'
 import { encode } from '../../actors/codec/codec.js'
+import type { Pause } from '../../actors/contract/views.js'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Command } from '../../actors/model/command.js'
@@ -25,8 +26,9 @@ import { type Names, namesOf, shardOf } from '../connection/names.js'
 import { ClusterCommitLog } from '../log/commit-log.js'
 import { type CommitForm, eventMessage } from '../log/commit-messages.js'
 import { HEADER, type LogMessage } from '../log/log-message.js'
-import { ClusterNotes } from '../members/buckets.js'
+import { ClusterNotes, openBucket } from '../members/buckets.js'
 import { agreeOnIdentity, identityFromLog } from '../members/cluster-identity.js'
+import { writeClusterPause } from '../members/cluster-pause.js'
 import { isBeingRestored, Reservation } from '../members/reservations.js'
 import { streamInfo } from '../streams/check-streams.js'
 import { type ClusterShape, prepareStreams } from '../streams/setup.js'
@@ -181,7 +183,13 @@ export class NewCluster {
   }
 
   /** Lets members join. */
-  async complete(): Promise<void> {
+  async complete(pause?: Pause): Promise<void> {
+    const { names, durability } = this.layout
+    if (pause !== undefined)
+      await writeClusterPause(
+        await openBucket(this.#deps.connection.nc, names.membersBucket, durability.replicas),
+        pause,
+      )
     await agreeOnIdentity(this.notes, identityFromLog(this.layout))
     await this.#reservation.release()
   }

@@ -41,6 +41,40 @@ export function isRevisionConflict(error: unknown): boolean {
   return error instanceof JetStreamApiError && codes.includes(error.code)
 }
 
+/**
+ * Replaces a JSON value by what `change` makes of it, or keeps it if that is undefined. Returns the value afterwards.
+ * @param change called again when another process wrote in between.
+ */
+export async function updateKey<Value>(
+  kv: KV,
+  key: string,
+  change: (known: Value | undefined) => Value | undefined,
+): Promise<Revised<Value>> {
+  for (;;) {
+    const known = await readKey<Value>(kv, key)
+    const value = change(known.value)
+    if (value === undefined) return known
+    try {
+      return { value, revision: await kv.put(key, JSON.stringify(value), { previousSeq: known.revision }) }
+    } catch (error) {
+      if (!isRevisionConflict(error)) throw error
+    }
+  }
+}
+
+export interface Revised<Value> {
+  readonly value: Value | undefined
+  readonly revision: number
+}
+
+async function readKey<Value>(kv: KV, key: string): Promise<Revised<Value>> {
+  const entry = await kv.get(key)
+  return {
+    value: entry?.operation === 'PUT' ? entry.json<Value>() : undefined,
+    revision: entry?.revision ?? 0,
+  }
+}
+
 /** Small JSON values that members share in the shards bucket, beside the table of owners. Their keys are not numbers. */
 export class ClusterNotes {
   readonly #connection: ClusterConnection
@@ -53,40 +87,19 @@ export class ClusterNotes {
   }
 
   async get<Note>(key: string): Promise<Note | undefined> {
-    return (await this.#read<Note>(key)).note
+    return (await readKey<Note>(await this.#bucket(), key)).value
   }
 
-  /**
-   * Replaces a note by what `change` makes of it, or keeps it if that is undefined. Returns the note afterwards.
-   * @param change called again when another member wrote in between.
-   */
+  /** As `updateKey`. */
   async update<Note>(
     key: string,
     change: (known: Note | undefined) => Note | undefined,
   ): Promise<Note | undefined> {
-    for (;;) {
-      const { note, revision } = await this.#read<Note>(key)
-      const next = change(note)
-      if (next === undefined) return note
-      try {
-        await (await this.#bucket()).put(key, JSON.stringify(next), { previousSeq: revision })
-        return next
-      } catch (error) {
-        if (!isRevisionConflict(error)) throw error
-      }
-    }
+    return (await updateKey(await this.#bucket(), key, change)).value
   }
 
   async delete(key: string): Promise<void> {
     await (await this.#bucket()).delete(key)
-  }
-
-  async #read<Note>(key: string): Promise<{ readonly note: Note | undefined; readonly revision: number }> {
-    const entry = await (await this.#bucket()).get(key)
-    return {
-      note: entry?.operation === 'PUT' ? entry.json<Note>() : undefined,
-      revision: entry?.revision ?? 0,
-    }
   }
 
   #bucket(): Promise<KV> {

@@ -8,12 +8,14 @@
  * the watch; after a gap in them the wait restarts for all.
  */
 
+import type { Pause } from '../../actors/contract/views.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.js'
-import { isRevisionConflict, REMOVED_FOR } from './buckets.js'
+import { isRevisionConflict, REMOVED_FOR, updateKey } from './buckets.js'
+import { PAUSE_KEY, type PauseRecord, writeClusterPause } from './cluster-pause.js'
 import { instant } from './lease-cell.js'
-import { beganBy, isOfBucket, type MemberRecord, readMember, sessionOf } from './member-record.js'
+import { beganBy, isOfBucket, type MemberRecord, readMember, readObject, sessionOf } from './member-record.js'
 import {
   FormatAgreement,
   mayOwn,
@@ -47,7 +49,7 @@ export interface LiveMember {
 
 export class FailureDetector {
   readonly #deps: FailureDetectorDeps
-  readonly #view: BucketView<MemberRecord | WrittenFormat>
+  readonly #view: BucketView<MemberRecord | WrittenFormat | PauseRecord>
   /** Which format may be written, and who reads it. */
   readonly formats: FormatAgreement
   #lastReported = ''
@@ -63,7 +65,7 @@ export class FailureDetector {
     this.#view = new BucketView({
       ...deps,
       checkMs: deps.limits.leaseMs / 3,
-      decode: (key, bytes) => (key === WRITTEN_FORMAT ? readWrittenFormat(bytes) : readMember(key, bytes)),
+      decode: readValue,
       onChange: key => this.#changed(key),
     })
   }
@@ -87,9 +89,28 @@ export class FailureDetector {
     return entry === undefined ? undefined : this.#member(id, entry)
   }
 
+  get pause(): Pause | undefined {
+    return (this.#view.entries.get(PAUSE_KEY)?.value as PauseRecord | undefined)?.pause
+  }
+
+  async storePause(wanted: Pause | undefined): Promise<void> {
+    const { value = {}, revision } = await writeClusterPause(this.#view.kv, wanted)
+    this.#view.learn(PAUSE_KEY, value, revision, this.#deps.clock.now())
+  }
+
+  /** Writes the pause into a bucket that was recreated. */
+  #keepPause(): void {
+    const entry = this.#view.entries.get(PAUSE_KEY)
+    if (entry?.revision !== 0) return
+    updateKey(this.#view.kv, PAUSE_KEY, known => (known === undefined ? entry.value : undefined)).catch(
+      (error: unknown) =>
+        this.#deps.onWarning(`could not store the pause again, will retry: ${String(error)}`),
+    )
+  }
+
   get #heartbeats(): [string, BucketEntry<MemberRecord>][] {
     const entries = [...this.#view.entries] as [string, BucketEntry<MemberRecord>][]
-    return entries.filter(([key]) => key !== WRITTEN_FORMAT)
+    return entries.filter(([key]) => key !== WRITTEN_FORMAT && key !== PAUSE_KEY)
   }
 
   #entry(id: string): BucketEntry<MemberRecord> | undefined {
@@ -145,7 +166,7 @@ export class FailureDetector {
       this.#view.kv,
     )
     const announced = members.map(({ record: { clock: _, life: __, ...about }, session }) => [about, session])
-    const now = JSON.stringify([...announced.sort(), formats.mayWrite, written?.value])
+    const now = JSON.stringify([...announced.sort(), formats.mayWrite, written?.value, this.pause])
     if (now !== this.#lastReported) {
       this.#lastReported = now
       this.#deps.onChange()
@@ -159,6 +180,7 @@ export class FailureDetector {
     this.#skewMs = Math.max(0, value.clock - createdMs) - Math.max(0, createdMs - wallMs)
     if (observedMs - this.#ownObservedMs > this.#gapMsMax) this.#connectedSinceMs = observedMs
     this.#ownObservedMs = Math.max(this.#ownObservedMs, observedMs)
+    this.#keepPause()
     this.#deps.onOwn()
   }
 
@@ -207,4 +229,9 @@ export class FailureDetector {
     }
     if (this.#view.entries.get(id)?.revision === revision) this.#view.forget(id)
   }
+}
+
+function readValue(key: string, bytes: Uint8Array): MemberRecord | WrittenFormat | PauseRecord | undefined {
+  if (key === PAUSE_KEY) return readObject(bytes)
+  return key === WRITTEN_FORMAT ? readWrittenFormat(bytes) : readMember(key, bytes)
 }

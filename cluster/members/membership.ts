@@ -8,6 +8,7 @@
  * (the difference allowed is `leaseMarginMs` in `leaseMs`).
  */
 
+import type { Pause } from '../../actors/contract/views.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { MemberSession } from '../../actors/model/command.js'
@@ -18,6 +19,7 @@ import { type ClusterConnection, StalledServer } from '../connection/connection.
 import type { ClusterOptions } from '../connection/connection-settings.js'
 import type { Names } from '../connection/names.js'
 import { assign, type ShardAssignment } from './assignment.js'
+import { ignoresPauses } from './cluster-pause.js'
 import { FailureDetector, type LiveMember } from './failure-detector.js'
 import { Heartbeat, type LeaseStats } from './heartbeat.js'
 import type { MemberInfo } from './member-record.js'
@@ -172,6 +174,25 @@ export class Membership {
   /** The newest format that may be written now (actors/model/formats.ts): every live member reads it. */
   get format(): number {
     return this.#failureDetector.formats.mayWrite
+  }
+
+  get pause(): Pause | undefined {
+    return this.#failureDetector.pause
+  }
+
+  /** Pauses the cluster, or with undefined resumes it. Resolves with its pause. @throws UnavailableError */
+  async storePause(wanted: Pause | undefined): Promise<Pause | undefined> {
+    const older = this.#failureDetector.members.find(({ record }) => ignoresPauses(record))?.record.id
+    if (wanted !== undefined && older !== undefined)
+      throw new UnavailableError(
+        `the cluster cannot be paused until member ${older} is upgraded`,
+        undefined,
+        false,
+      )
+    await this.#failureDetector.storePause(wanted).catch((error: unknown) => {
+      throw new UnavailableError(`could not store whether the cluster is paused: ${String(error)}`)
+    })
+    return this.pause
   }
 
   /** Whether this member's lease certainly holds now. */

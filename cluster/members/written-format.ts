@@ -7,12 +7,15 @@
  *
  * Invariant: the format only grows.
  */
-import type { KV } from '@nats-io/kv'
+
+import { type KV, Kvm } from '@nats-io/kv'
 import { SetupError } from '../../actors/errors/errors.js'
 import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import type { Names } from '../connection/names.js'
 import type { BucketEntry } from './bucket-view.js'
-import { isRevisionConflict } from './buckets.js'
+import { isRevisionConflict, updateKey } from './buckets.js'
 import { type MemberRecord, readObject } from './member-record.js'
 
 export interface WrittenFormat {
@@ -20,6 +23,8 @@ export interface WrittenFormat {
   /** The member that raised it, and when, ms since 1970 by its clock. */
   readonly member: string
   readonly at: number
+  /** Since when an operator keeps it from being raised. It is in this key, so that a hold and a raise cannot both succeed. */
+  readonly heldSince?: number | undefined
 }
 
 /** No member can have this id. */
@@ -29,6 +34,20 @@ export const WRITTEN_FORMAT = 'format.written'
 export function readWrittenFormat(bytes: Uint8Array): WrittenFormat | undefined {
   const value = readObject(bytes)
   return typeof value?.written === 'number' ? (value as unknown as WrittenFormat) : undefined
+}
+
+/** Keeps the format from being raised, or ends that. Returns the format afterwards. */
+export async function holdFormat(
+  { connection, names }: { readonly connection: ClusterConnection; readonly names: Names },
+  isHeld: boolean,
+  now: number,
+): Promise<WrittenFormat | undefined> {
+  const kv = await new Kvm(connection.js).open(names.membersBucket)
+  const first: WrittenFormat = { written: FIRST_FORMAT, member: '', at: now }
+  const { value } = await updateKey<WrittenFormat>(kv, WRITTEN_FORMAT, known =>
+    isHeld ? { heldSince: now, ...(known ?? first) } : known && { ...known, heldSince: undefined },
+  )
+  return value
 }
 
 /** Whether a member may own shards: it is not leaving, its clock is right, and it reads all formats that may have been written. */
@@ -84,7 +103,7 @@ export class FormatAgreement {
 
   /** To be called with each heartbeat, and when a member comes or goes. What fails is retried at the next call. */
   update(live: readonly MemberRecord[], entry: BucketEntry<WrittenFormat> | undefined, kv: KV): void {
-    const { format, clock, limits } = this.#deps
+    const { me, format, clock, limits } = this.#deps
     this.#entry = entry
     const read = Math.min(format, ...live.map(one => one.format ?? FIRST_FORMAT))
     // After the bucket was recreated the format must be written again before it counts.
@@ -95,19 +114,22 @@ export class FormatAgreement {
       this.#raiseAtMs = clock.elapsed() + limits.formatWaitMs
     this.#allRead = read
     this.#warn(live)
-    if (read > written && !this.#isRaising && clock.elapsed() >= this.#raiseAtMs) void this.#raise(read, kv)
+    if (this.#isRaising) return
+    if (entry?.value.heldSince !== undefined) {
+      if (entry.revision === 0) void this.#write(entry.value, kv)
+    } else if (read > written && clock.elapsed() >= this.#raiseAtMs)
+      void this.#write({ written: read, member: me, at: clock.now() }, kv)
   }
 
-  async #raise(written: number, kv: KV): Promise<void> {
-    const { me, clock, onWarning } = this.#deps
+  async #write(to: WrittenFormat, kv: KV): Promise<void> {
+    const { onWarning } = this.#deps
     this.#isRaising = true
-    const to: WrittenFormat = { written, member: me, at: clock.now() }
     try {
       await kv.put(WRITTEN_FORMAT, JSON.stringify(to), { previousSeq: this.#entry?.revision ?? 0 })
     } catch (error) {
       // Otherwise another member has raised it.
       if (!isRevisionConflict(error))
-        onWarning(`could not enable format ${written}, will retry: ${String(error)}`)
+        onWarning(`could not enable format ${to.written}, will retry: ${String(error)}`)
     } finally {
       this.#isRaising = false
     }

@@ -5,15 +5,23 @@
  */
 
 import { Kvm } from '@nats-io/kv'
+import type { Pause } from '../../actors/contract/views.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import { DeniedError } from '../connection/permissions.js'
 import { assign } from '../members/assignment.js'
+import { PAUSE_KEY, type PauseRecord } from '../members/cluster-pause.js'
 import { type MemberRecord, readMember, readObject, sessionOf } from '../members/member-record.js'
 import type { ShardRecord } from '../members/shard-table.js'
-import { mayOwn, readsAll, readWrittenFormat, WRITTEN_FORMAT } from '../members/written-format.js'
+import {
+  mayOwn,
+  readsAll,
+  readWrittenFormat,
+  WRITTEN_FORMAT,
+  type WrittenFormat,
+} from '../members/written-format.js'
 import { CANNOT_STORE, causedBy } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 
@@ -42,6 +50,9 @@ export interface ShardRow {
 export interface ClusterTables {
   readonly members: readonly MemberRow[]
   readonly shards: readonly ShardRow[]
+  /** Absent: the first. */
+  readonly format?: WrittenFormat | undefined
+  readonly pause?: Pause | undefined
   /** The servers' time at the request, and how far this process's clock is ahead of it, at least. */
   readonly serverNowMs: number
   readonly aheadMs: number
@@ -139,7 +150,9 @@ function tablesOf(members: Bucket, owners: Bucket, count: number, serverNowMs: n
     const isOutdated = !readsAll(about, written)
     return { ...about, silentMs, aheadMs: clock - entry.createdMs, isOutdated, owns, standsBy }
   })
-  return { members: rows.sort((a, b) => (a.id < b.id ? -1 : 1)), shards }
+  const paused = members.entries.find(({ key }) => key === PAUSE_KEY)
+  const { pause }: PauseRecord = (paused && readObject(paused.bytes)) ?? {}
+  return { members: rows.sort((a, b) => (a.id < b.id ? -1 : 1)), shards, format: written, pause }
 }
 
 function shardRecord(bytes: Uint8Array): ShardRecord | undefined {

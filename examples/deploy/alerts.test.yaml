@@ -31,6 +31,16 @@ tests:
           eval_time: 25m,
           exp_samples: [{ labels: '{alertname="PerdureDeadLetters"}', value: 1 }],
         }
+  - name: PerdurePaused
+    interval: 1m
+    input_series:
+      - { series: "perdure_paused", values: 1x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdurePaused"}', value: 1 }],
+        }
   - name: PerdureActivitiesFailing
     interval: 1m
     input_series:

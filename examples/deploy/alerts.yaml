@@ -43,6 +43,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Commands wait for a type or version that is not deployed."
+      - alert: PerdurePaused
+        expr: perdure_paused > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "No activity or timer runs until 'perdure resume'."
       - alert: PerdureOverloaded
         expr: rate(perdure_inbox_refused_total[5m]) > 0
         for: 5m

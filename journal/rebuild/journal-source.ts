@@ -12,7 +12,7 @@ import type { Command } from '../../actors/model/command.js'
 import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js'
 import type { CausedOccurrence } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
-import type { ActorTimes, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
+import type { ActorTimes, Journal, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
 import { type Connection, connect, listedTables } from '../files/database.js'
 import { journalFiles } from '../files/directory.js'
 import type { Holder } from '../files/lock.js'
@@ -105,7 +105,10 @@ export class JournalSource {
    * Migrates and materializes the journal first, so the directory must be a private copy.
    * @throws SetupError as `openJournal` does
    */
-  constructor(directory: string, options: { readonly holder: Holder; readonly cacheKib: number }) {
+  constructor(
+    directory: string,
+    options: { readonly holder: Holder; readonly cacheKib: number; inspect?(journal: Journal): void },
+  ) {
     const file = journalFiles(directory).journal
     const journal = openJournal({
       path: directory,
@@ -117,6 +120,7 @@ export class JournalSource {
     })
     try {
       journal.materialize()
+      options.inspect?.(journal)
       this.position = journal.position
       this.historyFrom = journal.historyFrom
       this.pending = journal.pending()

@@ -17,19 +17,13 @@ import { historyPage, lastSeqOf, withStacks } from '../views/history-window.js'
 import { assertTakesAddress } from '../views/parameters.js'
 import { publishedPage } from '../views/published-page.js'
 import { actorView, letterView, typeView } from '../views/views.js'
-import {
-  assertKnown,
-  type CommandDeps,
-  operationVerbs,
-  root,
-  sendingVerbs,
-  workerVerbs,
-} from './changing-verbs.js'
+import { assertKnown, operationVerbs, root, sendingVerbs, workerVerbs } from './changing-verbs.js'
 import { journalVerbs } from './journal-verbs.js'
-import { FILES_NOT_CHECKED, findingsOf } from './system/findings.js'
+import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
+import { FILES_NOT_CHECKED, findingsOf, pauseFindings } from './system/findings.js'
 import { storedSystem } from './system/shard-system.js'
 
-export interface LiveDeps extends CommandDeps {
+export interface LiveDeps extends PauseDeps {
   readonly about: About
   /** Milliseconds since 1970. */
   readonly startedAt: number
@@ -69,6 +63,7 @@ export function liveApi(deps: LiveDeps): Api {
     ...sendingVerbs(deps),
     ...operationVerbs(deps),
     ...workerVerbs(deps),
+    ...pauseVerbs(deps),
     async timeline(request) {
       assertKnown(service, request.address)
       return fromJournal.timeline(request)
@@ -112,7 +107,10 @@ function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'st
         bytes: journal.bytes(),
         actors: journal.counts(),
         deadLetters: journal.countDeadLetters() - host.heldForCode.count,
-        ...defined({ deadLettersExpireAt: host.deadLetterLimiter.expiresSoonAt }),
+        ...defined({
+          deadLettersExpireAt: host.deadLetterLimiter.expiresSoonAt,
+          paused: deps.pause?.current,
+        }),
         live: {
           uptimeMs: clock.now() - startedAt,
           commandsWaiting: inbox.size,
@@ -141,6 +139,7 @@ function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'st
         problem === undefined
           ? { about: 'runtime', verdict: 'good', found: 'accepts commands' }
           : { about: 'runtime', verdict: 'bad', found: problem, advice },
+        ...pauseFindings(deps.pause?.current),
         ...(await findingsOf(api())),
         FILES_NOT_CHECKED,
       ]

@@ -15,6 +15,7 @@ import { defined } from '../../actors/util/defined.js'
 import { runToCompletion } from '../../journal/index.js'
 import { lettersExpireAt } from '../engine/maintenance/dead-letter-ages.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { readPause } from '../shard/pause-file.js'
 import { storedRedactedFields } from '../shard/redacted-fields.js'
 import { forwardingApi } from '../views/forwarding-api.js'
 import { historyPage, lastSeqOf, withStacks } from '../views/history-window.js'
@@ -23,7 +24,7 @@ import { publishedPage } from '../views/published-page.js'
 import { assertHistoryAfter, letterView, typeView } from '../views/views.js'
 import { journalVerbs } from './journal-verbs.js'
 import type { ListingDeps } from './listing.js'
-import { FILES_NOT_CHECKED, findingsOf } from './system/findings.js'
+import { FILES_NOT_CHECKED, findingsOf, pauseFindings } from './system/findings.js'
 import { storedSystem } from './system/shard-system.js'
 
 export interface OfflineDeps {
@@ -54,7 +55,11 @@ export function offlineApi(deps: OfflineDeps): Api {
       const view = await stored()
       return { ...view, position: journal.position, notices: [AT_REST, ...view.notices] }
     },
-    doctor: async () => [...(await findingsOf(reads as Api, bindings !== undefined)), FILES_NOT_CHECKED],
+    doctor: async () => [
+      ...pauseFindings(readPause(path)),
+      ...(await findingsOf(reads as Api, bindings !== undefined)),
+      FILES_NOT_CHECKED,
+    ],
     describe: async () => ({
       perdure: deps.perdure,
       mode: 'offline',
@@ -69,7 +74,10 @@ export function offlineApi(deps: OfflineDeps): Api {
       bytes: journal.bytes(),
       actors: journal.counts(),
       deadLetters: journal.countDeadLetters(),
-      ...defined({ deadLettersExpireAt: lettersExpireAt(journal, deps.clock.now()) }),
+      ...defined({
+        deadLettersExpireAt: lettersExpireAt(journal, deps.clock.now()),
+        paused: readPause(path),
+      }),
     }),
     get: async ({ address, atSeq }) => {
       const view = offlineView(address, atSeq, deps)

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BlobSource } from '../../actors/codec/blob.js'
 import { SetupError } from '../../actors/errors/errors.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import type { EventInLog } from '../../cluster/index.js'
 import {
   type Holder,
@@ -12,6 +13,7 @@ import {
   readManifest,
   restoreJournal,
 } from '../../journal/index.js'
+import { losesNoAttempt } from '../engine/recovery/lost-attempts.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
 import {
   type ClusterManifest,
@@ -33,6 +35,8 @@ export function cacheKibEach(journals: number): number {
 }
 
 export interface BackupContents {
+  /** Whether no attempt was running, as after a stop or during a pause. */
+  readonly isOrderly?: boolean
   /** By shard. */
   readonly journals: readonly JournalSource[]
   /** The event log, in order. The position of an event is the location of its entry in the journal of its shard. */
@@ -65,6 +69,10 @@ export async function withContents<Result>(
   const directories = manifest?.shards.map((_, shard) => shardDirectory(shard, { path: backup })) ?? [backup]
   const copies: string[] = []
   const journals: JournalSource[] = []
+  let isOrderly = true
+  const inspect = (journal: Journal) => {
+    isOrderly &&= losesNoAttempt(journal)
+  }
   try {
     for (const [shard, directory] of directories.entries()) {
       deps.onProgress('checking the journals of the backup', shard, directories.length)
@@ -74,10 +82,11 @@ export async function withContents<Result>(
     }
     await deps.erasures?.applyTo(copies)
     for (const copy of copies) {
-      journals.push(new JournalSource(copy, { ...deps, cacheKib: cacheKibEach(directories.length) }))
+      journals.push(new JournalSource(copy, { ...deps, inspect, cacheKib: cacheKibEach(directories.length) }))
     }
     const contents = manifest === undefined ? ofEmbedded(backup, journals[0]!) : ofCluster(backup, journals)
-    return await use(deps.erasures === undefined ? contents : withoutErased(contents, deps.erasures))
+    const kept = deps.erasures === undefined ? contents : withoutErased(contents, deps.erasures)
+    return await use({ ...kept, isOrderly })
   } finally {
     for (const journal of journals) journal.close()
   }

@@ -12,6 +12,7 @@ import TinyQueue from 'tinyqueue'
 import { readBlob } from '../../actors/codec/blob.js'
 import { encodedLength } from '../../actors/codec/codec.js'
 import { joined } from '../../actors/codec/split-bytes.js'
+import type { Pause } from '../../actors/contract/views.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
@@ -31,6 +32,7 @@ import {
   type SourceEntry,
 } from '../../journal/index.js'
 import { indexOf } from '../engine/commit/open-commit.js'
+import { orderlyStopAt } from '../engine/recovery/lost-attempts.js'
 import { revive } from '../engine/step/actor-instance.js'
 import { applyCommand } from '../engine/step/apply-command.js'
 import { Bindings } from '../engine/step/bindings.js'
@@ -72,6 +74,8 @@ export interface RestoreTarget {
 export interface RebuildDeps extends RestoreDeps {
   readonly clock: Clock
   readonly limits: Limits
+  /** What is restored is paused from the beginning. */
+  readonly pause?: Pause | undefined
 }
 
 export interface RestoreReport {
@@ -415,6 +419,7 @@ export class Rebuild {
       published: [],
       deadLetters: [],
       settledLetters: [],
+      ...(this.#contents.isOrderly && { losses: [orderlyStopAt(journal.position + entries.length)] }),
     }
   }
 

@@ -3,6 +3,7 @@
  *
  * A cluster gets each journal as a checkpoint that includes the histories, so its members start with empty directories.
  */
+
 import { mkdirSync, mkdtempSync, openAsBlob, rmSync } from 'node:fs'
 import { open, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -10,6 +11,7 @@ import { agreeOnStoreId, type ClusterConnection, type ClusterShape, NewCluster }
 import { atomicDirectory, commitForm, journalFiles, packWithHistory } from '../../journal/index.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
 import { shareRestoredVersions } from '../member/shared-versions.js'
+import { writePause } from '../shard/pause-file.js'
 import { findStoreId } from '../shard/store-id.js'
 import { type BackupContents, withContents } from './backup-contents.js'
 import { readClusterManifest, type SavedCommand } from './backup-format.js'
@@ -38,6 +40,7 @@ export function restoreToDirectory(backup: string, to: string, deps: RebuildDeps
       report = await withContents(backup, work, deps, contents => new Rebuild(contents, target, deps).run())
     })
     if (count === 0) rmSync(file)
+    writePause(directory, deps.pause)
     rmSync(work, { recursive: true })
     return report!
   })
@@ -66,7 +69,7 @@ export async function restoreToCluster(
     const cluster = await NewCluster.create({ ...deps, connection, form: commitForm }, name, shape)
     try {
       const report = await withContents(backup, work, deps, contents => fill(cluster, contents, work, deps))
-      await cluster.complete()
+      await cluster.complete(deps.pause)
       return report
     } catch (error) {
       // If this fails too, the next restore replaces the streams.

@@ -4,6 +4,7 @@
 
 import { Command } from 'commander'
 import { packageVersion } from '../util/package-version.js'
+import { acceptHistoryLossCommand } from './commands/accept-history-loss.js'
 import { beatCommand, doneCommand } from './commands/attempts.js'
 import { auditCommand } from './commands/audit.js'
 import { backupCommand, restoreCommand } from './commands/backup.js'
@@ -17,11 +18,13 @@ import { doctorCommand } from './commands/doctor.js'
 import { drainCommand } from './commands/drain.js'
 import { compactCommand, eraseCommand } from './commands/erase.js'
 import { exportCommand } from './commands/export.js'
+import { formatCommand } from './commands/format.js'
 import { getCommand } from './commands/get.js'
 import { historyCommand } from './commands/history.js'
 import { listCommand } from './commands/list.js'
 import { membersCommand } from './commands/members.js'
 import { cancelCommand, quarantineCommand, releaseCommand, terminateCommand } from './commands/operations.js'
+import { pauseCommand, resumeCommand } from './commands/pause.js'
 import { permissionsCommand } from './commands/permissions.js'
 import { problemsCommand } from './commands/problems.js'
 import { forkCommand, resetCommand, upgradeCommand } from './commands/revisions.js'
@@ -74,6 +77,8 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     releaseCommand(),
     eraseCommand(),
     compactCommand(),
+    pauseCommand(),
+    resumeCommand(),
     backupCommand(),
     restoreCommand(),
     exportCommand(),
@@ -82,6 +87,8 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     membersCommand(),
     shardsCommand(),
     drainCommand(),
+    formatCommand(),
+    acceptHistoryLossCommand(),
     doctorCommand(),
     permissionsCommand(),
   ],

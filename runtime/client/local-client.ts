@@ -42,6 +42,8 @@ import {
   type DeadLetters,
   deadLettersOf,
   nonEmpty,
+  type PauseOptions,
+  pauseRuntime,
 } from './operations.js'
 
 export class LocalClient {
@@ -164,6 +166,14 @@ export class LocalClient {
 
   compact(): Promise<CompactReply> {
     return this.api.compact()
+  }
+
+  pause(options: PauseOptions = {}): Promise<void> {
+    return pauseRuntime(options, this.api, this.#service)
+  }
+
+  async resume(): Promise<void> {
+    await this.api.resume()
   }
 
   stats(): Promise<Stats> {

@@ -1,13 +1,14 @@
-/** What a client can do with dead letters, and with an attempt of which it has the token. */
+/** What a client can do with pauses and dead letters, and with an attempt of which it has the token. */
 
 import type { Api } from '../../actors/contract/contract.js'
-import { type ErrorValue, InvalidEventError } from '../../actors/errors/errors.js'
+import { type ErrorValue, InvalidEventError, PerdureError } from '../../actors/errors/errors.js'
 import { reportedError, storedError } from '../../actors/errors/wire-error.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
+import type { Duration } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import { defined } from '../../actors/util/defined.js'
 import { BlobUpload } from '../engine/inbox/blobs.js'
-import { admitPayload } from '../handle/admission.js'
+import { admitPayload, admitWait } from '../handle/admission.js'
 import type { ActorService } from '../handle/service.js'
 import type { Receipt } from '../handle/types.js'
 
@@ -19,6 +20,14 @@ export interface Backup {
   readonly bytes: number
   /** What the backup of a cluster lacks, such as history that no running member has. */
   readonly warnings: readonly string[]
+}
+
+/** The options of `pause`. */
+export interface PauseOptions {
+  /** Shown in the log, by `stats` and by `doctor`. */
+  readonly reason?: string
+  /** How long to wait for what is running. Default: the limit `askTimeoutMs`. */
+  readonly timeoutMs?: Duration
 }
 
 /** A command that could not be applied. */
@@ -62,6 +71,23 @@ export interface AttemptHandle {
 /** Each may have the size of a payload. */
 const PAGE_DEAD_LETTERS = 100
 const FAIL_OPTIONS = new OptionNames<{ retry?: boolean }>('fail', { retry: true }, { others: 'refuse' })
+
+const PAUSE_OPTIONS = new OptionNames<PauseOptions>('pause', { reason: true, timeoutMs: true })
+
+export async function pauseRuntime(
+  options: PauseOptions,
+  api: Api,
+  { limits, logger }: ActorService,
+): Promise<void> {
+  if (typeof options !== 'object' || options === null)
+    throw new InvalidEventError('pause', 'options such as { reason }', String(options))
+  PAUSE_OPTIONS.assertForCall(options, 'pause', logger)
+  const timeoutMs = Math.ceil(admitWait('pause', 'a timeout', options.timeoutMs ?? limits.askTimeoutMs))
+  const { running } = await api.pause({ timeoutMs, ...defined({ reason: options.reason }) })
+  if (running === 0) return
+  const message = `the runtime is paused, but ${running} attempt(s) have not ended within ${timeoutMs} ms: call pause again to wait longer`
+  throw new PerdureError('Timeout', message, { retryable: true, details: { running } })
+}
 
 export function deadLettersOf(api: Api): DeadLetters {
   return {

@@ -9,7 +9,7 @@ import type { BatchHandle, BatchOperationFor } from '../features/batches/client.
 import type { ConsumerGroup, ConsumerGroupOptions } from '../features/consumer-groups/types.js'
 import type { ListedSchedule, Schedule, ScheduleOptions } from '../features/schedules/client.js'
 import type { ActorHandle, Listed, Query, Receipt, Sendable } from '../handle/types.js'
-import type { AttemptHandle, Backup, DeadLetters } from './operations.js'
+import type { AttemptHandle, Backup, DeadLetters, PauseOptions } from './operations.js'
 
 export interface Client extends AsyncDisposable {
   /**
@@ -64,6 +64,14 @@ export interface Client extends AsyncDisposable {
    * @throws SetupError `DirectoryNotEmpty`, `DirectoryUnwritable`
    */
   backup(directory: string): Promise<Backup>
+  /**
+   * Pauses the runtime, or the whole cluster: commands are applied, but no activity, timer, schedule or consumer begins. Resolves once those
+   * that run have ended.
+   * @throws PerdureError `Timeout` if they take longer; it stays paused
+   */
+  pause(options?: PauseOptions): Promise<void>
+  /** Ends a pause, if there is one. */
+  resume(): Promise<void>
   /** The commands that could not be applied. */
   readonly deadLetters: DeadLetters
   /** A handle on the attempt that an activity has handed off with that token. @throws PerdureError `InvalidEvent` for a malformed token */

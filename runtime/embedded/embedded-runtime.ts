@@ -7,7 +7,8 @@ import { addBlobSource } from '../../actors/codec/blob.js'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Api } from '../../actors/contract/contract.js'
 import type { QueueSettings } from '../../actors/contract/queues.js'
-import { UnavailableError } from '../../actors/errors/errors.js'
+import type { Pause } from '../../actors/contract/views.js'
+import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Definition } from '../../actors/model/definition.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -21,6 +22,7 @@ import { Followers } from '../engine/dispatch/followers.js'
 import { type Grace, graceOf, type StopOptions, USERS_GO_ON } from '../engine/dispatch/grace.js'
 import { MemoryInbox } from '../engine/inbox/command-sources.js'
 import type { Hooks } from '../engine/ports/hooks.js'
+import { PauseSwitch } from '../engine/ports/pause-switch.js'
 import type { VerifyOptions } from '../engine/ports/shard-options.js'
 import { ShardHost } from '../engine/shard-host.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
@@ -32,6 +34,7 @@ import { admitBuiltIn, builtInDefinitions, shardFeatures } from '../features/bui
 import type { EngineMetrics } from '../observe/engine-metrics.js'
 import { EngineObserver } from '../observe/engine-observer.js'
 import type { Tracing } from '../observe/tracing.js'
+import { readPause, writePause } from '../shard/pause-file.js'
 import { type Shard, ShardService } from '../shard/shard-service.js'
 import { ensureStoreId } from '../shard/store-id.js'
 import { type HandlerDeps, type Health, metricsOff } from '../transports/http/handler.js'
@@ -50,8 +53,10 @@ export interface EmbeddedOptions extends Pick<LiveDeps, 'eraseFromOutbox'> {
   readonly storeId?: string
   /** Opens the journal at the start and after each `restart`. */
   openJournal(): Journal
-  /** The data directory, if earlier owners of it may still run attempts. */
+  /** The data directory, if other runtimes own it before or after this one. */
   readonly directory?: string
+  /** Pauses it before anything runs. Requires `directory`. */
+  readonly initialPause?: Pause | undefined
   /** Whether each definition must state its version. A fingerprint changes with every edit, which leaves running actors behind. */
   readonly versionsRequired?: boolean
   /** Whether a step fails if it changes its arguments in place. */
@@ -77,6 +82,8 @@ export interface Endpoint {
   close(): Promise<void>
 }
 
+const NO_PAUSE = "a runtime with time: 'event' cannot be paused"
+
 export class EmbeddedRuntime extends LocalClient implements Runtime {
   readonly service: ShardService
   readonly bindings: Bindings
@@ -89,6 +96,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   readonly #endpoints: Endpoint[] = []
   readonly #startedAt: number
   readonly #storage: StorageHealth
+  readonly #pause: PauseSwitch
   #api: Api | undefined
   #shard: Shard
   #stopped: Promise<void> | undefined
@@ -124,6 +132,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     )
     this.#startedAt = clock.now()
     this.#storage = new StorageHealth(options.logger)
+    this.#pause = new PauseSwitch(async wanted => this.#storePause(wanted), options.logger)
     this.#shard = this.#begin()
     const blobs = {
       size: async (hash: string) => service.blobs.size(hash),
@@ -138,6 +147,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       about: this.#options.about ?? { perdure: packageVersion(), path: '', pid: 0 },
       startedAt: this.#startedAt,
       eraseFromOutbox: this.#options.eraseFromOutbox,
+      pause: this.#pause,
       storageProblem: () => this.#storage.problem,
       shard: () => this.#shard,
     })
@@ -165,12 +175,31 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     return this.#shard
   }
 
+  #storePause(wanted: Pause | undefined): Pause | undefined {
+    const { directory, time } = this.#options
+    const { refusal } = this.#shard.host
+    if (refusal !== undefined) throw refusal
+    if (time === 'event' && wanted !== undefined) throw new UnavailableError(NO_PAUSE, undefined, false)
+    return directory === undefined ? wanted && (this.#pause.current ?? wanted) : writePause(directory, wanted)
+  }
+
+  #loadPause(): void {
+    const { directory, initialPause, time } = this.#options
+    if (directory === undefined) return
+    const pause = initialPause ?? readPause(directory)
+    if (pause === undefined) return
+    if (time === 'event')
+      throw new SetupError('InvalidDefinition', `${NO_PAUSE}: remove 'paused', or run 'perdure resume'`)
+    this.#pause.follow(writePause(directory, pause))
+  }
+
   #begin(): Shard {
     const { clock, limits, logger, time, onCommitted, onAttempt, onFailed, verify } = this.#options
     const journal = this.#options.openJournal()
     let { storeId } = this.#options
     try {
       admitDefinitions(this.bindings, journal, logger)
+      this.#loadPause()
       storeId ??= ensureStoreId(journal, () => this.#options.mintId())
     } catch (error) {
       journal.close()
@@ -192,6 +221,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       logger,
       followers: this.#followers,
       storage: this.#storage,
+      pause: this.#pause,
       time,
       onCommitted,
       onAttempt,
@@ -222,6 +252,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     metrics.backedUp('backup', directory === undefined ? undefined : lastBackupAt(directory), clock.now())
     if (this.replication !== undefined)
       metrics.backedUp('litestream', this.replication.uploadedAt, clock.now())
+    metrics.paused.set(Number(this.#pause.current !== undefined))
     metrics.queues.set(this.#shard.host.queues.backlogs())
     return metrics.text(this.service.load(), this.#storage)
   }

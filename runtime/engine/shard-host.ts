@@ -32,6 +32,7 @@ import { LostAttempts } from './recovery/lost-attempts.js'
 import { PendingWorkScan } from './recovery/pending-work-scan.js'
 import { type DetectorOptions, PoisonDetector } from './recovery/poison-detector.js'
 import { PoisonLetters } from './recovery/poison-letters.js'
+import { ShardPause } from './recovery/shard-pause.js'
 import type { ActorInstance } from './step/actor-instance.js'
 import { isOfAttempt, memberGoneCommand } from './step/attempt-commands.js'
 import { Sampler } from './verify/sampler.js'
@@ -53,6 +54,7 @@ export class ShardHost implements Host {
   readonly runner: ActivityRunner
   readonly queues: Queues
   readonly retention: Retention
+  readonly pause: ShardPause
   readonly heldForCode: HeldForCode
   readonly deadLetterLimiter: DeadLetterLimiter
   readonly loadHistory: LoadHistory
@@ -70,11 +72,18 @@ export class ShardHost implements Host {
     this.loadHistory = new LoadHistory(clock.now())
     this.cache = new ActorCache(journal, options.bindings, limits, options)
     const lostAttempts = new LostAttempts(options)
+    this.pause = new ShardPause(options, {
+      host: this,
+      lostAttempts,
+      running: () => this.runner.running + this.queues.claiming,
+      mark: () => this.#workScan.markOrderlyStop(),
+      onResumed: () => extensions.forEach(one => void one.resumed?.()),
+    })
     this.heldForCode = new HeldForCode(options)
     const pending = this.heldForCode.sortPending()
     const held = this.heldForCode.isNeeded ? this.heldForCode : undefined
     const inbox = held ?? options.inbox
-    this.#sources = new CommandSources(options, inbox, address => this.read(address))
+    this.#sources = new CommandSources(options, inbox, this)
     this.retention = new Retention(options, this)
     const poisonLetters = new PoisonLetters(journal, limits)
     const poisonDetector = PoisonDetector.ifNeeded(options, pending, poisonLetters)
@@ -84,8 +93,9 @@ export class ShardHost implements Host {
     this.runner = new ActivityRunner(options, this, lostAttempts)
     this.#workScan = new PendingWorkScan({ ...options, host: this, runner: this.runner, lostAttempts })
     const listed: readonly (Extension | undefined)[] = [
-      // It comes first, since the next two look at the entries and removals that it adds to a commit.
+      // It comes first, since the next three look at the entries and removals that it adds to a commit.
       this.retention,
+      this.pause,
       lostAttempts,
       held,
       poisonDetector,
@@ -166,6 +176,10 @@ export class ShardHost implements Host {
   /** False once the shard may have another owner, so that what is read here may be out of date. */
   get isStillOwned(): boolean {
     return this.#options.isStillOwned?.() !== false
+  }
+
+  get isPaused(): boolean {
+    return this.pause.isPaused
   }
 
   get isOver(): boolean {

@@ -16,12 +16,14 @@ import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batche
 import { eraseEvents } from './consumer-groups/erased-events.js'
 import { groupActor } from './consumer-groups/group-actor.js'
 import { firstUnread } from './consumer-groups/unread-events.js'
+import { pauseRules } from './pause-rules.js'
 import { ShardQueues } from './queues/shard-queues.js'
 import { admitPlans, scheduleAccess, scheduleBehavior } from './schedules/client.js'
 import { scheduleActor } from './schedules/schedule-actor.js'
 
 export const shardFeatures: ShardFeatures = {
   createQueues: (options, host) => new ShardQueues(options, host),
+  inPause: pauseRules,
   firstUnread,
   eraseEvents,
 }

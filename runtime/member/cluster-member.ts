@@ -8,6 +8,7 @@
 
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Api } from '../../actors/contract/contract.js'
+import type { Pause } from '../../actors/contract/views.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { sleep } from '../../actors/ports/timers.js'
@@ -24,6 +25,7 @@ import type { Runtime } from '../client/types.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
 import { CommitScheduler } from '../engine/commit/pacing.js'
 import { type Grace, graceOf, NO_GRACE, type StopOptions } from '../engine/dispatch/grace.js'
+import type { PauseSwitch } from '../engine/ports/pause-switch.js'
 import { PoisonLock } from '../engine/recovery/poison-lock.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { queueNetwork } from '../transports/cluster/cluster-queues.js'
@@ -63,6 +65,7 @@ export interface ClusterMemberDeps
   readonly recreatedLog: RecreatedLog
   readonly emptyShards: EmptyShards
   readonly membership: Membership
+  readonly pause: PauseSwitch
   readonly log: ClusterCommitLog
   readonly retention: CommandsRetention
   isNeededByBackup(what: 'messages'): Promise<boolean>
@@ -130,9 +133,10 @@ export class ClusterMember extends RemoteClient implements Runtime {
   }
 
   /** Resolves once it is a member. Its shards are taken over after that. */
-  async join(): Promise<void> {
+  async join(initialPause?: Pause): Promise<void> {
     const { membership, connection, recreatedLog } = this.#deps
     await membership.join()
+    await this.#followPause(initialPause)
     const reconcile = () => this.#reconcile()
     this.historyKeeper.start({
       shards: () => this.shards,
@@ -147,6 +151,18 @@ export class ClusterMember extends RemoteClient implements Runtime {
     this.#reconcile()
     this.#ends.push(purgeCommands(this.#deps, () => this.#shards.values()))
     this.#deps.keeper.start(() => this.#shards.values())
+  }
+
+  async #followPause(initial: Pause | undefined): Promise<void> {
+    const { membership, pause } = this.#deps
+    try {
+      if (initial !== undefined) await pause.set(initial)
+    } catch (error) {
+      await membership.leave(0)
+      throw error
+    }
+    pause.follow(membership.pause)
+    membership.onChange(() => pause.follow(membership.pause))
   }
 
   get bindings(): Bindings {

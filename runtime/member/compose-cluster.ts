@@ -4,6 +4,7 @@
  */
 
 import type { QueueSettings } from '../../actors/contract/queues.js'
+import type { Pause } from '../../actors/contract/views.js'
 import { assertForMember, type Limits } from '../../actors/limits/limits.js'
 import type { Command } from '../../actors/model/command.js'
 import { DOWNGRADE_SCHEMAS } from '../../actors/model/formats.js'
@@ -44,6 +45,7 @@ import {
 import { CheckpointFiles, commitForm, type Holder, JournalThread, lockJournals } from '../../journal/index.js'
 import type { About } from '../api/live-api.js'
 import type { Hooks } from '../engine/ports/hooks.js'
+import { PauseSwitch } from '../engine/ports/pause-switch.js'
 import type { Deploy, VerifyOptions } from '../engine/ports/shard-options.js'
 import { Bindings } from '../engine/step/bindings.js'
 import { awaitHeldSchemas, type Records } from '../engine/step/parse-command.js'
@@ -121,6 +123,7 @@ export interface MemberParts extends Pick<ClusterMemberDeps, 'eraseFromOutbox'> 
   readonly hooks?: Hooks
   readonly acceptBrokenRuns?: boolean
   readonly onFailed?: (error: Error) => void
+  readonly initialPause?: Pause | undefined
   /** Whether its code was tried on waiting runs when it took the directory over. */
   readonly isTried?: boolean
   mintId(): string
@@ -236,6 +239,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     membership,
     format: () => membership.format,
     storeId: parts.storeId,
+    pause: new PauseSwitch(wanted => membership.storePause(wanted), logger),
     client,
     log,
     retention: new CommandsRetention({ connection, layout, limits }),
@@ -267,7 +271,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
       client,
     }),
   )
-  await member.join()
+  await member.join(parts.initialPause)
   startUpkeep(member, { ...parts, ...checkpointing, client })
   return member
 }

@@ -39,6 +39,7 @@ export class MemberMetrics {
     this.#backupAt = backupAt ?? this.#backupAt
     this.engine.backedUp('backup', this.#backupAt, this.#clock.now())
     this.engine.queues.set(member.shards.flatMap(({ shard }) => shard?.host.queues.backlogs() ?? []))
+    this.engine.paused.set(Number(member.membership.pause !== undefined))
     const load = this.#load.of(loadsOf(member))
     return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text(state)}`
   }

@@ -44,6 +44,11 @@ export class EngineMetrics {
   readonly #histograms = histogramsIn(this.#registry)
   readonly #gauges = gaugesIn(this.#registry)
   readonly queues = new QueueMetrics(this.#registry, LONG_SECONDS)
+  readonly paused = new Gauge({
+    name: 'perdure_paused',
+    help: 'Whether the runtime or its cluster is paused',
+    registers: [this.#registry],
+  })
   readonly #storageFailing = new Gauge({
     name: 'perdure_storage_failing',
     help: 'Whether commits cannot be stored: the data directory (journal) or the cluster is out of space, streams are missing, or work on them keeps failing (stalled)',

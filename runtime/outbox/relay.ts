@@ -84,6 +84,8 @@ export class OutboxRelay implements Endpoint {
   /** Resolves with the pause before the next round. */
   async #runRound(source: Shards): Promise<number> {
     const { store } = this.#deps
+    // A paused runtime may be about to move, and its copy would never get a row that is marked as delivered here.
+    if (source.shards.some(({ shard }) => shard?.host.isPaused)) return store.pollMs
     try {
       const hadRows = await this.#deliver(source)
       await this.#maintain(hadRows)
@@ -110,6 +112,7 @@ export class OutboxRelay implements Endpoint {
     const errors: unknown[] = []
     await Promise.all(
       owned.map(async ({ number, host, delivery }) => {
+        if (host.isPaused) return
         const own = rows.filter(({ shard }) => shard === number)
         await delivery.deliver(own, fetchedAt).catch((error: unknown) => {
           // The rows of a shard that has ended are for its next owner.

@@ -19,6 +19,7 @@ import type { Journal } from '../../actors/ports/journal.js'
 import { within } from '../../actors/ports/timers.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
 import type { AnyDefinition } from '../../machines/index.js'
+import type { PauseOptions } from '../client/operations.js'
 import type { Runtime } from '../client/types.js'
 import { sequentialIds, thisProcess } from '../compose.js'
 import { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
@@ -229,6 +230,14 @@ export class VirtualTimeRuntime implements TestRuntime {
 
   compact(): ReturnType<TestRuntime['compact']> {
     return this.engine.compact()
+  }
+
+  pause(options?: PauseOptions): Promise<void> {
+    return this.engine.pause(options)
+  }
+
+  resume(): Promise<void> {
+    return this.engine.resume()
   }
 
   async crash(): Promise<void> {

@@ -1,7 +1,10 @@
 /** Client contract for local and remote runtimes: what operators do, and the HTTP API of a client. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { activity, type Client, type DeadLetter, workflow } from '../../runtime/index.js'
+import { callsOf, payments } from '../support/payments.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import { add, counter } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
@@ -36,6 +39,24 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
       await assert.rejects(actor.ask(add(1)), /under review/)
       await actor.release()
       assert.equal((await actor.ask(add(1))).snapshot.context.n, 2)
+    })
+
+    test('pauses the runtime, also across a restart, and resumes it', async () => {
+      const { payment, calls, respond } = payments()
+      await using w = await fixture([payment])
+      await w.client.actor(payment, 'slow').start({ name: 'slow' })
+      await until(() => calls[0])
+      await assert.rejects(w.client.pause({ reason: 'a move', timeoutMs: 0 }), { code: 'Timeout' })
+      respond()
+      await w.client.pause({ timeoutMs: TIMEOUT_MS })
+      await w.client.actor(payment, 'new').start({ name: 'new' })
+      await w.crash()
+      assert.equal((await w.client.stats()).paused?.reason, 'a move')
+      assert.deepEqual(calls, ['charge slow 1'])
+      await w.client.resume()
+      for (const key of ['slow', 'new']) await w.client.actor(payment, key).output()
+      assert.deepEqual(calls.sort(), callsOf('slow', 'new'))
+      assert.equal((await w.client.stats()).paused, undefined)
     })
 
     test('fails an attempt by its token, retries it early and completes the next one', async () => {

@@ -26,6 +26,7 @@ test('the operations of those seeds took effect', () => {
   const expected = [
     /retries all that is 'failed': [1-9]/,
     /resets .*: done/,
+    /pauses; .*crashes.* resumes/,
     /cancels .*: done/,
     /erases .*: done/,
     /a batch sends .* [1-9] applied/,

@@ -409,7 +409,31 @@ const machine = {
   timePasses: { weight: 3, hosts: ['virtual'], run: timePasses([1, 1, 30, 70]) },
 } satisfies Record<string, Row>
 
-const table = { ...clients, ...outsideWorld, ...operators, ...deploys, ...combined, ...machine }
+/** Once a pause has drained, nothing reaches the outside world until the resume, whatever else happens. */
+const pause: Row = {
+  weight: 2,
+  async run(scene, draw) {
+    const { host, outside } = scene
+    const drains = () =>
+      host.client.pause({ timeoutMs: 0 }).then(
+        () => true,
+        error => (error.code === 'Timeout' ? false : Promise.reject(error)),
+      )
+    await host.awaited(drains())
+    await host.settle()
+    const isDrained = await host.awaited(drains())
+    const before = outside.calls.length
+    const between = draw.pick([machine.crash.run, machine.crash.run, cancels, sends]) ?? sends
+    const meanwhile = await inTurn(sends, between, sends)(scene, draw)
+    if (isDrained)
+      for (const { step } of outside.calls.slice(before))
+        scene.findings.push(`promise 2: ${step} was called during a pause, so a move would repeat it`)
+    await host.awaited(host.client.resume())
+    return `an operator pauses${isDrained ? '' : ' while attempts run'}; ${meanwhile}; the operator resumes`
+  },
+}
+
+const table = { ...clients, ...outsideWorld, ...operators, ...deploys, ...combined, ...machine, pause }
 
 export type RowName = keyof typeof table
 export const ROWS: Readonly<Record<RowName, Row>> = table

@@ -3,7 +3,7 @@
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { Finding } from '../../../actors/contract/system.js'
-import type { TypeView } from '../../../actors/contract/views.js'
+import type { Pause, TypeView } from '../../../actors/contract/views.js'
 import { isOfTasks, type ProblemGroup } from '../../../actors/model/problem.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../actors/ports/journal.js'
@@ -73,6 +73,16 @@ export async function findingsOf(
       { about: 'actors', verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` },
     ]
   }
+}
+
+export function pauseFindings(pause: Pause | undefined): Finding[] {
+  if (pause === undefined) return []
+  const advice = "no activity, timer, schedule or consumer begins until 'perdure resume'"
+  return [{ about: 'paused', verdict: STORED_NAME.warning, found: formatPause(pause), advice }]
+}
+
+export function formatPause({ since, by, reason }: Pause): string {
+  return `since ${new Date(since).toISOString()}${by ? `, by ${by}` : ''}${reason ? `: ${reason}` : ''}`
 }
 
 function taskFindings(groups: ActorFigures['problems']): Finding[] {
@@ -172,7 +182,7 @@ export function versionFindings(
   if (missing.length === 0)
     return [{ about, verdict: 'good', found: 'all active actors have their definition' }]
   const advice =
-    "these actors are paused until their definition is available: list the older version under 'previous'"
+    "these actors wait until their definition is available: list the older version under 'previous'"
   return [{ about, verdict: 'bad', found: `no definition of ${formatCounts(missing)}`, advice }]
 }
 

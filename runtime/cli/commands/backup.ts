@@ -25,6 +25,7 @@ interface RestoreFlags extends ClusterFlags {
   readonly replicas?: number
   readonly workDir?: string
   readonly erasures?: string
+  readonly paused?: boolean
 }
 
 const CLUSTER_OPTIONS = {
@@ -95,6 +96,7 @@ export function restoreCommand(): Command {
       "erase these actors from the result: the output of 'perdure audit --erasures', or TYPE/KEY on each line",
       nonEmpty,
     )
+    .option('--paused', "let nothing run in the result until 'perdure resume'")
     .option('--json', 'print JSON instead of text')
     .action(restore)
   return withHelp(command, [
@@ -154,8 +156,15 @@ async function restoreDirectory(from: string, to: string, flags: RestoreFlags): 
   // Only a rebuild leaves out commands that an earlier restore has yet to apply.
   const needsRebuild = flags.erasures !== undefined && existsSync(journalFiles(from).commands)
   if (readClusterManifest(from) === undefined && !needsRebuild) {
-    const copied = await runRestore(flags, ({ signal, erasures }) =>
-      restoreJournal(from, to, { signal, amend: async copy => erasures?.applyTo([copy]) }),
+    const { writePause } = await import('../../shard/pause-file.js')
+    const copied = await runRestore(flags, ({ signal, erasures, pause }) =>
+      restoreJournal(from, to, {
+        signal,
+        async amend(copy) {
+          await erasures?.applyTo([copy])
+          writePause(copy, pause)
+        },
+      }),
     )
     const whole = dirname(from)
     if (/^shard-\d+$/.test(basename(from)) && readClusterManifest(whole) !== undefined)
@@ -199,7 +208,9 @@ function runRestore<Report>(
   flags: RestoreFlags,
   work: (deps: RebuildDeps) => Promise<Report>,
 ): Promise<Report> {
-  return run('restore', flags, async deps => {
+  return run('restore', flags, async given => {
+    const pause = flags.paused ? { since: given.clock.now(), reason: 'restored from a backup' } : undefined
+    const deps = { ...given, pause }
     if (flags.erasures === undefined) return work(deps)
     const { readErasureList } = await import('../input/erasure-list.js')
     const { LaterErasures } = await import('../../backup/later-erasures.js')

@@ -42,6 +42,7 @@ interface Flags extends ClusterFlags, AccessFlags {
   readonly acceptLogLoss?: boolean
   readonly acceptShardLoss?: boolean
   readonly acceptBrokenRuns?: boolean
+  readonly paused?: boolean
   readonly http?: number
   /** A port, or true for the default port. */
   readonly console?: number | boolean
@@ -141,6 +142,7 @@ export function withRuntimeOptions(command: Command): Command {
       'a field whose values the console, HTTP, --stately and exports hide; repeatable',
       each(String),
     )
+    .option('--paused', "pause the runtime, or its whole cluster, until 'perdure resume'")
     .option('--accept-broken-runs', 'join a cluster even if waiting runs do not replay with this code')
   return withAccessOptions(command)
 }
@@ -164,6 +166,7 @@ async function run(module: string, flags: Flags): Promise<void> {
       cluster,
       acceptBrokenRuns: flags.acceptBrokenRuns,
       litestream: flags.litestream === undefined ? undefined : { replica: flags.litestream },
+      paused: flags.paused,
       metrics: flags.metrics === true,
       queues: flags.queues,
       ...hooks,

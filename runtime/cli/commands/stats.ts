@@ -1,6 +1,8 @@
 /** `perdure stats`: the runtime of a directory, and its metrics. */
+
 import { Command } from 'commander'
 import type { Description, Stats } from '../../../actors/contract/views.js'
+import { formatPause } from '../../api/system/findings.js'
 import { withHelp } from '../input/with-help.js'
 import { fields, formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
 import { formatTime } from '../output/text.js'
@@ -27,7 +29,7 @@ async function stats(flags: SourceFlags): Promise<void> {
 
 function fieldsOf(
   { mode, path, pid, startedAt, perdure }: Description,
-  { position, bytes, deadLetters, live }: Stats,
+  { position, bytes, deadLetters, paused, live }: Stats,
 ) {
   return [
     ['directory', path],
@@ -38,6 +40,7 @@ function fieldsOf(
         : `${stoppedRuntimeText(pid)}; read from its journal`,
     ],
     ['since', startedAt === undefined ? undefined : formatTime(startedAt)],
+    ['paused', paused && formatPause(paused)],
     ['position', position],
     ['bytes', bytes],
     ['dead letters', deadLetters],

@@ -19,6 +19,7 @@ import {
   type Found,
   NAMED_MAX,
   named,
+  pauseFindings,
   versionFindings,
 } from '../../api/system/findings.js'
 import { lettersExpireAt } from '../../engine/maintenance/dead-letter-ages.js'
@@ -26,6 +27,7 @@ import type { Bindings } from '../../engine/step/bindings.js'
 import { checkDefinitions } from '../../engine/verify/versions.js'
 import { shardDirectory, shardsSetAside } from '../../member/shards/shard-directory.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '../../shard/directory-mode.js'
+import { readPause } from '../../shard/pause-file.js'
 import { ControlConnection } from '../../transports/control/connection.js'
 import { runningHolder } from '../../transports/control/socket-path.js'
 import { SystemClock } from '../../util/system-clock.js'
@@ -62,6 +64,7 @@ export async function directoryFindings(path: string, actors: string | undefined
   ]
   return [
     finding,
+    ...pauseFindings(readPause(path)),
     ...(isOfMember ? memberFindings(path) : []),
     diskFinding(path, checks),
     ...checks.flatMap(({ findings }) => findings),

@@ -16,12 +16,14 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { openJournal } from '../../../journal/index.js'
 import { offlineApi } from '../../api/offline-api.js'
+import { requestedPause } from '../../api/pause-verbs.js'
 import { thisProcess } from '../../compose.js'
 import { Bindings } from '../../engine/step/bindings.js'
 import { bindHistories } from '../../engine/verify/versions.js'
 import { builtInDefinitions, offlineFeatures } from '../../features/built-in.js'
 import { admitReason } from '../../handle/admission.js'
 import { commitOperation, eraseOffline } from '../../shard/offline-operations.js'
+import { readPause, writePause } from '../../shard/pause-file.js'
 import { runningHolder } from '../../transports/control/socket-path.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { packageVersion } from '../../util/package-version.js'
@@ -79,6 +81,17 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
         eraseOffline(request.address, { journal, clock, limits, ...offlineFeatures() }, callerOf(request)),
       ),
     compact: () => rewrite(journal => journal.compact()),
+    pause: (request = {}) =>
+      withLockedJournal(path, clock, async () => {
+        writePause(path, requestedPause(request, clock.now()))
+        return { running: 0 }
+      }),
+    resume: () =>
+      withLockedJournal(path, clock, async () => {
+        const wasPaused = readPause(path) !== undefined
+        writePause(path, undefined)
+        return { wasPaused }
+      }),
     release: request => commit(request.address, { type: 'release' }, callerOf(request)),
   }
 }

@@ -115,6 +115,20 @@ export async function withCluster<Result>(
   }
 }
 
+/** As `withCluster`, for work that writes to a bucket. A denied write may fail in any way, so the denial is reported in its place. */
+export function withClusterAsMember<Result>(
+  flags: ClusterFlags,
+  use: (cluster: ConnectedCluster) => Promise<Result>,
+): Promise<Result> {
+  return withCluster(flags, cluster =>
+    use(cluster).catch(async (error: unknown) => {
+      const { DeniedError } = await import('../../../cluster/index.js')
+      const { firstDenial } = cluster.connection
+      throw firstDenial === undefined ? error : new DeniedError(firstDenial)
+    }),
+  )
+}
+
 /** Names the user of the operating system as the caller of each command that has none. */
 function asThisUser(api: Api): Api {
   const attributed = forwardingApi((name, input) => {

@@ -52,6 +52,8 @@ export interface Extension {
   /** The disk is full, so everything after that position was discarded. The loop goes on later. */
   rolledBack?(position: number, error: Error): void
 
+  /** A pause has ended, so what has waited because of `Host.isPaused` may go on. */
+  resumed?(): void
   /** The shard has stopped or failed. */
   stop?(): void
 }
@@ -103,6 +105,8 @@ export interface Host {
   wake(): void
   /** The actor as last committed; undefined if it does not exist or cannot be loaded. */
   read(address: Address): ActorInstance | undefined
+  /** While this holds, nothing may begin or be deleted unless a command asks for it. */
+  readonly isPaused: boolean
   /** The number of internal commands that wait. */
   readonly waiting: { readonly internal: number }
 }

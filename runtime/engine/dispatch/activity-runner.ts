@@ -32,6 +32,7 @@ import type { Queues } from '../ports/queues.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import type { LostAttempts } from '../recovery/lost-attempts.js'
 import { PoisonLock } from '../recovery/poison-lock.js'
+import type { ShardPause } from '../recovery/shard-pause.js'
 import {
   type AttemptReport,
   type AttemptRequest,
@@ -79,7 +80,7 @@ export function standingOf(record: ActorRecord | undefined, token: InvocationTok
   return invocation?.isStopping === true ? 'stopping' : 'awaited'
 }
 
-type RunnerHost = Host & { readonly queues: Queues }
+type RunnerHost = Host & { readonly queues: Queues; readonly pause: Pick<ShardPause, 'delays'> }
 
 /** A task has one attempt at a time: that of an earlier record is removed before another is queued. */
 type Attempts = ByTask<Attempt>
@@ -326,7 +327,8 @@ export class ActivityRunner {
         if (isStopping) begun.requestStop()
       } else if (away !== undefined) this.#loseIfGone(record.address, away)
       else if (isStopping) this.#endUnbegun(tokenOf(record, invocation, index, task), invocation.trace)
-      else this.#begin(invocation, task, source, tokenOf(record, invocation, index, task), now)
+      else if (!this.#host.pause.delays(record, invocation.src))
+        this.#begin(invocation, task, source, tokenOf(record, invocation, index, task), now)
     }
   }
 
@@ -413,7 +415,8 @@ export class ActivityRunner {
     const invocation = invocationIn(instance.record.invocations, token)
     const task = invocation && taskAt(invocation, token.task)
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
-    if (invocation.isStopping === true) return undefined
+    if (invocation.isStopping === true || this.#host.pause.delays(instance.record, invocation.src))
+      return undefined
     const source = this.#activityOf(instance, invocation)
     return source && new Request(invocation, token, source, this.#options)
   }

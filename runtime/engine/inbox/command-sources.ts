@@ -24,10 +24,16 @@ export interface Taken {
 
 type Read = (address: Address) => ActorInstance | undefined
 
+interface SourcesHost {
+  readonly isPaused: boolean
+  read: Read
+}
+
 type SourcesDeps = Pick<ShardOptions, 'journal' | 'limits' | 'time'>
 
 export class CommandSources {
   readonly #inbox: Inbox
+  readonly #host: SourcesHost
   readonly #read: Read
   readonly #internal = new Queue<Command>()
   readonly #due = new Queue<Command>()
@@ -38,8 +44,9 @@ export class CommandSources {
   readonly #time: 'wall' | 'event'
   #isDueFetched = false
 
-  constructor({ journal, limits, time = 'wall' }: SourcesDeps, inbox: Inbox, read: Read) {
-    this.#read = read
+  constructor({ journal, limits, time = 'wall' }: SourcesDeps, inbox: Inbox, host: SourcesHost) {
+    this.#host = host
+    this.#read = address => host.read(address)
     this.#inbox = inbox
     this.#time = time
     this.#timers = new DueActors('timer', journal, limits)
@@ -141,7 +148,7 @@ export class CommandSources {
 
   /** Time when the next command is due; Infinity if there is none. */
   get nextAt(): number {
-    if (this.#time === 'event') return Number.POSITIVE_INFINITY
+    if (this.#time === 'event' || this.#host.isPaused) return Number.POSITIVE_INFINITY
     return Math.min(this.#timers.nextAt, this.#retries.nextAt)
   }
 }

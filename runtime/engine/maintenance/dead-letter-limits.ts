@@ -110,6 +110,10 @@ export class DeadLetterLimiter implements Extension {
     this.#schedule()
   }
 
+  resumed(): void {
+    this.#schedule()
+  }
+
   stop(): void {
     this.#state = 'stopped'
     this.#cancelTimer?.()
@@ -136,7 +140,9 @@ export class DeadLetterLimiter implements Extension {
     const now = clock.now()
     if (now >= this.#nextLogAt) this.#log()
     const isCounted = this.#dropExcess()
-    const nextAt = Math.min(this.#dropExpired(now), this.#recheckAt, this.#nextLogAt)
+    const nextAt = this.#host.isPaused
+      ? this.#nextLogAt
+      : Math.min(this.#dropExpired(now), this.#recheckAt, this.#nextLogAt)
     if (!isCounted || nextAt <= now) this.#schedule()
     else if (Number.isFinite(nextAt))
       this.#cancelTimer = (clock.inBackground ?? clock.after).call(clock, nextAt - now, () =>

@@ -42,7 +42,7 @@ interface Erasure {
   readonly reject: (error: unknown) => void
 }
 
-interface RetentionHost extends Pick<Host, 'wake'> {
+interface RetentionHost extends Pick<Host, 'wake' | 'isPaused'> {
   readonly cache: ActorCache
   readonly heldForCode: { hasCommandsFor(root: Address): boolean }
 }
@@ -78,7 +78,7 @@ export class Retention implements Extension {
   constructor(deps: ShardOptions, host: RetentionHost) {
     this.#deps = deps
     this.#host = host
-    this.#pruner = new HistoryPruner(deps, host, () => this.#mayRemove)
+    this.#pruner = new HistoryPruner(deps, host, () => this.#mayExpire)
     const longest = new Map<string, number>()
     const behaviors = deps.time === 'event' ? [] : deps.bindings.all
     for (const { type, retainMs = Number.POSITIVE_INFINITY, rememberIdsMs = 0 } of behaviors)
@@ -201,6 +201,10 @@ export class Retention implements Extension {
     return this.#format >= FORMAT_OF.removals
   }
 
+  get #mayExpire(): boolean {
+    return this.#mayRemove && !this.#host.isPaused
+  }
+
   get #format(): number {
     return this.#deps.format?.() ?? CURRENT_FORMAT
   }
@@ -215,7 +219,7 @@ export class Retention implements Extension {
       journal.backlog().removed < UNAPPLIED_MAX ? Math.max(stepped, Math.ceil(allowed)) : this.#ended
     this.#ended = Math.max(0, Math.min(this.#ended, UNAPPLIED_MAX) - limits.retentionShareMax)
     const groupSize = Math.min(limits.retentionShareMax, Math.max(1, wanted))
-    const found = this.#mayRemove ? this.#find(now, groupSize) : []
+    const found = this.#mayExpire ? this.#find(now, groupSize) : []
     this.#sweepMs = Math.min(limits.retentionSweepMs, found.length > 0 ? BUSY_SWEEP_MS : 2 * this.#sweepMs)
     this.#lastAt = now
     this.#nextAt =

@@ -80,7 +80,7 @@ export interface SyncReply {
   readonly backlogs: readonly Backlog[]
   /** Whether the keys of earlier replies no longer count: this and the next replies report all of them again. */
   readonly isReset?: boolean
-  /** Whether all running attempts of the shard are counted. */
+  /** Whether all running attempts of the shard are counted, and it is not paused. Otherwise it gets no grants. */
   readonly isComplete: boolean
   /** Free slots: how many more attempts the owner can run itself. */
   readonly room: number
@@ -109,6 +109,7 @@ export interface PollRequest {
 }
 
 export interface QueueHost {
+  readonly isPaused: boolean
   readonly refusal: PerdureError | undefined
   readonly waiting: { readonly pending: readonly Command[] }
   read(address: Address): ActorWork | undefined
@@ -132,6 +133,8 @@ export interface Queues {
   readonly isScanning: boolean
   /** Whether workers run attempts of this shard, or may be about to take some. */
   readonly awaitsWorkers: boolean
+  /** Claims that are being committed. */
+  readonly claiming: number
   backlogs(): readonly Backlog[]
   /** For the verb `system`; also the queues that have no work. */
   views(): QueueView[]
@@ -150,5 +153,6 @@ export interface Queues {
   note(actor: ActorWork, changes?: readonly InvocationChange[]): void
   poll(request: PollRequest): Promise<readonly LeasedTask[]>
   receive(message: QueueMessage): Promise<SyncReply | undefined>
+  resumed(): void
   stop(): void
 }

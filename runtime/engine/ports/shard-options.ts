@@ -18,6 +18,7 @@ import type { AttemptRequest } from '../step/attempt-commands.js'
 import type { Bindings } from '../step/bindings.js'
 import type { Hooks } from './hooks.js'
 import type { Observer } from './observer.js'
+import type { PauseSwitch } from './pause-switch.js'
 import type { QueueHost, QueueNetwork, Queues } from './queues.js'
 
 export interface ShardOptions {
@@ -43,6 +44,8 @@ export interface ShardOptions {
   readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
   /** Called when an attempt starts. */
   readonly onAttempt?: (request: AttemptRequest) => void
+  /** Absent: it cannot be paused. */
+  readonly pause?: PauseSwitch | undefined
   readonly queues?: QueueSettings
   /** Absent: this is the only shard. */
   readonly queueNetwork?: QueueNetwork
@@ -80,11 +83,22 @@ export interface ShardOptions {
 
 /** What the engine calls of the features that are built on it (runtime/features). */
 export interface ShardFeatures {
+  readonly inPause: PauseRules
   createQueues(options: ShardOptions, host: QueueHost): Queues
   /** By actor type, the position from which consumer groups still need entries. */
   firstUnread(options: ShardOptions): ReadonlyMap<string, number>
   /** Removes the events of these roots from consumer groups. */
   eraseEvents(roots: readonly Address[], commit: ErasingCommit, journal: Journal): void
+}
+
+/** What built-in actors do during a pause. */
+export interface PauseRules {
+  /** Whether the activity runs all the same. It must be safe to repeat. @param position of the journal when the pause began */
+  mayRun(record: ActorRecord, src: string, position: number): boolean
+  /** Whether a command from outside is refused, because its sender asks for work. */
+  refuses(command: Command, read: (address: Address) => ActorInstance | undefined): boolean
+  /** How many leases on such work are valid now. */
+  leases(options: ShardOptions): number
 }
 
 /** The open commit that has an erasure. No other commit is being written. */

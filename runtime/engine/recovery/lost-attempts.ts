@@ -11,9 +11,10 @@
  * 2. A loss counts exactly once for each affected actor, however many processes have ended since, and for no other actor.
  * 3. A record changes only by its entries: a mark affects it only through the operation.
  * 4. A process that stopped in an orderly way lost nothing. It records this by a mark without actors at its last position,
- * which must be removed before the next process begins an attempt.
+ * which must be removed before the next process begins an attempt. A paused shard writes it too (shard-pause.ts).
  */
 
+import { limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, OperatorCommand } from '../../../actors/model/command.js'
 import type { Commit, Loss } from '../../../actors/model/commit.js'
@@ -41,6 +42,23 @@ export function lossesAfter(journal: LossesDeps['journal'], entries: number): re
     .map(loss =>
       loss.to === NO_ADDRESS && loss.until === position ? { ...loss, until: position + entries } : loss,
     )
+}
+
+/** Whether the next owner of that journal counts no attempt as lost. */
+export function losesNoAttempt(journal: LossesDeps['journal']): boolean {
+  const lostAttempts = new LostAttempts({ journal, limits })
+  if (lostAttempts.isOver) return true
+  const cursor = journal.pendingWork()
+  const next = () => cursor.next(limits.dueActorsPageMax)
+  for (let page = next(); page.length > 0; page = next())
+    if (page.some(({ record, stale }) => stale !== undefined || lostAttempts.mayHaveLost(record)))
+      return false
+  return true
+}
+
+/** The mark of an orderly stop after the entry at that position. */
+export function orderlyStopAt(position: number): Loss {
+  return { until: position, to: NO_ADDRESS }
 }
 
 export class LostAttempts implements Extension {
@@ -115,6 +133,13 @@ export class LostAttempts implements Extension {
     if (record.status !== 'active' || !this.#concerns(record)) return false
     return itemsOf(record.invocations).some(
       one => this.times(record, one) > 0 && policyOf(actor, one) !== undefined,
+    )
+  }
+
+  /** Whether counting the losses may change a task of the record. Needs no code of its actor. */
+  mayHaveLost(record: ActorRecord): boolean {
+    return itemsOf(record.invocations).some(
+      one => this.times(record, one) > 0 && itemsOf(one.tasks).some(isRunning),
     )
   }
 
@@ -203,6 +228,7 @@ export class LostAttempts implements Extension {
 
   /** Requests that the attempts of all actors up to this address may begin again. */
   reach(to: Address): void {
+    if (this.#wanted === LAST_ADDRESS) return
     this.#wanted = to
     this.#isChanged = true
   }
@@ -215,16 +241,31 @@ export class LostAttempts implements Extension {
     if (this.until > 0) this.reach(LAST_ADDRESS)
   }
 
-  /** Records an orderly stop: none of the running attempts is lost. Nothing begins or is stepped afterwards. */
+  /** Records an orderly stop: none of the running attempts is lost. The mark holds for the next commit only. */
   leave(): void {
     this.#isLeaving = true
     this.#isChanged = true
   }
 
+  /** Withdraws `leave`. */
+  stay(): void {
+    this.#isChanged ||= this.#isLeaving
+    this.#isLeaving = false
+  }
+
+  get isLeaving(): boolean {
+    return this.#isLeaving
+  }
+
+  /** Whether the mark that `leave` has requested is durable. */
+  get hasLeft(): boolean {
+    return this.#isLeaving && this.#isCleanStop && this.#offered?.isCleanStop !== false
+  }
+
   /** Called before attempts begin. Returns whether they may: not while the journal contains the mark of an orderly stop. */
   arrive(): boolean {
     this.#isArriving = true
-    return !this.#isCleanStop
+    return !this.#isCleanStop && this.#offered?.isCleanStop !== true
   }
 
   /** The durable address up to which attempts may begin. */
@@ -289,7 +330,7 @@ export class LostAttempts implements Extension {
     this.#offered = { to, isCleanStop }
     const losses = [...this.#earlier]
     if (to !== undefined) losses.push({ until: this.until, to })
-    if (isCleanStop) losses.push({ until: position, to: NO_ADDRESS })
+    if (isCleanStop) losses.push(orderlyStopAt(position))
     return { losses }
   }
 

@@ -80,9 +80,16 @@ export class PendingWorkScan implements Extension {
   leaveCleanly(): void {
     const { time, journal } = this.#deps
     // In event time waits start when a record is committed, so the next start must count losses to start them.
-    if (time === 'event' || journal.pendingWork().next(1).length === 0) return
+    if (time !== 'event' && journal.pendingWork().next(1).length > 0) this.markOrderlyStop()
+  }
+
+  markOrderlyStop(): void {
     this.leave()
     this.#lostAttempts.leave()
+  }
+
+  resumed(): void {
+    this.again()
   }
 
   /** Requests another scan. */

@@ -40,6 +40,7 @@ import { queueViews } from './queue-views.js'
 import { routeOf } from './route.js'
 
 export class ShardQueues implements Queues {
+  claiming = 0
   readonly #options: ShardOptions
   readonly #host: QueueHost
   #index: QueueIndex | undefined
@@ -170,6 +171,10 @@ export class ShardQueues implements Queues {
     return undefined
   }
 
+  resumed(): void {
+    if (this.#index !== undefined) this.#notify()
+  }
+
   stop(): void {
     this.#cancelReminder?.()
     this.#coordinator?.close()
@@ -247,10 +252,11 @@ export class ShardQueues implements Queues {
     this.activate()
     const index = this.#index!
     const isCurrent = ticket !== undefined && ticket === this.#ticket
+    const mayClaim = isCurrent && !this.#host.isPaused
     this.#ticket = undefined
     const replies = this.#replies
     const budget = { bytes: limits.pageBytesMax }
-    const tasks = await Promise.all(grants.map(grant => (isCurrent ? this.#claimAll(grant, budget) : [])))
+    const tasks = await Promise.all(grants.map(grant => (mayClaim ? this.#claimAll(grant, budget) : [])))
     // The coordinator may have missed a reply, and with it changes of keys.
     const isReset = !isCurrent || replies !== this.#replies
     this.#ticket = `${clock.now()}.${journal.position}.${++this.#replies}`
@@ -264,7 +270,8 @@ export class ShardQueues implements Queues {
     this.#update()
     if (!isIndexed) this.#reported = -1
     const room = limits.activitiesRunningMax - index.count('local')
-    return { ticket: this.#ticket, tasks, backlogs, isReset, isComplete: !this.#isReportPartial, room }
+    const isComplete = !this.#isReportPartial && !this.#host.isPaused
+    return { ticket: this.#ticket, tasks, backlogs, isReset, isComplete, room }
   }
 
   async #claimAll(grant: Grant, budget: { bytes: number }): Promise<LeasedTask[]> {
@@ -312,11 +319,13 @@ export class ShardQueues implements Queues {
     const name = (this.#options.format?.() ?? CURRENT_FORMAT) >= FORMAT_OF.workerNames ? worker : undefined
     const positions: (number | undefined)[] = attempts.map(() => undefined)
     let left = attempts.length
+    this.claiming += left
     return new Promise(resolve => {
       attempts.forEach(({ token, trace }, at) => {
         const settle = (outcome: CommandOutcome) => {
           if (isProvisional(outcome)) return
           if ('applied' in outcome) positions[at] = outcome.applied.position
+          this.claiming--
           if (--left === 0) resolve(positions)
         }
         const command = reportCommand(claimOf(token, leaseMs, name), trace)

@@ -44,6 +44,7 @@ export interface ShardEndpointsDeps extends CommitWatchDeps {
   readonly bindings: Bindings
   readonly about: About
   readonly logger: HostLogger
+  readonly pause: LiveDeps['pause']
   readonly eraseCopies: LiveDeps['eraseCopies']
   readonly eraseFromOutbox?: LiveDeps['eraseFromOutbox']
   /** Subject of requests to the owner of a shard. */
@@ -76,6 +77,7 @@ export class ShardEndpoints {
       eraseCopies,
       eraseFromOutbox: this.#deps.eraseFromOutbox,
       owners: cluster,
+      pause: this.#deps.pause,
       checkCluster: () => cluster.doctor(),
       shard: () => shard,
     })

@@ -14,6 +14,7 @@ import {
   type ClusterOptions,
   type ClusterTables,
   connectCluster,
+  ignoresPauses,
   readServer,
   readStreams,
   readTables,
@@ -21,6 +22,7 @@ import {
   type ServerRow,
   type StreamRow,
 } from '../../../cluster/index.js'
+import { pauseFindings } from '../../api/system/findings.js'
 import { copiesOf, type MemberCopies } from '../api/member-replies.js'
 import { blobFindings } from './blob-findings.js'
 import { type CheckedCluster, checkpointFindings, copyFindings } from './copy-findings.js'
@@ -56,11 +58,33 @@ export async function clusterFindings(
     ...(await blobFindings(cluster, streams, memberCopies)),
     ...clockFindings(tables),
     ...memberFindings(tables, memberCopies),
+    ...operatorFindings(tables),
     ...heldFindings(memberCopies),
     ...(await journalFindings(cluster, tables, memberCopies)),
     ...(await checkpointFindings(cluster, memberCopies, tables.members)),
     ...(await copyFindings(cluster, memberCopies)),
   ]
+}
+
+/** What an operator has switched on, and may forget. */
+function operatorFindings({ pause, format, members }: ClusterTables): Finding[] {
+  const findings = pauseFindings(pause)
+  for (const { id } of pause === undefined ? [] : members.filter(ignoresPauses))
+    findings.push({
+      about: `member ${id}`,
+      verdict: 'bad',
+      found: 'runs an earlier version of Perdure, which ignores the pause',
+      advice: 'stop or upgrade it',
+    })
+  if (format?.heldSince !== undefined)
+    findings.push({
+      about: 'format',
+      verdict: members.every(one => (one.format ?? 0) > format.written) ? STORED_NAME.warning : 'note',
+      found: `held at ${format.written} since ${new Date(format.heldSince).toISOString()}`,
+      advice:
+        "what needs a newer format waits for 'perdure format release', after which there is no way back",
+    })
+  return findings
 }
 
 /** One finding for each member and each type or version that it lacks. */

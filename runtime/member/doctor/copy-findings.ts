@@ -12,6 +12,7 @@ import { type CheckpointRow, type MemberRow, readCheckpoints } from '../../../cl
 import type { ClusterAccess } from '../../transports/cluster/connect-cluster.js'
 import { type MemberCopies, requestMember } from '../api/member-replies.js'
 import type { CopyDigest, DigestRequest } from '../shards/copy-digest.js'
+import { historiesOf, historyFindings } from './history-findings.js'
 
 export type CheckedCluster = Omit<ClusterAccess, 'close'> & { readonly clock: Clock }
 
@@ -128,7 +129,10 @@ export async function checkpointFindings(
   return [
     freshnessFinding(rows, memberCopies, now),
     floorFinding(rows, now),
-    ...historyFindings(rows, memberCopies, members.filter(one => !one.draining).length),
+    ...historyFindings(
+      await historiesOf(cluster, rows, memberCopies),
+      members.filter(one => !one.draining).length,
+    ),
   ]
 }
 
@@ -186,50 +190,6 @@ function floorFinding(rows: readonly CheckpointRow[], now: number): Finding {
   const oldest = Math.min(...floors.map(one => one.at))
   const found = `${floors.length} of ${rows.length} shard logs are purged up to a checkpoint; the least recent was purged ${ago(now - oldest)}`
   return { about, verdict: 'good', found }
-}
-
-/** @param members how many may hold shards. */
-function historyFindings(
-  rows: readonly CheckpointRow[],
-  memberCopies: readonly MemberCopies[],
-  members: number,
-): Finding[] {
-  const about = 'history'
-  const all = memberCopies.flatMap(one => one.copies).filter(one => one.role !== 'broken')
-  const shards = rows.flatMap(({ shard, floor }) => {
-    const copies = all.filter(one => one.shard === shard)
-    // The log has all of it, and a new copy is read from there.
-    if (floor === undefined && copies.every(one => one.historyFrom === undefined)) return []
-    const whole = copies.filter(
-      one => one.historyFrom === undefined && one.position >= (floor?.position ?? 0),
-    )
-    return { shard, whole: whole.length, copies }
-  })
-  const findings: Finding[] = []
-  const lost = shards.filter(({ whole }) => whole === 0)
-  const beginning = ({ shard, copies }: (typeof shards)[number]) => {
-    const from = copies.flatMap(one => one.historyFrom ?? [])
-    return from.length === 0 ? `${shard}` : `${shard} (begins at position ${Math.min(...from)})`
-  }
-  if (lost.length > 0)
-    findings.push({
-      about,
-      verdict: 'bad',
-      found: `no running member has the whole history of shards ${lost.map(beginning).join(', ')}`,
-      advice:
-        'start a former member on its directory, and the others fetch the history from it. Otherwise the earlier entries exist only in backups and in journals that were set aside',
-    })
-  const single = members > 1 ? shards.filter(({ whole }) => whole === 1) : []
-  if (single.length > 0)
-    findings.push({
-      about,
-      verdict: 'bad',
-      found: `only one member has the whole history of shards ${single.map(({ shard }) => shard).join(', ')}`,
-      advice: single.every(({ copies }) => copies.some(one => one.isFetching))
-        ? 'a second member is fetching it: remove no member until that is done'
-        : "remove no member. A second one fetches it unless either runs an earlier release of Perdure; check the members' logs",
-    })
-  return findings
 }
 
 const UNITS = [

@@ -120,6 +120,7 @@ type HostParts = Pick<
   | 'queues'
   | 'queueNetwork'
   | 'deploy'
+  | 'pause'
 >
 
 export interface MemberShardDeps extends HostParts, CopyDeps {
@@ -392,6 +393,7 @@ export class MemberShard {
       queues: this.#deps.queues,
       queueNetwork: this.#deps.queueNetwork,
       deploy: this.#deps.deploy,
+      pause: this.#deps.pause,
       hosts: () => this.#deps.hosts?.() ?? 1,
       onFailed: error => {
         followers.end(new UnavailableError('another member owns the shard now'))

@@ -15,6 +15,7 @@ import type {
   DeadLetterView,
   Description,
   ListedView,
+  PauseReply,
   Stats,
 } from '../../../actors/contract/views.js'
 import { InvalidEventError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
@@ -210,6 +211,12 @@ function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsM
     },
     retryDeadLetter: request => ofLetter('retryDeadLetter', request),
     dropDeadLetter: request => ofLetter('dropDeadLetter', request),
+    pause: async (request = {}) => ({
+      running: sum((await requests.ofAll<PauseReply>('pause', request)).map(one => one.running)),
+    }),
+    resume: async () => ({
+      wasPaused: (await requests.ofAll<{ wasPaused: boolean }>('resume', {})).some(one => one.wasPaused),
+    }),
     compact: () => compactAll(requests),
     backup: async () => {
       throw new UnavailableError(
@@ -255,6 +262,7 @@ function sumStats(all: readonly Stats[]): Stats {
     const before = counts.get(name)
     counts.set(name, { ...one, count: one.count + (before?.count ?? 0) })
   }
+  const paused = all.find(one => one.paused !== undefined)?.paused
   const expiries = all.flatMap(one => one.deadLettersExpireAt ?? [])
   return {
     position: sum(all.map(one => one.position)),
@@ -262,6 +270,7 @@ function sumStats(all: readonly Stats[]): Stats {
     actors: [...counts.values()],
     deadLetters: sum(all.map(one => one.deadLetters)),
     ...(expiries.length > 0 && { deadLettersExpireAt: Math.min(...expiries) }),
+    ...(paused && { paused }),
     live: {
       uptimeMs: Math.max(...all.map(one => one.live?.uptimeMs ?? 0)),
       commandsWaiting: sum(all.map(one => one.live?.commandsWaiting ?? 0)),

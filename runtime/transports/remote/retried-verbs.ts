@@ -26,6 +26,8 @@ const IDEMPOTENT: ReadonlySet<VerbName> = new Set([
   'poll',
   'report',
   'compact',
+  'pause',
+  'resume',
   'applyIf',
   'prepareResume',
 ])

@@ -1,7 +1,12 @@
 /** Members write the newest format that all live members read. A member that cannot read the written format is refused. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { namesOf } from '../../../cluster/connection/names.js'
+import { holdFormat } from '../../../cluster/members/written-format.js'
+import { connectionFor } from '../../support/cluster-log.js'
 import { OwnersFixture, until } from '../../support/cluster-member.js'
+import { until as polled } from '../../support/until.js'
 
 test('a format is written once all live members read it; a member that cannot is refused', async t => {
   const fixture = await OwnersFixture.open(t, { shards: 4, limits: { formatWaitMs: 100 } })
@@ -34,4 +39,28 @@ test('an older member that restarts promptly finds that no newer format was writ
   await until('current is alone', () => current.membership.members().length === 1)
   const again = await fixture.join('old-again', { format: 1 })
   assert.deepEqual([current.membership.format, again.membership.format], [1, 1])
+})
+
+test('a held format lets an older member return, until it is released; hold and pause outlast their bucket', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: 1, limits: { formatWaitMs: 1 } })
+  const cluster = { connection: await connectionFor(t, fixture.server.url), names: namesOf() }
+  const old = await fixture.join('old', { format: 5 })
+  const { membership } = await fixture.join('current', { format: 6 })
+  await until('format 5 is written', () => membership.format === 5)
+  await assert.rejects(membership.storePause({ since: 1 }), /cannot be paused until member old is upgraded/)
+  await holdFormat(cluster, true, 1)
+  await old.leave()
+  await until('current is alone', () => membership.members().length === 1)
+  await membership.storePause({ since: 1 })
+
+  const { jsm } = cluster.connection
+  const bucket = `KV_${cluster.names.membersBucket}`
+  await jsm.streams.delete(bucket)
+  await polled(async () => (await jsm.streams.info(bucket)).state.num_subjects === 3 || undefined)
+  const again = await fixture.join('old-again', { format: 5 })
+  assert.deepEqual([again.membership.format, again.membership.pause], [5, { since: 1 }])
+
+  await again.leave()
+  await holdFormat(cluster, false, 2)
+  await until('format 6 is written', () => membership.format === 6)
 })

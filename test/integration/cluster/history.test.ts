@@ -103,6 +103,11 @@ test('a history that no member has is an error, until a former member comes back
   const verified = () => verifyJournal(owner.shard(0)!.journal!, new Bindings([strict, ticker]), usual)
   assert.ok(verified().incomplete!.actors >= 2)
 
+  assert.match((await perdure('accept-history-loss')).out, /^accepted: the history of shard 0 begins at/)
+  const content = await perdure('doctor')
+  assert.match(content.out, /note +history +the loss of earlier entries was accepted for shards 0/)
+  assert.equal(content.code, 0, content.out)
+
   // The former member's journal knows nothing of this erasure and this pruning.
   await owner.actor(strict, 'erased').erase()
   const ticks = owner.actor(ticker, 't')

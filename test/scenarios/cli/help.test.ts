@@ -54,11 +54,13 @@ const commands = [
     'release',
     'erase',
     'compact',
+    'pause',
+    'resume',
     'backup',
     'restore',
     'export',
   ],
-  ...['members', 'shards', 'drain', 'doctor', 'permissions'],
+  ...['members', 'shards', 'drain', 'format', 'accept-history-loss', 'doctor', 'permissions'],
   'completion',
 ]
 
@@ -66,7 +68,9 @@ describe('perdure --help', () => {
   it('names every command, and no other', async () => {
     const seen = await perdure(undefined, '--help')
     assertGolden('help/perdure', transcript(seen, {}))
-    const listed = [...seen.stdout.matchAll(/^ {2}([a-z]+)(?: [<[][^ ]+)* {2,}/gm)].map(found => found[1])
+    const listed = [...seen.stdout.matchAll(/^ {2}([a-z][a-z-]+)(?: [<[][^ ]+)* {2,}/gm)].map(
+      found => found[1],
+    )
     assert.deepEqual(
       listed.filter(name => name !== 'help').sort(),
       commands.filter(name => !name.includes(' ')).sort(),

@@ -3,7 +3,7 @@ import './layout.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
 import { ApiError } from '../api/client.js'
-import { isConnected } from '../api/queries.js'
+import { isConnected, useQuery } from '../api/queries.js'
 import { useCaller, useDescription, useIsReadOnly, useProblems } from '../api/runtime.js'
 import { href, navigate, path } from '../links.js'
 import { Badge, Button, type Tone } from '../ui/controls.js'
@@ -71,6 +71,7 @@ export function Layout({ children }: { children: ComponentChildren }) {
             No runtime is running on this data directory. Start one to make changes.
           </Notice>
         )}
+        {!isSignedOut && <PauseNotice />}
         {isSignedOut ? <SignIn /> : <Guarded key={path.value}>{children}</Guarded>}
       </main>
       <Overlays />
@@ -91,6 +92,17 @@ function Connection({ isSignedOut }: { isSignedOut: boolean }) {
   // The server responds, but its runtime or cluster does not.
   if (error instanceof ApiError && error.status >= 500) return shown('danger', 'Unavailable')
   return isReadOnly ? shown('neutral', 'Read-only') : shown('success', 'Live')
+}
+
+function PauseNotice() {
+  const paused = useQuery('stats', {}).data?.paused
+  if (paused === undefined) return null
+  return (
+    <Notice tone="warning">
+      The runtime is paused{paused.reason && ` (${paused.reason})`}. No activity, timer, schedule or consumer
+      begins until <code>perdure resume</code>.
+    </Notice>
+  )
 }
 
 function ProblemCount() {

@@ -1,0 +1,55 @@
+/** `perdure pause` and `perdure resume`: stop and continue all that a runtime or a cluster does by itself. */
+import { Command } from 'commander'
+import { duration } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { printJson, printLine } from '../output/output.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+interface Flags extends SourceFlags {
+  readonly reason?: string
+  readonly timeout?: number
+}
+
+export function pauseCommand(): Command {
+  const command = new Command('pause')
+    .summary('pause a runtime or a cluster')
+    .description(
+      "Let no activity, timer, schedule or consumer begin until 'perdure resume', also after a restart. Actors can still be read and " +
+        'changed. Waits for what is running; the exit code is 1 if that has not ended in time. Works on a stopped runtime too.',
+    )
+    .option('--reason <text>', "why, for the log, 'stats' and 'doctor'")
+    .option('--timeout <duration>', 'how long to wait for what is running (30s)', duration)
+    .action(pause)
+  return withHelp(withSourceOptions(command), [
+    'pause --reason "the gateway charges twice"',
+    'pause --timeout 10m && perdure backup ./move',
+  ])
+}
+
+export function resumeCommand(): Command {
+  const command = new Command('resume')
+    .summary('end a pause')
+    .description('End the pause of a runtime or a cluster. What has become due meanwhile runs at once.')
+    .action(resume)
+  return withHelp(withSourceOptions(command), ['resume', 'resume --nats nats://nats-1:4222'])
+}
+
+async function pause(flags: Flags): Promise<void> {
+  const { running } = await withApi(flags, api =>
+    api.pause({ reason: flags.reason, timeoutMs: flags.timeout }),
+  )
+  if (running > 0) process.exitCode = exitCodes.no
+  if (flags.json) return printJson({ running })
+  printLine(
+    running === 0
+      ? "paused: nothing runs until 'perdure resume'"
+      : `paused, but ${running} attempt(s) have not ended: repeat the command to wait longer`,
+  )
+}
+
+async function resume(flags: SourceFlags): Promise<void> {
+  const { wasPaused } = await withApi(flags, api => api.resume())
+  if (flags.json) printJson({ wasPaused })
+  else printLine(wasPaused ? 'resumed' : 'it was not paused')
+}

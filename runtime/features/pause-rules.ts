@@ -1,0 +1,43 @@
+/** What schedules, batches and consumer groups do while their runtime is paused. */
+
+import { joined } from '../../actors/codec/split-bytes.js'
+import { typeOf } from '../../actors/model/address.js'
+import { required } from '../../actors/util/invariant.js'
+import type { PauseRules } from '../engine/ports/shard-options.js'
+import { snapshotOf } from '../engine/step/actor-instance.js'
+import { BATCH_TYPE } from './batches/batch-workflow.js'
+import { GROUP_TYPE, type GroupState } from './consumer-groups/group-actor.js'
+import { groupsIn } from './consumer-groups/unread-events.js'
+import { SCHEDULE_TYPE } from './schedules/schedule-actor.js'
+
+/** They start nothing; the last two are of legacy-machine.ts. `schedule()` waits for them, and programs call it at their start. */
+const CALENDAR_ACTIVITIES: ReadonlySet<string> = new Set(['planTicks', 'countTicks', 'plan', 'list'])
+
+export const pauseRules: PauseRules = {
+  /** A new batch is an operator's tool. An earlier one may be the very reason for the pause. */
+  mayRun({ address, incarnation }, src, position) {
+    const type = typeOf(address)
+    return type === BATCH_TYPE
+      ? incarnation > position
+      : type === SCHEDULE_TYPE && CALENDAR_ACTIVITIES.has(src)
+  },
+
+  /** After a refusal, a consumer of any release renews its leases and reports results by a `SYNC` that asks for nothing. */
+  refuses(command, read) {
+    if (command.kind !== 'message' || typeOf(command.target) !== GROUP_TYPE) return false
+    const { type, consumer, concurrency } = command.event
+    const group = type === 'SYNC' && consumer !== undefined ? read(command.target) : undefined
+    if (group === undefined) return false
+    const { leases } = snapshotOf(group).context as GroupState
+    return concurrency !== 0 || !leases.some(lease => lease.consumer === consumer)
+  },
+
+  leases({ journal, bindings, clock }) {
+    return [...groupsIn(journal, 'active')].flatMap(address => {
+      const { record } = required(journal.read(address), 'a listed group has a record')
+      const { logic } = bindings.of(record)
+      const { leases } = logic.snapshot(logic.decode(joined(record.state))).context as GroupState
+      return leases.filter(({ expiresAt }) => expiresAt > clock.now())
+    }).length
+  },
+}

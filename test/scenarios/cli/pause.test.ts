@@ -1,0 +1,109 @@
+/** `perdure pause`, `resume` and `restore --paused` on data directories and clusters. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { createRuntime, type Runtime, type RuntimeOptions } from '../../../runtime/index.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
+import { callsOf, payments } from '../../support/payments.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+import { perdure } from './terminal.js'
+
+function shop(t: TestContext) {
+  const { path, remove } = temporaryDirectory()
+  const started: Runtime[] = []
+  t.after(async () => {
+    await Promise.all(started.map(one => one.stop()))
+    remove()
+  })
+  const made = payments()
+  const logged: string[] = []
+  const logger = { warn: (_: object, message: string) => void logged.push(message), error() {} }
+  const limits = { ...testLimits, leaseMs: 20_000, leaveMsMax: 100 }
+  const at = (name: string) => join(path, name)
+  const start = async (name: string, options: Partial<RuntimeOptions> = {}) => {
+    const runtime = await createRuntime({
+      actors: [made.payment],
+      path: at(name),
+      logger,
+      limits,
+      ...options,
+    })
+    started.push(runtime)
+    return runtime
+  }
+  return { ...made, logged, at, start }
+}
+
+async function run(...words: string[]): Promise<string> {
+  const { code, stdout, stderr } = await perdure(undefined, ...words)
+  assert.equal(code, 0, stdout + stderr)
+  return stdout
+}
+
+test('a paused directory says so everywhere, and stays paused until it is resumed', async t => {
+  const { payment, calls, logged, at, start } = shop(t)
+  await assert.rejects(start('data', { paused: 'false' as never }), /true or false/)
+  await assert.rejects(start('data', { paused: true, time: 'event' }), /cannot be paused/)
+  const first = await start('data', { paused: true, ifHeld: 'take' })
+  await first.actor(payment, 'a').start({ name: 'a' })
+  const second = await start('data', { metrics: true, ifHeld: 'take' })
+  assert.equal(logged.filter(line => line.startsWith('the runtime is paused')).length, 2)
+  assert.match(await second.metrics(), /^perdure_paused 1$/m)
+  assert.match(await run('doctor', '--path', at('data')), /poor +paused +since .*: started paused/)
+  await second.backup(at('backup'))
+  await first.stop()
+  await second.stop()
+  assert.match(await run('stats', '--path', at('data')), /paused +since/)
+
+  await run('restore', at('backup'), at('restored'), '--paused')
+  const restored = await start('restored')
+  assert.equal((await restored.stats()).paused?.reason, 'restored from a backup')
+  await restored.stop()
+  assert.deepEqual(calls, [])
+  assert.equal(await run('resume', '--path', at('restored')), 'resumed\n')
+  await (await start('restored')).actor(payment, 'a').output()
+  assert.deepEqual(calls, callsOf('a'))
+})
+
+test('a paused cluster takes in a member and gets other shards, and no activity is repeated or lost', async t => {
+  const { payment, calls, respond, at, start } = shop(t)
+  const { url: servers } = await serverFor(t)
+  const member = (id: string, name: string, shards: number) =>
+    start(id, { cluster: { servers, name, shards, member: id } }) as Promise<ClusterMember>
+  const inCluster = (name: string) => ['--nats', servers, '--cluster-name', name]
+  const first = await member('m1', 'old', 2)
+  const slow = ['slow1', 'slow2', 'slow3']
+  for (const name of slow) await first.actor(payment, name).start({ name })
+  await until(() => calls[2])
+  assert.equal((await perdure(undefined, 'pause', '--timeout', '1ms', ...inCluster('old'))).code, 1)
+
+  // The attempts go on where they have begun, and the new owner waits for them.
+  const second = await member('m2', 'old', 2)
+  await first.drain()
+  await until(() => second.owned[1])
+  await until(() =>
+    assert.rejects(second.pause({ timeoutMs: 0 }), { details: { running: 3 } }).then(() => true),
+  )
+  respond()
+  await second.pause({ timeoutMs: TIMEOUT_MS })
+  const later = ['a', 'b', 'c', 'd']
+  for (const name of later) await second.actor(payment, name).start({ name })
+  await second.backup(at('backup'))
+  await Promise.all([first.stop(), second.stop()])
+
+  await run('restore', at('backup'), '--shards', '3', '--paused', ...inCluster('new'))
+  const third = await member('m3', 'new', 3)
+  assert.equal(await third.count(payment, { status: 'active' }), 7)
+  assert.match(await run('doctor', ...inCluster('new')), /poor +paused +since .*: restored from a backup/)
+  assert.match(await run('format', 'hold', ...inCluster('new')), /held +since/)
+  assert.equal(calls.length, 3)
+  await run('resume', ...inCluster('new'))
+  for (const name of [...slow, ...later]) await third.actor(payment, name).output()
+  assert.deepEqual(calls.sort(), callsOf(...slow, ...later))
+
+  await start('m4', { paused: true, cluster: { servers, name: 'new' } })
+  await until(() => third.membership.pause)
+})
