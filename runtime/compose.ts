@@ -368,7 +368,7 @@ export async function createEmbeddedRuntime(
   const relay = await relayFor(options, engine)
   const embedded: EmbeddedOptions = {
     ...engine,
-    eraseFromOutbox: relay?.erase,
+    relay,
     mintId: mintLocalCommandId,
     directory: path,
     openJournal,
@@ -426,7 +426,7 @@ async function createMemberRuntime(
   const relay = await relayFor(options, engine)
   const member = await createMember({
     ...engine,
-    eraseFromOutbox: relay?.erase,
+    relay,
     path,
     cluster,
     holder: thisProcess(),

@@ -12,6 +12,7 @@ import type { Behavior } from '../../actors/model/definition.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { defined } from '../../actors/util/defined.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
+import type { Relay } from '../engine/ports/shard-options.js'
 import { assertKnownState, versionedChild } from '../engine/step/until.js'
 import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features/queues/worker-verbs.js'
 import { admitReason, endCommand, messageCommand, startCommand } from '../handle/admission.js'
@@ -30,8 +31,7 @@ export interface CommandDeps {
   readonly durability?: ReceiptReply['durability']
   /** In a cluster: erases what is left outside of this journal, of a root that was removed at a position: its events, or all. */
   readonly eraseCopies?: (root: Address, position: number, isComplete: boolean) => Promise<void>
-  /** Deletes the rows of a root from the application's outbox. */
-  readonly eraseFromOutbox?: (root: Address) => Promise<void>
+  readonly relay?: Relay | undefined
   /** The shard as it runs now. */
   shard(): Shard
 }
@@ -151,7 +151,7 @@ export function operationVerbs(deps: CommandDeps) {
     /** The type need not be known: its definition may be retired. */
     async erase({ address, wait, ...request }) {
       // The outbox comes first, since a row that is delivered later could start the actor again.
-      const reply = await inOrder({ address, service }, deps.eraseFromOutbox?.(address), async () => {
+      const reply = await inOrder({ address, service }, deps.relay?.erase(address), async () => {
         const { blobs } = service
         const erased = await eraseActor(address, deps.shard(), service, callerOf(request))
         // Other shards may not respond. The collector logs that and retries.

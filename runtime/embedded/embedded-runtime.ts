@@ -43,7 +43,7 @@ import { packageVersion } from '../util/package-version.js'
 import { StorageHealth } from '../util/storage-health.js'
 import { DetachedAttempts, type DetachedDeps, FormerOwners } from './detached-attempts.js'
 
-export interface EmbeddedOptions extends Pick<LiveDeps, 'eraseFromOutbox'> {
+export interface EmbeddedOptions extends Pick<LiveDeps, 'relay'> {
   readonly actors: readonly Definition[]
   readonly clock: Clock
   readonly limits: Limits
@@ -146,8 +146,8 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       service: this.service,
       about: this.#options.about ?? { perdure: packageVersion(), path: '', pid: 0 },
       startedAt: this.#startedAt,
-      eraseFromOutbox: this.#options.eraseFromOutbox,
       pause: this.#pause,
+      relay: this.#options.relay,
       storageProblem: () => this.#storage.problem,
       shard: () => this.#shard,
     })
@@ -228,6 +228,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       verify,
       queues: this.#options.queues,
       hooks: this.#options.hooks,
+      relay: this.#options.relay,
       observer: this.#observer,
       isGone: at => formerOwners?.isGone(at) ?? true,
       onFailed: error => {

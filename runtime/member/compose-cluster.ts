@@ -104,7 +104,7 @@ export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'sha
   readonly acceptShardLoss?: boolean
 }
 
-export interface MemberParts extends Pick<ClusterMemberDeps, 'eraseFromOutbox'> {
+export interface MemberParts extends Pick<ClusterMemberDeps, 'relay'> {
   readonly actors: ConstructorParameters<typeof Bindings>[0]
   readonly path: string
   readonly cluster: ClusterSettings
@@ -250,7 +250,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     verify: parts.verify,
     queues: parts.queues,
     hooks: parts.hooks,
-    eraseFromOutbox: parts.eraseFromOutbox,
+    relay: parts.relay,
     verbsOf: shard => layout.names.owner(shard, '*'),
     streamsOf: streams,
     repair: repairOf({ ...parts, member: id, openJournal }, checkpointing.coldStart, recovery.emptyShards),

@@ -10,6 +10,7 @@ import type { Address } from '../../actors/model/address.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { within } from '../../actors/ports/timers.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
+import type { Relay } from '../engine/ports/shard-options.js'
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import { mintLastingId } from '../util/command-id.js'
 import type { HostLogger } from '../util/default-logger.js'
@@ -37,10 +38,11 @@ interface Shards {
   }[]
 }
 
-export class OutboxRelay implements Endpoint {
+export class OutboxRelay implements Endpoint, Relay {
   readonly #deps: RelayDeps
   readonly #id = mintLastingId()
   readonly #deliveries = new WeakMap<Shard, ShardDelivery>()
+  readonly #markedUntil = new WeakMap<object, number>()
   /** Never rejects. */
   #round: Promise<unknown> = Promise.resolve()
   #cancelTimer = () => {}
@@ -62,8 +64,11 @@ export class OutboxRelay implements Endpoint {
     return this
   }
 
-  /** Deletes the rows of an actor that is about to be erased, and waits for those that are being delivered. @throws UnavailableError */
-  readonly erase = async (address: Address): Promise<void> => {
+  markedUntil(inbox: object): number {
+    return this.#markedUntil.get(inbox) ?? 0
+  }
+
+  async erase(address: Address): Promise<void> {
     await this.#deps.store.erase(address).catch((error: unknown) => {
       const reason = `its rows in the outbox could not be deleted, so repeat the erasure: ${toErrorValue(error).message}`
       throw new UnavailableError(reason, address, false)
@@ -103,11 +108,15 @@ export class OutboxRelay implements Endpoint {
     const { store, clock } = this.#deps
     const owned = shards.flatMap(({ number, shard, service }) =>
       shard && service && shard.host.refusal === undefined
-        ? { number, host: shard.host, delivery: this.#deliveryTo(shard, service) }
+        ? { ...shard, number, delivery: this.#deliveryTo(shard, service) }
         : [],
     )
     if (owned.length === 0) return false
-    const rows = await store.fetch({ relay: this.#id, shards: owned.map(({ number }) => number), shardCount })
+    const { rows, isAll } = await store.fetch({
+      relay: this.#id,
+      shards: owned.map(({ number }) => number),
+      shardCount,
+    })
     const fetchedAt = clock.now()
     const errors: unknown[] = []
     await Promise.all(
@@ -121,6 +130,7 @@ export class OutboxRelay implements Endpoint {
       }),
     )
     if (errors.length > 0) throw errors[0]
+    if (isAll) for (const { inbox } of owned) this.#markedUntil.set(inbox, fetchedAt - 1)
     return rows.length > 0
   }
 

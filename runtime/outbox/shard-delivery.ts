@@ -197,8 +197,9 @@ function inGroups(rows: readonly CheckedRow[], perActor: number): CheckedRow[][]
   const counts = new Map<Address, number>()
   for (const one of rows) {
     const count = counts.get(one.row.address) ?? 0
-    counts.set(one.row.address, count + 1)
     const index = Math.floor(count / perActor)
+    // A start or cancellation without effect leaves no id. Repeated after later rows it might have one, so it is marked before those.
+    counts.set(one.row.address, one.command.kind === 'message' ? count + 1 : (index + 1) * perActor)
     groups[index] ??= []
     groups[index].push(one)
   }

@@ -39,7 +39,7 @@ export interface RowQuery {
 export interface OutboxStore {
   readonly pollMs: number
   /** The oldest undelivered rows of these shards, in order. Leaves out the actors that this relay has postponed. */
-  fetch(query: RowQuery): Promise<readonly OutboxRow[]>
+  fetch(query: RowQuery): Promise<{ readonly rows: readonly OutboxRow[]; readonly isAll: boolean }>
   markDelivered(ids: readonly string[]): Promise<void>
   /** The time counts from a row's first postponement. */
   postpone(ids: readonly string[], relay: string, ms: number): Promise<void>

@@ -128,8 +128,8 @@ export class OutboxTable implements OutboxStore {
     throw new UnavailableError(reason, row.address, false)
   }
 
-  fetch({ relay, shards, shardCount }: RowQuery): Promise<readonly OutboxRow[]> {
-    return this.#query(
+  async fetch({ relay, shards, shardCount }: RowQuery): ReturnType<OutboxStore['fetch']> {
+    const rows = await this.#query<OutboxRow & { bytes: number }>(
       `WITH oldest AS (
          SELECT id, bytes FROM ${this.#name}
          WHERE delivered_at IS NULL AND address_hash % $1 = ANY ($2) AND address NOT IN (
@@ -141,11 +141,13 @@ export class OutboxTable implements OutboxStore {
          UPDATE ${this.#name} SET attempts = attempts + 1
          WHERE id = ANY (ARRAY(SELECT id FROM sized WHERE bytes_before < ${FETCHED_BYTES_MAX})) RETURNING *
        )
-       SELECT id::text, address, (address_hash % $1)::int AS shard, version, command, blobs, ${msSince('created_at')} AS "ageMs",
+       SELECT id::text, address, (address_hash % $1)::int AS shard, version, command, blobs, bytes, ${msSince('created_at')} AS "ageMs",
          attempts > 1 AS "isRepeat", coalesce(postponed_until > now(), true) AS "mayWait"
        FROM fetched ORDER BY fetched.id`,
       [shardCount, shards, relay],
     )
+    const bytes = rows.reduce((sum, row) => sum + row.bytes, 0)
+    return { rows, isAll: rows.length < FETCHED_ROWS_MAX && bytes < FETCHED_BYTES_MAX }
   }
 
   markDelivered(ids: readonly string[]): Promise<void> {

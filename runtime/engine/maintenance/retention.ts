@@ -234,8 +234,14 @@ export class Retention implements Extension {
       this.#reached.clear()
       this.#rescanAt = now + limits.retentionSweepMs
     }
+    const markedUntil = this.#deps.relay?.markedUntil(this.#deps.inbox) ?? now
     return [...this.#retainMs].flatMap(([type, retainMs]) => {
-      const ended = journal.ended(type, now - retainMs, groupSize, this.#reached.get(type))
+      const ended = journal.ended(
+        type,
+        Math.min(now - retainMs, markedUntil),
+        groupSize,
+        this.#reached.get(type),
+      )
       if (ended.length === 0) return []
       this.#unread ??= this.#deps.features.firstUnread(this.#deps)
       const unread = this.#unread.get(type) ?? Number.POSITIVE_INFINITY

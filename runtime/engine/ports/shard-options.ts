@@ -68,6 +68,7 @@ export interface ShardOptions {
   readonly wasStoppedCleanly?: boolean
   /** The name of the member, which is recorded with the attempts that fail on it. */
   readonly member?: string | undefined
+  readonly relay?: Relay | undefined
   /** Whether the member session that runs detached attempts is lost. Default: true. */
   readonly isGone?: (at: MemberSession) => boolean
   /**
@@ -127,4 +128,12 @@ export interface Deploy {
 export interface VerifyOptions {
   /** Quarantine an actor that differs, until an operator releases it. By default it is only reported. */
   readonly quarantine?: boolean
+}
+
+/** What delivers the application's outbox. */
+export interface Relay {
+  /** Deletes the rows of a root that is about to be erased, and waits for those that are being delivered. @throws UnavailableError */
+  erase(root: Address): Promise<void>
+  /** The rows that the shard of this inbox has applied before that time will not come again. Later ones need their actors' ids. */
+  markedUntil(inbox: object): number
 }

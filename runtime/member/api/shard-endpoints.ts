@@ -46,7 +46,7 @@ export interface ShardEndpointsDeps extends CommitWatchDeps {
   readonly logger: HostLogger
   readonly pause: LiveDeps['pause']
   readonly eraseCopies: LiveDeps['eraseCopies']
-  readonly eraseFromOutbox?: LiveDeps['eraseFromOutbox']
+  readonly relay?: LiveDeps['relay']
   /** Subject of requests to the owner of a shard. */
   verbsOf(shard: number): string
 }
@@ -75,7 +75,7 @@ export class ShardEndpoints {
       startedAt: this.#startedAt,
       durability: 'replicated',
       eraseCopies,
-      eraseFromOutbox: this.#deps.eraseFromOutbox,
+      relay: this.#deps.relay,
       owners: cluster,
       pause: this.#deps.pause,
       checkCluster: () => cluster.doctor(),

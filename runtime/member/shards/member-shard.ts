@@ -117,6 +117,7 @@ type HostParts = Pick<
   | 'verify'
   | 'hosts'
   | 'hooks'
+  | 'relay'
   | 'queues'
   | 'queueNetwork'
   | 'deploy'
@@ -390,6 +391,7 @@ export class MemberShard {
       observer,
       verify,
       hooks: this.#deps.hooks,
+      relay: this.#deps.relay,
       queues: this.#deps.queues,
       queueNetwork: this.#deps.queueNetwork,
       deploy: this.#deps.deploy,

@@ -14,9 +14,9 @@ before(async () => {
 })
 after(() => postgres.stop())
 
-for (let seed = 1; seed <= (isSoak ? 60 : 5); seed++)
+for (let seed = 1; seed <= (isSoak ? 60 : 3); seed++)
   test(`the six promises hold with an outbox for the seed ${seed}`, async () => {
-    const drawn = drawPlan(seed, seed % 5 === 0 ? 'cluster' : 'directory')
+    const drawn = drawPlan(seed, seed % 3 === 0 ? 'cluster' : 'directory')
     const moves = drawn.moves.flatMap((move, index): Move[] =>
       index % 2 === 0 ? [move] : [{ ...move, row: 'transaction' }, move],
     )

@@ -8,7 +8,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import type pg from 'pg'
 import { z } from 'zod'
-import { createRuntime, type RuntimeOptions, workflow } from '../../../runtime/index.js'
+import { activity, createRuntime, type RuntimeOptions, workflow } from '../../../runtime/index.js'
 import {
   outboxSchema,
   type PostgresOutbox,
@@ -300,6 +300,36 @@ suite('operating', () => {
     await delivered()
     await run.end('SIGTERM')
     assert.equal(await run.ended(), 0)
+  })
+
+  test('a start that comes again begins no second run, whether its actor has expired or may reopen', async t => {
+    const { start, write, delivered, pool, table } = await fixture(t)
+    const runs: string[] = []
+    const job = workflow({
+      type: 'job',
+      version: '1',
+      retainMs: 1,
+      reopen: 'ended',
+      events: { END: z.object({}) },
+      actors: { work: activity(async ({ input }: { input: string }) => void runs.push(input)) },
+      *run({ work, receive, key }) {
+        yield* work(key)
+        if (key === 'running') yield* receive('END')
+      },
+    })
+    const runtime = await start({ actors: [job], limits: { retentionSweepMs: 10 } })
+    await runtime.actor(job, 'running').start(undefined, { until: '#END' })
+    await pool.query(`ALTER TABLE ${table} ADD CHECK (delivered_at IS NULL OR attempts > 1)`)
+    await write(async tx => {
+      for (const key of ['new', 'running']) await tx.actor(job, key).start(undefined)
+      await tx.actor(job, 'running').send({ type: 'END' })
+      await tx.actor(job, 'missing').cancel('a test')
+    })
+    await delivered()
+    await until(async () => runs.length > 2 || (await runtime.count(job)) === 0 || undefined)
+    assert.deepEqual(runs, ['running', 'new'])
+    assert.match((await lettersOf(runtime)).join(), /^job.missing \S+ NotFound$/)
+    await until(async () => (await runtime.actor(job, 'new').getSnapshot()) === undefined || undefined)
   })
 
   test('delivered rows stay for 7 days, and others until they are delivered', async t => {
