@@ -130,7 +130,7 @@ suite('fetching a nats-server', () => {
       process.env.PATH = PATH
     })
     await assert.rejects(findNatsServer({ env, releases: wrong }), (error: Error) => {
-      assert.match(error.message, /^no nats-server 2\.12 or newer was found; set PERDURE_NATS_SERVER/)
+      assert.match(error.message, /^no nats-server 2\.12\.1 or newer was found; set PERDURE_NATS_SERVER/)
       assert.match(error.message, /nats-server on PATH: no supported version found/)
       assert.match(error.message, /perdure: no cached binary/)
       assert.match(error.message, /the official release: .*expected SHA-256 [0-9a-f]{64}, found [0-9a-f]{64}/)
