@@ -35,6 +35,7 @@ import {
   described,
   type HttpForm,
   integer,
+  number,
   object,
   oneOf,
   type Schema,
@@ -566,6 +567,28 @@ export const contract = {
     response: EventPage,
     http: get('/events/:type', { id: 'type' }),
     stream: { event: 'page', id: 'offset' },
+  },
+  /** `cut`: where a group that last read the stream at `streamReadAt` can leave it. `incarnation`: where the commit log was last recreated. */
+  shardOffsets: {
+    summary:
+      'Where a consumer group begins in the event log of each shard. An embedded runtime has no shards.',
+    role: 'view',
+    input: object(
+      { type: string },
+      { beginAt: oneOf('now', 'start', 'cut', 'incarnation'), streamReadAt: number },
+    ),
+    response: object(
+      { shards: array(string), incarnation: integer },
+      { stream: described(string, 'The end of the stream of events.') },
+    ),
+    http: post('/events/:type/offsets', {
+      ...body('shardOffsetsBody', ['beginAt', 'streamReadAt']),
+      id: 'type',
+      reply: 'offsets',
+      open: 'local',
+    }),
+    servedBy: 'shards',
+    isRead: true,
   },
   remembers: {
     summary: 'Whether the actor has applied a command with this id, and still remembers it.',

@@ -96,6 +96,8 @@ const GroupView = object(
   },
   {
     events: array(string),
+    shards: described(array(string), 'In a cluster, in place of `offset`: one for each shard.'),
+    behind: described(integer, 'Slow actors with further events, which `lag` does not count.'),
     syncedAt: described(number, 'When a consumer last stored progress.'),
     lag: described(Lag, 'Events that it has not read. Absent if the event log cannot be read from here.'),
   },

@@ -144,6 +144,8 @@ export interface PublishedEvent {
   readonly event: ActorEvent
   /** Only after a restore: the id that it had in the event log that it was first published to. */
   readonly originalId?: string
+  /** Only after a restore: the consumer groups that had read it although it is after their new offset, or know it by another id. */
+  readonly groups?: Readonly<Record<string, { readonly isRead?: boolean; readonly id?: string }>>
 }
 
 /** A command that could not be applied, and why. Kept until it is retried or dropped. */

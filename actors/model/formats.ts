@@ -158,6 +158,8 @@ export const FORMAT_OF = {
   actorCalls: 6,
   /** `senderReason` of `stop` and `cancel`; the reason in a workflow's recorded cancellation. */
   passedReasons: 6,
+  /** `shards`, `behind` and `legacy` in the state of a consumer group, and `PublishedEvent.groups`. */
+  shardOffsets: 6,
   /** The operation `cancel` of a batch. */
   batchCancels: 6,
   /** In agents: `input` of an approval, `schemaInput` of a call, answer tools, and an error for a sub-agent that has not finished. */

@@ -1,8 +1,9 @@
 /**
- * The event log: the events that the root actors of one type have published, in one order. Embedded it is read from the journal's commits, in a
- * cluster from the stream `EVENTS`.
+ * The event log: the events that the root actors of one type have published, in one order. It is read from a journal's commits.
+ * A cluster has one for each shard, and exports them all to the stream `EVENTS`.
  *
  * An offset is a list of integers joined by dots. The first two give the order; further ones help its reader to find the location.
+ * In the log of a shard it ends with a colon and the shard's number.
  */
 
 import {
@@ -14,6 +15,7 @@ import {
   named,
   number,
   object,
+  record,
   string,
 } from '../contract/schema.js'
 import { Event } from '../contract/views.js'
@@ -35,6 +37,11 @@ const LoggedEvent = named(
         string,
         'After a restore: the first two parts of the offset that the event had before.',
       ),
+      groups: described(
+        record(object({}, { isRead: boolean, id: string })),
+        'After a restore: the consumer groups that had read it, or know it by another id.',
+      ),
+      entry: described(string, "In a cluster's stream: the offset of its entry in the log of its shard."),
     },
   ),
 )
@@ -45,6 +52,11 @@ export const EventPage = named(
   object(
     { events: array(LoggedEvent), offset: described(string, 'How far the log was read.') },
     {
+      isLast: described(boolean, 'In a cluster: reading has reached the present end.'),
+      incarnation: described(
+        integer,
+        "In the log of a shard: grows when the cluster's commit log is recreated.",
+      ),
       gap: described(boolean, 'Events before this page may have expired unread.'),
       lostUntil: described(
         number,
@@ -57,13 +69,13 @@ export type EventPage = Described<typeof EventPage>
 
 /** @throws InvalidEventError */
 export function parseOffset(offset: string): readonly [number, number, ...number[]] {
-  if (!/^\d{1,15}(\.\d{1,15}){1,3}$/.test(offset))
+  if (!/^\d{1,15}(\.\d{1,15}){1,3}(:\d{1,5})?$/.test(offset))
     throw new InvalidEventError(
       'the event log',
       `an offset that it returned, or '${START_OFFSET}'`,
       `'${offset}'`,
     )
-  return offset.split('.').map(Number) as [number, number]
+  return offset.split('.').map(part => Number.parseInt(part, 10)) as [number, number]
 }
 
 export function isAfter(offset: string, other: string): boolean {
@@ -88,9 +100,22 @@ export function startOfLog(offset: string): string {
 
 /** The offset after which reading begins with that event. */
 export function offsetBefore(offset: string): string {
-  return parseOffset(offset)
-    .map((part, index) => (index === 1 || index === 2 ? part - 1 : part))
-    .join('.')
+  const parts = parseOffset(offset).map((part, index) => (index === 1 || index === 2 ? part - 1 : part))
+  return inShard(parts.join('.'), shardIn(offset))
+}
+
+export function inShard(offset: string, shard: number | undefined): string {
+  return shard === undefined ? offset : `${offset}:${shard}`
+}
+
+/** Undefined unless it is an offset in the log of a shard. */
+export function shardIn(offset: string): number | undefined {
+  const colon = offset.indexOf(':')
+  return colon === -1 ? undefined : Number(offset.slice(colon + 1))
+}
+
+export function isOfStream(offset: string): boolean {
+  return offset.split('.').length > 2
 }
 
 /** Whether the events of that actor belong to the log of that type. Those of children do not. */

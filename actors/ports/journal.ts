@@ -286,6 +286,7 @@ export interface EntryEvents {
 }
 
 export interface CommitEvents {
+  readonly at: number
   /** Position of the commit's last entry. */
   readonly last: number
   readonly published: readonly PublishedEvent[]

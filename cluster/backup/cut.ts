@@ -13,8 +13,7 @@ import type { Command } from '../../actors/model/command.js'
 import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js'
 import { isAfter, START_OFFSET } from '../../actors/ports/event-log.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
-import { sleep } from '../../actors/ports/timers.js'
-import { eventsCopiedTo, lastEventToCopy } from '../checkpoints/sent-retention.js'
+import { lastEventToCopy, untilEventsCopied } from '../checkpoints/sent-retention.js'
 import { eventIn, sourceOf } from '../client/events.js'
 import { messagesAtOnce } from '../connection/connection.js'
 import { shardOf } from '../connection/names.js'
@@ -200,23 +199,4 @@ function sentIn({ subject, seq, data }: JsMsg): UnreadCommand[] {
   throw new UnavailableError(
     `message ${seq} on '${subject}' is not a list of commands (${read.found}): retry once its shard has made a dead letter of it`,
   )
-}
-
-/** Waits until `EVENTS` has the event with that sequence in the log. @throws UnavailableError when it makes no progress */
-export async function untilEventsCopied(
-  { connection, layout, clock, limits }: VerifyDeps,
-  sequence: number,
-): Promise<void> {
-  let [copied, since] = [0, clock.elapsed()]
-  while (copied < sequence) {
-    const now = await eventsCopiedTo(connection.slow, layout.names)
-    // An erasure may have deleted that event.
-    if (now < sequence && now >= (await lastEventToCopy(connection.slow, layout.names))) return
-    if (now !== copied) [copied, since] = [now, clock.elapsed()]
-    else if (clock.elapsed() - since > limits.askTimeoutMs)
-      throw new UnavailableError(
-        `stream ${layout.names.eventsStream} has copied the events of the log up to message ${copied}, not ${sequence}: check the NATS servers`,
-      )
-    else await sleep(clock, limits.clusterRetryMs)
-  }
 }

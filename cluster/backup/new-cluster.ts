@@ -19,6 +19,7 @@ import type { LogPosition } from '../../actors/ports/journal.js'
 import { required } from '../../actors/util/invariant.js'
 import { BlobBucket } from '../blobs/blob-bucket.js'
 import { CheckpointStore } from '../checkpoints/checkpoint-store.js'
+import { untilEventsCopied } from '../checkpoints/sent-retention.js'
 import { createdOf } from '../client/stream-events.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
@@ -35,7 +36,7 @@ import { type ClusterShape, prepareStreams } from '../streams/setup.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { commandMessage } from '../wire/command-message.js'
 import { HEADER as WIRE_HEADER } from '../wire/header.js'
-import { type EventInLog, untilEventsCopied } from './cut.js'
+import type { EventInLog } from './cut.js'
 
 /** In place of a member's name, in commits and checkpoints. */
 const WRITER = 'restore'
@@ -116,6 +117,11 @@ export class NewCluster {
   /** Whether `flush` must be awaited before more is sent. */
   get isFull(): boolean {
     return this.#window.length >= WINDOW_MESSAGES || this.#windowBytes >= WINDOW_BYTES
+  }
+
+  /** The offset before all events. */
+  get streamStart(): string {
+    return `0.0.0.${createdOf({ created: this.layout.eventsCreated })}`
   }
 
   /** All events must be published before any message is sent. Returns the event's offset. */

@@ -5,8 +5,12 @@
  * Invariants: the message at a shard's read position is never purged, since it proves later that the stream is the same. A
  * position is purged one round after it was reported, because a log may lose what it acknowledged last.
  */
+
+import { UnavailableError } from '../../actors/errors/errors.js'
 import type { InboxPosition } from '../../actors/model/commit.js'
+import { sleep } from '../../actors/ports/timers.js'
 import type { ClusterConnection } from '../connection/connection.js'
+import type { VerifyDeps } from '../log/verify-position.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 
 /** Header written by the server: the stream that a message was copied from, and its sequence there. */
@@ -80,4 +84,23 @@ export async function lastEventToCopy(
   const { state } = await streams.info(eventsStream)
   // Its copy may have expired.
   return state.messages === 0 && Date.parse(state.last_ts) >= last.time.getTime() ? 0 : last.seq
+}
+
+/** Waits until `EVENTS` has the event with that sequence in the log. @throws UnavailableError when it makes no progress */
+export async function untilEventsCopied(
+  { connection, layout, clock, limits }: VerifyDeps,
+  sequence: number,
+): Promise<void> {
+  let [copied, since] = [0, clock.elapsed()]
+  while (copied < sequence) {
+    const now = await eventsCopiedTo(connection.slow, layout.names)
+    // An erasure may have deleted that event.
+    if (now < sequence && now >= (await lastEventToCopy(connection.slow, layout.names))) return
+    if (now !== copied) [copied, since] = [now, clock.elapsed()]
+    else if (clock.elapsed() - since > limits.askTimeoutMs)
+      throw new UnavailableError(
+        `stream ${layout.names.eventsStream} has copied the events of the log up to message ${copied}, not ${sequence}: check the NATS servers`,
+      )
+    else await sleep(clock, limits.clusterRetryMs)
+  }
 }

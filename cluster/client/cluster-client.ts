@@ -29,6 +29,7 @@ import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { onAbort } from '../../actors/util/listeners.js'
 import { BLOBS_VERB, BlobBucket } from '../blobs/blob-bucket.js'
+import { lastEventToCopy, untilEventsCopied } from '../checkpoints/sent-retention.js'
 import {
   asUnavailable,
   type ClusterConnection,
@@ -50,7 +51,7 @@ import { LiveEvents, PublishedEvents } from './events.js'
 import { type Outgoing, OutgoingCommands, type StoreError, type StoreFailure } from './outgoing-commands.js'
 import { assertConnected, Owners, OwnershipNotices } from './owners.js'
 import { assertShards, type ShardCount } from './shard-count.js'
-import { endOfLog, streamEvents, streamPage } from './stream-events.js'
+import { endOffset, endOfLog, streamEvents, streamPage } from './stream-events.js'
 
 export interface ClusterClientDeps {
   readonly connection: ClusterConnection
@@ -417,6 +418,30 @@ export class ClusterClient {
   tables(): Promise<ClusterTables> {
     const { connection, layout, clock } = this.#deps
     return readTables(connection, layout, () => clock.now())
+  }
+
+  /** The offset at the end of the stream of events; undefined while that cannot be read. */
+  endOfEvents(): Promise<string | undefined> {
+    return endOffset(this.#deps).catch(() => undefined)
+  }
+
+  /** Waits until that stream has all events that are committed now. Only members may ask. */
+  async untilEventsCopied(): Promise<void> {
+    const { connection, layout } = this.#deps
+    try {
+      await untilEventsCopied(this.#deps, await lastEventToCopy(connection, layout.names))
+    } catch (error) {
+      throw asUnavailable(`stream ${layout.names.eventsStream}`, error)
+    }
+  }
+
+  /** Of the commit log. */
+  get incarnation(): number {
+    return this.#deps.layout.incarnation
+  }
+
+  get logCreatedAt(): number {
+    return Date.parse(this.#deps.layout.journalCreated)
   }
 
   eventPage(type: string, after: string): ReturnType<typeof streamPage> {

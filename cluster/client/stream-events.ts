@@ -12,6 +12,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import {
   type EventPage,
   eventIdOf,
+  inShard,
   isAfter,
   type LoggedEvent,
   parseOffset,
@@ -20,6 +21,7 @@ import {
 import { defined } from '../../actors/util/defined.js'
 import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import { asUnavailable, messagesAtOnce } from '../connection/connection.js'
+import { shardOf } from '../connection/names.js'
 import { HEADER } from '../log/log-message.js'
 import type { LogDeps } from '../log/stream-reads.js'
 import { isRestored, streamGone, streamInfo } from '../streams/check-streams.js'
@@ -49,15 +51,10 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
     while (request.signal?.aborted !== true) {
       const info = await infoOf(deps, stream)
       const created = createdOf(info)
-      const [incarnation, , stored = 0, of] = parseOffset(offset)
-      const isContinued = (of === created || isRestored(info)) && stored <= info.state.last_seq
-      const sequence = of === created && isContinued ? stored : 0
-      if (!isContinued && (await mayBeLost(offset, info, deps)))
-        yield { events: [], offset, gap: true, lostUntil: Date.parse(info.created) }
-      else if (incarnation > 0 && isContinued && info.state.first_seq > stored + 1)
-        yield { events: [], offset, gap: true }
+      const { sequence, gap } = await continuation(offset, info, deps)
+      if (gap !== undefined) yield { events: [], offset, ...gap }
       for await (const messages of messagesAfter(sequence, request, deps)) {
-        const page = pageOf(messages, offset, created)
+        const page = pageOf(messages, offset, created, deps)
         offset = page.offset
         yield page
       }
@@ -65,6 +62,23 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
   } catch (error) {
     throw asUnavailable(`stream ${stream}`, error)
   }
+}
+
+/** The sequence after which reading continues, and whether events are missing there. */
+async function continuation(
+  offset: string,
+  info: StreamInfo,
+  deps: Deps,
+): Promise<{ sequence: number; gap?: Pick<EventPage, 'gap' | 'lostUntil'> }> {
+  const created = createdOf(info)
+  const [incarnation, , stored = 0, of] = parseOffset(offset)
+  const isContinued = (of === created || isRestored(info)) && stored <= info.state.last_seq
+  const sequence = of === created && isContinued ? stored : 0
+  if (!isContinued && (await mayBeLost(offset, info, deps)))
+    return { sequence, gap: { gap: true, lostUntil: Date.parse(info.created) } }
+  return incarnation > 0 && isContinued && info.state.first_seq > stored + 1
+    ? { sequence, gap: { gap: true } }
+    : { sequence }
 }
 
 /** One page after an offset, without waiting for new events. */
@@ -76,9 +90,8 @@ export async function streamPage(
   const { eventsStream } = deps.layout.names
   const info = await infoOf(deps, eventsStream)
   const created = createdOf(info)
-  const [, , stored = 0, of] = parseOffset(after)
-  const sequence = of === created && stored <= info.state.last_seq ? stored : 0
-  const end = { events: [], offset: after, isLast: true }
+  const { sequence, gap } = await continuation(after, info, deps)
+  const end = { events: [], offset: after, isLast: true, ...gap }
   if (sequence === info.state.last_seq) return end
   const consumer = await consumerAfter(sequence, type, deps)
   try {
@@ -89,7 +102,7 @@ export async function streamPage(
     for await (const message of await consumer.fetch({ max_messages, expires: PULL_MS }))
       messages.push(message)
     if (messages.length === 0) return { ...end, isLast: false }
-    return { ...pageOf(messages, after, created), isLast: messages.length === pending }
+    return { ...pageOf(messages, after, created, deps), ...gap, isLast: messages.length === pending }
   } finally {
     consumer.delete().catch(() => {})
   }
@@ -119,7 +132,7 @@ async function mayBeLost(
 }
 
 /** `EVENTS` lags behind the commit log, so the log says which events are old. */
-async function endOffset(deps: Deps): Promise<string> {
+export async function endOffset(deps: Deps): Promise<string> {
   const events = await infoOf(deps, deps.layout.names.eventsStream)
   const { incarnation, sequence } = await endOfLog(deps)
   return `${incarnation}.${sequence}.${events.state.last_seq}.${createdOf(events)}`
@@ -131,7 +144,7 @@ export async function endOfLog(deps: Deps): Promise<{ incarnation: number; seque
   return { incarnation, sequence: (await infoOf(deps, names.journalStream)).state.last_seq }
 }
 
-/** Ends when the signal aborts or too many messages wait. */
+/** Begins with an empty list if there are none yet. Ends when the signal aborts or too many messages wait. */
 async function* messagesAfter(
   sequence: number,
   { type, signal }: Input<'eventLog'>,
@@ -139,6 +152,7 @@ async function* messagesAfter(
 ): AsyncGenerator<readonly JsMsg[]> {
   const { clock } = deps
   const consumer = await consumerAfter(sequence, type, deps)
+  const isAtEnd = (await consumer.info(true)).num_pending === 0
   const wakeup = new Wakeup()
   const waiting: JsMsg[] = []
   let bytes = 0
@@ -162,6 +176,7 @@ async function* messagesAfter(
   })
   const removeAbortListener = signal && onAbort(signal, wakeup.notify)
   try {
+    if (isAtEnd) yield []
     while (signal?.aborted !== true) {
       if (waiting.length > 0) {
         bytes = 0
@@ -178,7 +193,9 @@ async function* messagesAfter(
   }
 }
 
-function pageOf(messages: readonly JsMsg[], after: string, created: number): EventPage {
+function pageOf(messages: readonly JsMsg[], after: string, created: number, { layout }: Deps): EventPage {
+  const newest = messages.at(-1)
+  if (newest === undefined) return { events: [], offset: after, isLast: true }
   const events: LoggedEvent[] = []
   let last = eventIdOf(after)
   for (const { headers, data, seq } of messages) {
@@ -194,10 +211,11 @@ function pageOf(messages: readonly JsMsg[], after: string, created: number): Eve
       seq: Number(headers.get(HEADER.seq)),
       at: Number(headers.get(HEADER.at)),
       event: eventIn(data, headers),
+      entry: inShard(`${headers.get(HEADER.position)}.0`, shardOf(address, layout.shards)),
       ...defined({ originalId: headers.get(HEADER.originalId) || undefined }),
     })
   }
-  return { events, offset: `${last}.${messages.at(-1)!.seq}.${created}` }
+  return { events, offset: `${last}.${newest.seq}.${created}`, isLast: newest.info.pending === 0 }
 }
 
 async function infoOf({ connection }: Deps, stream: string): Promise<StreamInfo> {

@@ -176,6 +176,11 @@ export class Membership {
     return this.#failureDetector.formats.mayWrite
   }
 
+  /** When that format was enabled, in ms since 1970. */
+  get formatSince(): number | undefined {
+    return this.#failureDetector.formats.written?.at
+  }
+
   get pause(): Pause | undefined {
     return this.#failureDetector.pause
   }

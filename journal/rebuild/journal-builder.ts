@@ -142,7 +142,7 @@ export class JournalBuilder {
    * Adds an event that the entry added last has published; without `hasEntry`, one whose entry was removed. Those get a segment for each
    * actor, since the removal of a neighbor would drop them. Returns the event's offset.
    */
-  addEvent({ address, seq, at, event, originalId }: PublishedEvent, hasEntry: boolean): string {
+  addEvent({ address, seq, at, event, originalId, groups }: PublishedEvent, hasEntry: boolean): string {
     const continues = this.#entries[0] === NO_BYTES && this.#events[0]?.address === address
     if (!hasEntry && (!continues || this.#events.length >= SEGMENT_ENTRIES_MAX)) {
       this.#endSegment()
@@ -150,7 +150,7 @@ export class JournalBuilder {
       addDetachedEvents(this.#db, address, this.position)
     }
     const { position } = this
-    this.#events.push({ address, seq, position, at, event, originalId })
+    this.#events.push({ address, seq, position, at, event, originalId, groups })
     const firstOfEntry = this.#events.findLastIndex(one => one.position !== position) + 1
     return `${position}.${this.#events.length - firstOfEntry}`
   }

@@ -75,7 +75,6 @@ export interface SourceEntry {
   /** Where it is stored. This differs from the entry's own position if the journal was itself rebuilt. */
   readonly location: number
   readonly bytes: Buffer
-  readonly events: readonly PublishedEvent[]
 }
 
 export interface BlobReferenceRow {
@@ -168,15 +167,8 @@ export class JournalSource {
   *entries(): Generator<SourceEntry> {
     for (const { header, entries } of this.#segments.walkFrom(1)) {
       if (entries === undefined) continue
-      const { published } = tailOf(entries)
-      let next = 0
-      for (const index of keptIndexes(entries)) {
-        const location = header.first + index
-        const events: PublishedEvent[] = []
-        for (; next < published.length && published[next]!.position <= location; next++)
-          if (published[next]!.position === location) events.push(published[next]!)
-        yield { location, bytes: entryBytesAt(entries, index), events }
-      }
+      for (const index of keptIndexes(entries))
+        yield { location: header.first + index, bytes: entryBytesAt(entries, index) }
     }
   }
 

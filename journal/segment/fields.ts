@@ -113,6 +113,7 @@ export const publishedFields = fields<PublishedEvent>()(
   'at',
   'event',
   'originalId',
+  'groups',
 )
 export const deadLetterFields = fields<DeadLetter>()('position', 'at', 'command', 'error', 'heldFor')
 export const settledLetterFields = fields<ResolvedLetter>()('id', 'how', 'reason')

@@ -368,24 +368,40 @@ export class SqliteJournal implements Journal {
   }
 
   commits(after: number): IterableIterator<StoredCommit> {
+    this.flush()
     return storedCommits(this.#walk(after, header => this.#readers.segments.kept(header)))
   }
 
-  published(after: number): IterableIterator<CommitEvents> {
-    return this.#walk(after, header => {
-      const entries = this.#readers.segments.readEntries(header)
-      return { last: header.last, published: entries === undefined ? [] : tailOf(entries).published }
+  /** The newest commits of a cluster's copy are read from memory, since a flush would block the thread at each poll of a consumer. */
+  *published(after: number): IterableIterator<CommitEvents> {
+    const eventsOf = ({ at, last }: Pick<SegmentHeader, 'at' | 'last'>, entries: Buffer | undefined) => ({
+      at,
+      last,
+      published: entries === undefined ? [] : tailOf(entries).published,
     })
+    const recent =
+      this.#copy === undefined ? [] : this.#read(() => this.#readers.memTables.segmentsAfter(after))
+    const [oldest] = recent
+    if (oldest === undefined || oldest.first > after + 1)
+      yield* this.#walk(
+        after,
+        header => eventsOf(header, this.#readers.segments.readEntries(header)),
+        oldest?.number,
+      )
+    for (const segment of recent) yield eventsOf(segment, segment.entries)
   }
 
-  /** Reads each retained segment that ends after a position. */
-  *#walk<Item>(after: number, read: (header: SegmentHeader) => Item): IterableIterator<Item> {
-    this.flush()
+  /** Reads each segment in the file that ends after a position. @param before the number of the first that is left out */
+  *#walk<Item>(
+    after: number,
+    read: (header: SegmentHeader) => Item,
+    before = Number.POSITIVE_INFINITY,
+  ): IterableIterator<Item> {
     let header = this.#read(() =>
       this.#readers.segments.next(this.#readers.segments.at(after)?.number ?? Number.MAX_SAFE_INTEGER),
     )
     // A commit may be in the file before the writer has reported it. It must stay invisible until then.
-    while (header !== undefined && header.number <= this.#end.number) {
+    while (header !== undefined && header.number <= this.#end.number && header.number < before) {
       const current = header
       if (header.first > after || header.last > after) yield this.#read(() => read(current))
       header = this.#read(() => this.#readers.segments.next(current.number + 1))

@@ -191,6 +191,7 @@ function readingVerbs(service: ShardService) {
       live.onClose(service.followEvents(request.address, live.push), service.onEnd(live.fail))
       return resumedEvents(request, live, published)
     },
+    shardOffsets: async () => ({ shards: [], incarnation: 0 }),
     eventLog(request) {
       bindings.current(request.type)
       return service.eventLog(request)

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import type { BlobSource } from '../../actors/codec/blob.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import type { EventInLog } from '../../cluster/index.js'
 import {
   type Holder,
   JournalSource,
@@ -15,6 +14,7 @@ import {
 } from '../../journal/index.js'
 import { losesNoAttempt } from '../engine/recovery/lost-attempts.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
+import { type BackupEvent, clusterEvents, embeddedEvents } from './backup-events.js'
 import {
   type ClusterManifest,
   type OnProgress,
@@ -39,8 +39,7 @@ export interface BackupContents {
   readonly isOrderly?: boolean
   /** By shard. */
   readonly journals: readonly JournalSource[]
-  /** The event log, in order. The position of an event is the location of its entry in the journal of its shard. */
-  events(): Iterable<EventInLog>
+  events(): Iterable<BackupEvent>
   messages(): Iterable<SavedCommand>
   commands(): Iterable<SavedCommand>
   blobHashes(): Iterable<string>
@@ -118,7 +117,7 @@ async function assertComplete(backup: string, { shards, files }: ClusterManifest
 function ofCluster(backup: string, journals: readonly JournalSource[]): BackupContents {
   return {
     journals,
-    events: () => readValues(join(backup, 'events')),
+    events: () => clusterEvents(journals, readValues(join(backup, 'events'))),
     messages: () => readValues(join(backup, 'messages')),
     commands: () => readValues(join(backup, 'commands')),
     blobHashes: () => readValues(join(backup, 'blobs')),
@@ -135,14 +134,7 @@ function ofEmbedded(backup: string, journal: JournalSource): BackupContents {
     )
   return {
     journals: [journal],
-    *events() {
-      let [position, index] = [0, 0]
-      for (const event of journal.events()) {
-        index = event.position === position ? index + 1 : 1
-        position = event.position
-        yield { ...event, id: `${position}.${index}` }
-      }
-    },
+    events: () => embeddedEvents(journal),
     messages: () => [],
     commands: () => unappliedCommands(backup, journal.taken),
     blobHashes: () => journal.storedBlobs(),

@@ -1,8 +1,7 @@
 /**
  * Distributes the contents of a backup over any number of new journals, by hashing each address again. No user code runs.
  *
- * Entries are copied shard by shard in their order, interleaved so that their events keep the order of the event log. A consumer group
- * has therefore handled a prefix of the new log as it had of the old one.
+ * Entries are copied shard by shard in their order, interleaved so that their events keep the order of the event log.
  *
  * Invariants: memory does not grow with the number of actors, entries or events; a message between two actors of one new shard is pending
  * there, so no later message overtakes it.
@@ -20,6 +19,7 @@ import type { Command } from '../../actors/model/command.js'
 import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { inShard } from '../../actors/ports/event-log.js'
 import type { Journal, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
 import { required } from '../../actors/util/invariant.js'
 import { type EventInLog, shardOf } from '../../cluster/index.js'
@@ -36,10 +36,12 @@ import { orderlyStopAt } from '../engine/recovery/lost-attempts.js'
 import { revive } from '../engine/step/actor-instance.js'
 import { applyCommand } from '../engine/step/apply-command.js'
 import { Bindings } from '../engine/step/bindings.js'
-import { GROUP_TYPE, type GroupState, groupActor } from '../features/consumer-groups/group-actor.js'
+import { GROUP_TYPE, groupActor } from '../features/consumer-groups/group-actor.js'
+import type { GroupState } from '../features/consumer-groups/group-state.js'
 import { isConsumerCommand, OffsetTranslation } from '../features/consumer-groups/offset-translation.js'
 import { mintCommandId } from '../util/command-id.js'
 import { type BackupContents, cacheKibEach, type RestoreDeps } from './backup-contents.js'
+import type { BackupEvent } from './backup-events.js'
 
 /** Entries that all builders together may buffer. */
 const BUFFERED_ENTRIES_MAX = 50_000
@@ -51,15 +53,13 @@ const ITEMS_PER_TURN = 2_000
 export interface RestoreTarget {
   readonly shards: number
   directoryOf(shard: number): string
-  /**
-   * Adds an event to the event log, and returns its offset; undefined if it is left out.
-   * @param journal the builder of its shard, whose last entry has published it if `hasEntry`.
-   */
-  publish(
-    event: EventInLog,
-    journal: JournalBuilder,
-    is: { hasEntry: boolean; isNeeded: boolean },
-  ): string | undefined
+  readonly cluster?: {
+    readonly incarnation: number
+    /** The offset before all events of its stream. */
+    readonly streamStart: string
+    /** Adds an event to the stream, and returns its offset; undefined if it is left out. */
+    publish(event: EventInLog): string | undefined
+  }
   /** Queues a message behind the pending ones of its target's shard. */
   send(fromShard: number, command: Command): void
   command(command: Command): void
@@ -93,18 +93,15 @@ export interface RestoreReport {
   readonly warnings: readonly string[]
 }
 
-/** The entry that was copied last, with those of its events that the event log has not listed yet. */
-interface LastEntry extends Pick<JournalEntry, 'address' | 'seq'> {
-  readonly events: SourceEntry['events'][number][]
-}
-
 export class Rebuild {
   readonly #contents: BackupContents
   readonly #target: RestoreTarget
   readonly #deps: RebuildDeps
   readonly #builders: JournalBuilder[] = []
   readonly #bindings = new Bindings([groupActor()])
-  readonly #offsets = new OffsetTranslation()
+  readonly #offsets: OffsetTranslation
+  /** The highest position in the former journals. */
+  readonly #after: number
   readonly #pending: { readonly commands: Command[]; bytes: number; isFull: boolean }[]
   readonly #counts = { events: 0, messages: 0, commands: 0, deadLetters: 0, blobs: 0 }
   readonly #warnings: string[] = []
@@ -112,7 +109,7 @@ export class Rebuild {
   /** The next entry of each former shard. */
   readonly #cursors: { readonly entries: Iterator<SourceEntry>; next: SourceEntry | undefined }[] = []
   readonly #buffered = { entries: 0, bytes: 0 }
-  #lastEntry: LastEntry | undefined
+  #lastEntry: Pick<JournalEntry, 'address' | 'seq'> | undefined
   #copiedEntries = 0
   #items = 0
 
@@ -121,14 +118,19 @@ export class Rebuild {
     this.#target = target
     this.#deps = deps
     this.#pending = Array.from({ length: target.shards }, () => ({ commands: [], bytes: 0, isFull: false }))
+    this.#after = Math.max(...contents.journals.map(({ position }) => position))
+    this.#offsets = new OffsetTranslation({
+      isFromCluster: contents.journals.some(({ logPosition }) => logPosition !== undefined),
+      start: `${this.#after + 1}.0`,
+      cluster: target.cluster && { ...target.cluster, shards: target.shards },
+    })
     this.#totals = sumOf(contents.journals.map(journal => journal.totals()))
   }
 
   /** @throws SetupError `JournalCorrupt` when the new journals do not hold what the backup does; what the target throws */
   async run(): Promise<RestoreReport> {
     const { shards } = this.#target
-    const after = Math.max(...this.#contents.journals.map(({ position }) => position))
-    const options = { after, at: this.#deps.clock.now(), cacheKib: cacheKibEach(shards) }
+    const options = { after: this.#after, at: this.#deps.clock.now(), cacheKib: cacheKibEach(shards) }
     try {
       for (let shard = 0; shard < shards; shard++)
         this.#builders.push(new JournalBuilder(this.#target.directoryOf(shard), options))
@@ -221,10 +223,10 @@ export class Rebuild {
         for (const builder of this.#builders) builder.flush()
         Object.assign(buffered, { entries: 0, bytes: 0 })
       }
-      const { bytes, events } = cursor.next
+      const { bytes } = cursor.next
       const head = entryHead(bytes)
       this.#builderOf(head.address).addEntry(head, bytes)
-      this.#lastEntry = { ...head, events: [...events] }
+      this.#lastEntry = head
       buffered.entries++
       buffered.bytes += bytes.length
       const pause = this.#pace('restoring histories', ++this.#copiedEntries, this.#totals.entries)
@@ -232,19 +234,23 @@ export class Rebuild {
     }
   }
 
-  #publish(logged: EventInLog): void {
-    const { id, address, seq, originalId = id } = logged
+  #publish(event: BackupEvent): void {
+    const { address, seq, inLog } = event
+    const { shards, cluster } = this.#target
+    const shard = shardOf(address, shards)
+    const builder = this.#builderOf(address)
     const hasEntry = this.#lastEntry?.address === address && this.#lastEntry.seq === seq
     if (!hasEntry) this.#lastEntry = undefined
-    // A cluster's event log has events as JSON, while the journal has the values themselves.
-    const events = this.#lastEntry?.events ?? []
-    const index = events.findIndex(({ event }) => event.type === logged.event.type)
-    const exact = index === -1 ? {} : { event: events.splice(0, index + 1).at(-1)!.event, json: undefined }
-    const is = { hasEntry, isNeeded: this.#offsets.needs(logged) }
-    const offset = this.#target.publish({ ...logged, ...exact, originalId }, this.#builderOf(address), is)
-    if (offset === undefined) return
-    this.#offsets.moved(id, offset)
-    this.#counts.events++
+    this.#offsets.move(event, shard, (fields, isNeeded) => {
+      // A journal keeps the events of a removed actor only for a group that needs them.
+      const journal =
+        hasEntry || isNeeded
+          ? inShard(builder.addEvent({ ...event, ...fields }, hasEntry), cluster && shard)
+          : undefined
+      const stream = inLog && cluster?.publish({ ...event, ...inLog, position: builder.position })
+      if ((journal ?? stream) !== undefined) this.#counts.events++
+      return { journal, stream }
+    })
   }
 
   async #copyBlobs(): Promise<void> {

@@ -28,9 +28,6 @@ export function restoreToDirectory(backup: string, to: string, deps: RebuildDeps
       const target: RestoreTarget = {
         shards: 1,
         directoryOf: () => directory,
-        // An embedded runtime keeps the events of a removed actor only while a group needs them.
-        publish: (event, journal, { hasEntry, isNeeded }) =>
-          hasEntry || isNeeded ? journal.addEvent(event, hasEntry) : undefined,
         send: (_, command) => commands.write({ command }),
         command: command => commands.write({ command }),
         storeBlob: (hash, chunks, journal) => journal.addBlob(hash, chunks),
@@ -95,11 +92,14 @@ async function fill(
   const target: RestoreTarget = {
     shards,
     directoryOf: shard => shardDirectory(shard, { path: work }),
-    publish(event, journal, { hasEntry, isNeeded }) {
-      if (hasEntry) journal.addEvent(event, true)
-      if (!isNeeded && event.at < since) return void expired++
-      published++
-      return cluster.publish({ ...event, position: journal.position })
+    cluster: {
+      incarnation: cluster.layout.incarnation,
+      streamStart: cluster.streamStart,
+      publish(event) {
+        if (event.at < since) return void expired++
+        published++
+        return cluster.publish(event)
+      },
     },
     send: (from, command) => cluster.send(from, command),
     command: command => cluster.command(command),
@@ -125,12 +125,12 @@ async function fill(
   const warnings = [...report.warnings]
   if (expired > 0)
     warnings.push(
-      `${expired} events that no group has to handle are too old for stream ${names.eventsStream}: they stay in their actors' histories only`,
+      `${expired} events are too old for stream ${names.eventsStream}: they stay in their actors' histories only`,
     )
   const discarded = await cluster.discardedEvents()
   if (discarded > 0)
     warnings.push(
-      `the oldest ${discarded} of ${published} events exceed the size of stream ${names.eventsStream}: groups that had not handled them miss them`,
+      `the oldest ${discarded} of ${published} events exceed the size of stream ${names.eventsStream}: readers of that stream miss them`,
     )
   return { ...report, warnings }
 }

@@ -80,6 +80,7 @@ import { RecreatedLog, ShardRepair } from './repair/shard-repair.js'
 import { shardOwners } from './shard-owners.js'
 import { CheckpointKeeper } from './shards/checkpoint-keeper.js'
 import { BlobCollector, checkBlobs } from './shards/cluster-blobs.js'
+import { GroupHolds } from './shards/group-holds.js'
 import { checkCommand } from './shards/inbox.js'
 import type { ShardStreams } from './shards/member-shard.js'
 import { openShard, setAside } from './shards/shard-directory.js'
@@ -242,6 +243,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     pause: new PauseSwitch(wanted => membership.storePause(wanted), logger),
     client,
     log,
+    groupHolds: new GroupHolds({ ...parts, client }),
     retention: new CommandsRetention({ connection, layout, limits }),
     isNeededByBackup: what => isNeededByBackup(what, parts),
     service,

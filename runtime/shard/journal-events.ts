@@ -75,6 +75,23 @@ export function journalPage(journal: Journal, type: string, after: string): Even
   return { ...page, isLast: positionOf(page.offset) > journal.position }
 }
 
+/** The position of the first commit at or after a time, within the history that the journal has. */
+export function positionAt(journal: Journal, time: number): number {
+  let [low, high] = [journal.historyFrom, journal.position + 1]
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2)
+    let at = time
+    for (const commit of journal.published(middle - 1)) {
+      if (commit.last < middle) continue
+      at = commit.at
+      break
+    }
+    if (at < time) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
 function readPage(journal: Journal, type: string, after: string): EventPage {
   const events: LoggedEvent[] = []
   const first = positionOf(after)
@@ -82,11 +99,19 @@ function readPage(journal: Journal, type: string, after: string): EventPage {
   let bytes = 0
   for (const { last, published } of journal.published(Math.max(0, first - 1))) {
     let index = 0
-    for (const [row, { position, address, seq, at, event, originalId }] of published.entries()) {
+    for (const [row, { position, address, seq, at, event, originalId, groups }] of published.entries()) {
       index = published[row - 1]?.position === position ? index + 1 : 1
       const offset = `${position}.${index}`
       if (!isRootOfType(address, type) || !isAfter(offset, after)) continue
-      events.push({ offset, address, seq, at, event, ...(originalId !== undefined && { originalId }) })
+      events.push({
+        offset,
+        address,
+        seq,
+        at,
+        event,
+        ...(originalId !== undefined && { originalId }),
+        ...(groups && { groups }),
+      })
       bytes += encodedLength(event)
     }
     const isFull = ++commits >= PAGE_COMMITS_MAX || bytes >= PAGE_BYTES_MAX || last - first >= SKIPPED_MAX

@@ -9,13 +9,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, afterEach, before, beforeEach, suite, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { connect as natsConnect } from '@nats-io/transport-node'
 import { EventSourceParserStream } from 'eventsource-parser/stream'
 import type { DeadLetterView } from '../../actors/contract/views.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import { type Client, type ConsumerGroup, connect, createRuntime, type Runtime } from '../../runtime/index.js'
 import { ChildProgram } from '../support/child-program.js'
-import { managerOf } from '../support/nats/nats-fixture.js'
 import { type News, newsroom, publish } from '../support/newsroom.js'
 import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
@@ -175,6 +173,31 @@ function delivery(w: Fixture): void {
 }
 
 function failures(w: Fixture): void {
+  test('actors whose handlers hang do not block the others, and catch up in order', async () => {
+    const got = new Map(['slow-1', 'slow-2', 'quick'].map(key => [key, [] as number[]]))
+    let resume = () => {}
+    const resumed = new Promise<void>(resolve => {
+      resume = resolve
+    })
+    for (const group of [w.group, await w.readers(w.runtime)])
+      group.consume(
+        async ({ key, event }) => {
+          if (key !== 'quick') await resumed
+          got.get(key)?.push(event.n)
+        },
+        { ...steady, attemptMs: TIMEOUT_MS },
+      )
+    for (const part of numbers(11))
+      for (const key of ['slow-1', 'slow-2'])
+        await publish(w.client, key, ...numbers(100).map(n => 100 * part + n))
+    await publish(w.client, 'quick', 0, 1)
+    await w.handled(2)
+    resume()
+    await publish(w.client, 'slow-1', 1_100)
+    await w.handled(2_203)
+    assert.deepEqual([...got.values()], [numbers(1_101), numbers(1_100), [0, 1]])
+  })
+
   test('a failing event is retried before later ones, is dead-lettered, and can be redriven', async () => {
     const got: string[] = []
     let isFixed = false
@@ -226,22 +249,15 @@ function failures(w: Fixture): void {
 }
 
 function restarts(w: Fixture): void {
-  test('a pending event that is lost becomes a dead letter, and one that was erased does not', async () => {
+  test('a pending event that was erased is skipped without a dead letter', async () => {
     await publish(w.client, 'lost', 1)
     const consumer = w.group.consume(() => {
       void consumer.stop()
       throw new Error('later')
     }, steady)
     await consumer.closed
-    if (w.servers === undefined) {
-      await w.client.actor(newsroom, 'lost').erase()
-    } else {
-      const connection = await natsConnect({ servers: w.servers })
-      await (await managerOf(connection)).streams.purge('PERDURE_EVENTS')
-      await connection.close()
-    }
+    await w.client.actor(newsroom, 'lost').erase()
     w.group.consume(() => {}, steady)
-    if (w.servers !== undefined) return void (await w.letter(1, 'no longer stored'))
     await until(async () => (await w.group.status()).pending === 0 || undefined)
     for await (const { error } of w.client.deadLetters.list())
       assert.doesNotMatch(error.message, /no longer stored/)

@@ -7,6 +7,8 @@ import { join } from 'node:path'
 import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { jetstreamManager } from '@nats-io/jetstream'
+import { connect as connectNats } from '@nats-io/transport-node'
 import { type Client, connect, createRuntime, type Runtime, type RuntimeOptions, SetupError } from 'perdure'
 import { createTestRuntime, type NatsServer, startNatsServer, type TestRuntime } from 'perdure/testing'
 import { between, type Link } from '../support/faults/link.js'
@@ -282,6 +284,13 @@ export class ClusterHost extends Host {
     } finally {
       await link.heal()
     }
+  }
+
+  async purgeEvents(): Promise<void> {
+    const connection = await connectNats({ servers: this.#server.url })
+    await (await jetstreamManager(connection)).streams
+      .purge('PERDURE_EVENTS')
+      .finally(() => connection.close())
   }
 
   /** The member loses its connection, so it hands nothing over. */

@@ -2,7 +2,6 @@
  * Everything that can happen to the actors, one row each. A new feature is a new row.
  *
  * Left out, because Perdure does not keep its promises there yet:
- * - consumer groups of a cluster whose event stream expires or is lost, and blobs in published events;
  * - a restore under running clients of a cluster.
  */
 import { ACCOUNT, type Code } from './actors/parts.js'
@@ -404,6 +403,18 @@ const machine = {
       const request = newRequest(scene, actor, 'start')
       const outcome = await (scene.host as ClusterHost).isolate(() => make(scene, request))
       return `a member is cut off, and returns after a client starts ${idOf(actor)}: ${outcome}`
+    },
+  },
+  eventsExpire: {
+    weight: 4,
+    hosts: ['cluster'],
+    async run(scene, draw) {
+      await scene.withoutConsumers(async () => {
+        await sends(scene, draw)
+        await scene.host.settle()
+        await (scene.host as ClusterHost).purgeEvents()
+      })
+      return `a request to ${idOf(draw.actor)} while the consumers are down, and the stream of events expires`
     },
   },
   timePasses: { weight: 3, hosts: ['virtual'], run: timePasses([1, 1, 30, 70]) },

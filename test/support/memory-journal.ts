@@ -396,8 +396,8 @@ export class MemoryJournal implements Journal {
   }
 
   *published(after: number): IterableIterator<CommitEvents> {
-    for (const { first, last, published } of this.#commits)
-      if (first > after || last > after) yield normalize({ last, published })
+    for (const { at, first, last, published } of this.#commits)
+      if (first > after || last > after) yield normalize({ at, last, published })
   }
 
   findFingerprint(type: string, version: string): string | undefined {

@@ -159,6 +159,13 @@ export class MemTables {
       for (const actor of memTable.actors.values()) if (this.find(actor.address) === actor) yield actor
   }
 
+  /** The segments that end after a position, oldest first. */
+  segmentsAfter(position: number): MemTable['segments'] {
+    return this.#memTables.flatMap(({ segments }) =>
+      segments.slice(segments.findLastIndex(({ last }) => last <= position) + 1),
+    )
+  }
+
   entriesOf(address: Address): readonly EntryLocation[] {
     return this.#sinceRemoval(address).flatMap(memTable => memTable.get(address)?.entries() ?? [])
   }

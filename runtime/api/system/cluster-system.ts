@@ -52,7 +52,8 @@ export function clusterSystem(deps: ClusterSystemDeps): () => Promise<SystemView
       GROUP_TYPE,
       views.flatMap(one => one.groups),
     )
-    const groups = (await lags.withLag(read).catch(orNotice('The lag of consumer groups'))) ?? read
+    const counting = views.length === parts.length ? lags.withLag(read) : undefined
+    const groups = (await counting?.catch(orNotice('The lag of consumer groups'))) ?? read
     return {
       at: deps.clock.now(),
       schedules,

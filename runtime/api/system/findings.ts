@@ -10,6 +10,8 @@ import type { ActorCount } from '../../../actors/ports/journal.js'
 
 /** How many actors a finding names. */
 export const NAMED_MAX = 3
+/** A consumer group that is further behind is probably forgotten or broken. */
+const GROUP_LAG_MS_MAX = 3_600_000
 const BUILT_IN = 'perdure:'
 
 /** The number of actors of some kind, and the first of them. */
@@ -37,7 +39,7 @@ export const FILES_NOT_CHECKED: Finding = {
 
 /** Never rejects: a cluster with a shard that does not respond gives a finding. */
 export async function findingsOf(
-  api: Pick<Api, 'describe' | 'stats' | 'list' | 'count' | 'deadLetters' | 'problems'>,
+  api: Pick<Api, 'describe' | 'stats' | 'list' | 'count' | 'deadLetters' | 'problems' | 'system'>,
   hasDefinitions = true,
 ): Promise<Finding[]> {
   const found = async (filter: Input<'count'>): Promise<Found> => {
@@ -66,6 +68,7 @@ export async function findingsOf(
         failed,
         problems,
       }),
+      ...(await groupFindingsOf(api)),
       ...versionFindings(stats.actors, hasDefinitions ? types : undefined),
     ]
   } catch (error) {
@@ -145,6 +148,29 @@ export async function expiryFindingsOf(api: Pick<Api, 'stats'>): Promise<Finding
   } catch (error) {
     const found = `not checked: ${toErrorValue(error).message}`
     return [{ about: 'old dead letters', verdict: STORED_NAME.warning, found }]
+  }
+}
+
+/** Names the consumer groups that hold back retention. Never rejects. */
+export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding[]> {
+  const about = 'consumer groups'
+  try {
+    const { at, groups } = await api.system()
+    return groups.flatMap(({ name, type, pending, lag, syncedAt = at }): Finding[] => {
+      const count = pending + (lag?.unread ?? 0)
+      if (count === 0 && lag?.isPartial !== true) return []
+      const since = Math.min(lag?.oldestAt ?? syncedAt, pending > 0 ? syncedAt : at)
+      return [
+        {
+          about,
+          verdict: at - since > GROUP_LAG_MS_MAX ? STORED_NAME.warning : 'note',
+          found: `'${name}' holds back the retention of '${type}': ${lag?.isPartial ? 'at least ' : ''}${count} unhandled events since ${new Date(since).toISOString()}`,
+          advice: 'check that its consumers run, or call remove() on a group that you no longer need',
+        },
+      ]
+    })
+  } catch (error) {
+    return [{ about, verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` }]
   }
 }
 

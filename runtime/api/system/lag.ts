@@ -4,13 +4,13 @@
  */
 
 import type { GroupView, Lag } from '../../../actors/contract/system.js'
-import type { EventPage } from '../../../actors/ports/event-log.js'
+import { type EventPage, shardIn } from '../../../actors/ports/event-log.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { defined } from '../../../actors/util/defined.js'
 import { isWanted } from '../../features/consumer-groups/group-actor.js'
 
 /** A page after an offset, without waiting for new events. */
-export type ReadEvents = (type: string, after: string) => Promise<EventPage & { readonly isLast: boolean }>
+export type ReadEvents = (type: string, after: string) => Promise<EventPage>
 
 interface Progress extends Lag {
   /** The group's offset when counting began. */
@@ -18,10 +18,10 @@ interface Progress extends Lag {
   readonly offset: string
 }
 
-/** For all groups of one request together; each group gets at least one page. */
+/** For all groups of one request together; each group gets at least one page of each log. */
 const PAGES_MAX = 128
 const COUNTED_MAX = 1_000
-const REMEMBERED_MAX = 1_000
+const REMEMBERED_MAX = 20_000
 
 export class LagCounter {
   readonly #read: ReadEvents
@@ -39,9 +39,21 @@ export class LagCounter {
   }
 
   async #count(group: GroupView, pages: number): Promise<Lag> {
-    const key = JSON.stringify([group.address, group.type, group.events])
+    const offsets = group.shards ?? [group.offset]
+    const lags = await Promise.all(
+      offsets.map(from => this.#countLog(group, from, Math.ceil(pages / offsets.length))),
+    )
+    const times = lags.flatMap(({ oldestAt }) => oldestAt ?? [])
+    return {
+      unread: lags.reduce((sum, { unread }) => sum + unread, 0),
+      isPartial: group.behind !== undefined || lags.some(({ isPartial }) => isPartial),
+      ...(times.length > 0 && { oldestAt: Math.min(...times) }),
+    }
+  }
+
+  async #countLog(group: GroupView, from: string, pages: number): Promise<Lag> {
+    const key = JSON.stringify([group.address, group.type, group.events, shardIn(from)])
     const known = this.#progress.get(key)
-    const from = group.offset
     let { offset, unread, oldestAt }: Omit<Progress, 'from' | 'isPartial'> =
       known?.from === from ? known : { offset: from, unread: 0 }
     const limit = unread + COUNTED_MAX

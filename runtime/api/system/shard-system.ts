@@ -6,7 +6,8 @@ import { type Address, idOf } from '../../../actors/model/address.js'
 import type { Journal, TimeSliced } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { readableState } from '../../../machines/index.js'
-import { GROUP_TYPE, type GroupState } from '../../features/consumer-groups/group-actor.js'
+import { GROUP_TYPE } from '../../features/consumer-groups/group-actor.js'
+import type { GroupState } from '../../features/consumer-groups/group-state.js'
 import { SCHEDULE_TYPE } from '../../features/schedules/schedule-actor.js'
 import { nextTickOf } from '../../features/schedules/ticks.js'
 import type { ScheduleContext } from '../../features/schedules/types.js'
@@ -29,7 +30,7 @@ export function storedSystem({ journal, now, scan }: SystemDeps): () => Promise<
   return async () => {
     const schedules = await scan(viewsOf(SCHEDULE_TYPE, journal, scheduleView))
     const groups = await scan(viewsOf(GROUP_TYPE, journal, groupView))
-    // The groups of a cluster read its stream of events.
+    // The groups of a cluster read all its shards.
     const isOwnLog = journal().logPosition === undefined
     return {
       at: now(),
@@ -87,7 +88,8 @@ const scheduleView: ViewOf<ScheduleView> = (address, context, value) => {
 }
 
 const groupView: ViewOf<GroupView> = (address, context) => {
-  const { source, offset, handled, deadLettered, pending, syncedAt } = context as GroupState
+  const { source, offset, handled, deadLettered, pending, syncedAt, shards, isDraining, behind } =
+    context as GroupState
   if (source === undefined) return undefined
   return {
     name: idOf(address).key,
@@ -98,6 +100,6 @@ const groupView: ViewOf<GroupView> = (address, context) => {
     deadLettered,
     pending: pending.length,
     retrying: pending.filter(event => event.failures !== undefined).length,
-    ...defined({ syncedAt }),
+    ...defined({ syncedAt, shards: isDraining ? undefined : shards, behind: behind?.length || undefined }),
   }
 }

@@ -12,16 +12,18 @@ import { PerdureError, SetupError, type SetupErrorCode } from '../../../actors/e
 import { limits } from '../../../actors/limits/limits.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { Journal, ListFilter } from '../../../actors/ports/journal.js'
-import { checkIntegrity, type JournalIntegrity } from '../../../journal/index.js'
+import { checkIntegrity, type JournalIntegrity, runToCompletion } from '../../../journal/index.js'
 import {
   type ActorFigures,
   actorFindings,
   type Found,
+  groupFindingsOf,
   NAMED_MAX,
   named,
   pauseFindings,
   versionFindings,
 } from '../../api/system/findings.js'
+import { storedSystem } from '../../api/system/shard-system.js'
 import { lettersExpireAt } from '../../engine/maintenance/dead-letter-ages.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { checkDefinitions } from '../../engine/verify/versions.js'
@@ -68,7 +70,18 @@ export async function directoryFindings(path: string, actors: string | undefined
     ...(isOfMember ? memberFindings(path) : []),
     diskFinding(path, checks),
     ...checks.flatMap(({ findings }) => findings),
+    ...(isEmbedded && checks[0]?.integrity !== undefined ? await groupFindings(path) : []),
   ]
+}
+
+async function groupFindings(path: string): Promise<Finding[]> {
+  const journal = openReadOnly(path)
+  const system = storedSystem({
+    journal: () => journal,
+    now: () => new SystemClock().now(),
+    scan: async slices => runToCompletion(slices),
+  })
+  return groupFindingsOf({ system }).finally(() => journal.close())
 }
 
 async function runtimeFinding(path: string): Promise<{ finding: Finding; running?: Description }> {

@@ -13,7 +13,7 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ListedActor, TimeSliced } from '../../../actors/ports/journal.js'
 import type { Host } from '../commit/extension.js'
-import type { ShardOptions } from '../ports/shard-options.js'
+import type { FirstUnread, ShardOptions } from '../ports/shard-options.js'
 import { revive } from '../step/actor-instance.js'
 import { entriesOf } from '../step/history.js'
 import { VerifyingReplay } from '../verify/verify.js'
@@ -36,6 +36,8 @@ export class HistoryPruner {
   /** Whether another pass has to follow. */
   #isDue = false
   #hasWarned = false
+  /** Set while a pass waits for other shards. */
+  #asking: Promise<void> | undefined
 
   constructor(deps: ShardOptions, host: Pick<Host, 'wake'>, mayRemove: () => boolean) {
     this.#deps = deps
@@ -79,7 +81,11 @@ export class HistoryPruner {
     const began = clock.elapsed()
     let isDone = false
     try {
-      for (let steps = 0; !isDone && this.#hasSpace && steps < SLICE_STEPS_MAX; steps++) {
+      for (
+        let steps = 0;
+        !isDone && this.#asking === undefined && this.#hasSpace && steps < SLICE_STEPS_MAX;
+        steps++
+      ) {
         isDone = pass.next().done === true
         if (clock.elapsed() - began >= SLICE_MS) break
       }
@@ -108,7 +114,7 @@ export class HistoryPruner {
     this.#isDue = !this.#mayRemove()
     if (this.#isDue) return
     this.#hasWarned = false
-    const unread = this.#deps.features.firstUnread(this.#deps)
+    let unread: FirstUnread | undefined
     for (const { type, version, keep } of bindings.all) {
       if (keep === undefined) continue
       for (let after: Address | undefined = ''; after !== undefined; ) {
@@ -119,9 +125,10 @@ export class HistoryPruner {
           limit: PAGE_ACTORS,
         })
         for (const actor of page) {
+          if (actor.seq > (keep.entries ?? 1)) unread ??= yield* this.#askGroups()
           const isRoot = parentOf(actor.address) === undefined
           try {
-            yield* this.#prune(actor, keep, isRoot ? unread.get(type) : undefined)
+            yield* this.#prune(actor, keep, isRoot ? unread?.(type) : undefined)
           } catch (error) {
             this.#warn({ actor: actor.address, error: toErrorValue(error) })
           }
@@ -130,6 +137,17 @@ export class HistoryPruner {
         after = page[PAGE_ACTORS - 1]?.address
       }
     }
+  }
+
+  *#askGroups(): TimeSliced<FirstUnread> {
+    let answer = this.#deps.features.firstUnread(this.#deps)
+    if (typeof answer !== 'function')
+      this.#asking = answer.then(unread => {
+        answer = unread
+        this.#asking = undefined
+      })
+    while (typeof answer !== 'function') yield
+    return answer
   }
 
   *#prune({ address, seq }: ListedActor, keep: Keep, unread = Number.POSITIVE_INFINITY): TimeSliced<void> {

@@ -19,7 +19,7 @@ import type { ActorCache } from '../commit/actor-cache.js'
 import { erasureRecord } from '../commit/audit-records.js'
 import type { Extension, Host } from '../commit/extension.js'
 import type { OpenCommit } from '../commit/open-commit.js'
-import type { ErasingCommit, ShardOptions } from '../ports/shard-options.js'
+import type { ErasingCommit, FirstUnread, ShardOptions } from '../ports/shard-options.js'
 import { revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
 import { hold } from '../step/held-commands.js'
@@ -59,8 +59,9 @@ export class Retention implements Extension {
    */
   readonly #reached = new Map<string, number>()
   #rescanAt = 0
-  /** By type, the position from which a consumer group still needs events. Their actors are kept. */
-  #unread: ReadonlyMap<string, number> | undefined
+  /** Actors whose events a consumer group still needs are kept. */
+  #unread: FirstUnread | undefined
+  #isAsking = false
   #nextAt: number
   #lastAt = 0
   /** Actors that have ended, minus those removed since. */
@@ -221,11 +222,26 @@ export class Retention implements Extension {
     const groupSize = Math.min(limits.retentionShareMax, Math.max(1, wanted))
     const found = this.#mayExpire ? this.#find(now, groupSize) : []
     this.#sweepMs = Math.min(limits.retentionSweepMs, found.length > 0 ? BUSY_SWEEP_MS : 2 * this.#sweepMs)
-    this.#lastAt = now
+    if (!this.#isAsking) this.#lastAt = now
     this.#nextAt =
       now + (found.length >= groupSize ? GROUP_MS * Math.max(1, hosts?.() ?? 1) : Math.max(1, this.#sweepMs))
     if (found.length < groupSize) this.#unread = undefined
     return found
+  }
+
+  /** Undefined while other shards are asked. The sweep is repeated with their answer. */
+  #askGroups(): FirstUnread | undefined {
+    if (this.#isAsking) return undefined
+    const answer = this.#deps.features.firstUnread(this.#deps)
+    if (typeof answer === 'function') return answer
+    this.#isAsking = true
+    void answer.then(unread => {
+      this.#isAsking = false
+      this.#unread = unread
+      this.#nextAt = this.#deps.clock.now()
+      this.#host.wake()
+    })
+    return undefined
   }
 
   #find(now: number, groupSize: number): EndedActor[] {
@@ -243,8 +259,8 @@ export class Retention implements Extension {
         this.#reached.get(type),
       )
       if (ended.length === 0) return []
-      this.#unread ??= this.#deps.features.firstUnread(this.#deps)
-      const unread = this.#unread.get(type) ?? Number.POSITIVE_INFINITY
+      this.#unread ??= this.#askGroups()
+      const unread = this.#unread?.(type) ?? 0
       this.#reached.set(type, (ended.find(({ position }) => position >= unread) ?? ended.at(-1)!).at)
       return ended.filter(one => one.position < unread && !one.hasActiveChild)
     })

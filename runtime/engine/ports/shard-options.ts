@@ -86,8 +86,8 @@ export interface ShardOptions {
 export interface ShardFeatures {
   readonly inPause: PauseRules
   createQueues(options: ShardOptions, host: QueueHost): Queues
-  /** By actor type, the position from which consumer groups still need entries. */
-  firstUnread(options: ShardOptions): ReadonlyMap<string, number>
+  /** A promise, which never rejects, where other shards must be asked. */
+  firstUnread(options: ShardOptions): FirstUnread | Promise<FirstUnread>
   /** Removes the events of these roots from consumer groups. */
   eraseEvents(roots: readonly Address[], commit: ErasingCommit, journal: Journal): void
 }
@@ -101,6 +101,9 @@ export interface PauseRules {
   /** How many leases on such work are valid now. */
   leases(options: ShardOptions): number
 }
+
+/** The position from which consumer groups may still need the entries of a type. */
+export type FirstUnread = (type: string) => number
 
 /** The open commit that has an erasure. No other commit is being written. */
 export interface ErasingCommit {

@@ -5,13 +5,14 @@ import { InvalidEventError, PerdureError, UnavailableError } from '../../../acto
 import { type Address, addressOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
-import { startOfLog } from '../../../actors/ports/event-log.js'
+import { START_OFFSET, startOfLog } from '../../../actors/ports/event-log.js'
 import { activityPolicy, integer, RETRY_OPTIONS } from '../../../machines/index.js'
 import type { ActorService } from '../../handle/service.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { GroupConsumer, groupStateIn } from './consumer.js'
 import { type DeliveryDeps, sendToGroup } from './delivery.js'
-import { GROUP_TYPE, type GroupSource, type GroupState } from './group-actor.js'
+import { GROUP_TYPE } from './group-actor.js'
+import type { GroupSource, GroupState, ShardOffsets } from './group-state.js'
 import type { Consumer, ConsumerGroup, ConsumerGroupOptions, ConsumerOptions } from './types.js'
 
 const GROUP_OPTIONS = new OptionNames<ConsumerGroupOptions>(
@@ -51,10 +52,7 @@ export class ConsumerGroups {
     if (name.length > NAME_CHARS_MAX)
       throw new InvalidEventError(address, `a name of at most ${NAME_CHARS_MAX} characters`, `${name.length}`)
     const source = sourceOf(address, type, options)
-    const end = await this.#endOffset(type)
-    const offset = options.from === 'start' ? startOfLog(end) : end
-    const { snapshot } = await sendToGroup(service, address, { type: 'CREATE', source, offset })
-    const { generation, source: stored } = snapshot.context as GroupState
+    const { generation, source: stored } = await this.#create(address, source, options.from ?? 'now')
     if (!isDeepStrictEqual([stored?.type, stored?.events], [type, source.events]))
       throw new PerdureError(
         'IdConflict',
@@ -126,8 +124,27 @@ export class ConsumerGroups {
     return consumer
   }
 
-  async #endOffset(type: string): Promise<string> {
-    for await (const { offset } of this.#service.api.eventLog({ type })) return offset
+  /** Opening a group that exists needs only its own shard. */
+  async #create(address: Address, source: GroupSource, from: 'now' | 'start'): Promise<GroupState> {
+    const stored = (await this.#service.getState(address))?.snapshot
+    if (stored?.status === 'active' && (stored.context as GroupState).source !== undefined)
+      return stored.context as GroupState
+    const { end, ...inShards } = await this.#offsets(source.type, from)
+    const offset = from === 'start' ? startOfLog(end) : end
+    const created = await sendToGroup(this.#service, address, { type: 'CREATE', source, offset, ...inShards })
+    return created.snapshot.context as GroupState
+  }
+
+  async #offsets(type: string, at: 'now' | 'start'): Promise<{ end: string; journals?: ShardOffsets }> {
+    const { api } = this.#service
+    try {
+      const { stream = START_OFFSET, ...journals } = await api.shardOffsets({ type, beginAt: at })
+      if (journals.shards.length > 0) return { end: stream, journals }
+    } catch (error) {
+      // A runtime before format 6 refuses the verb. Any other refusal recurs below.
+      if (!(error instanceof PerdureError) || error.retryable) throw error
+    }
+    for await (const { offset } of api.eventLog({ type })) return { end: offset }
     throw new UnavailableError('the stream of events has ended')
   }
 }

@@ -13,14 +13,10 @@ import type { CommittedState } from '../../handle/service.js'
 import { inEmptyContext } from '../../util/async-context.js'
 import { type DeliveryDeps, deliver, sendToGroup } from './delivery.js'
 import { EventBuffer } from './event-buffer.js'
-import {
-  available,
-  type EventResult,
-  type GroupState,
-  leasesOf,
-  PENDING_MAX,
-  type PendingEvent,
-} from './group-actor.js'
+import { available, leasesOf } from './group-actor.js'
+import { PENDING_MAX } from './group-offsets.js'
+import type { EventResult, GroupState, PendingEvent, Sync } from './group-state.js'
+import { hasOlderConsumer, lacksCut } from './legacy.js'
 import type { Consumer } from './types.js'
 
 const RENEWALS_PER_LEASE = 3
@@ -38,6 +34,10 @@ interface Session {
   newest: CommittedState
   /** When that state arrived, by the steady clock. The group's time is estimated from it, so clocks of machines may differ. */
   receivedAt: number
+  /** Of the commit log, by the last page of a shard. */
+  incarnation?: number
+  /** Set while the shards are asked for new offsets, and then to what is to be stored. No events are reported meanwhile. */
+  move?: 'asking' | Pick<Sync, 'cut' | 'newLog'> | undefined
   failure?: unknown
 }
 
@@ -143,7 +143,7 @@ export class GroupConsumer implements Consumer {
     try {
       const watch = service.watch(address, {
         next: committed => this.#receive(session, committed),
-        lost: error => error && this.#fail(session, error),
+        lost: error => this.#fail(session, error ?? wentBack()),
       })
       stops.push(watch.stop)
       this.#receive(session, (await watch.now()) ?? session.newest)
@@ -169,7 +169,9 @@ export class GroupConsumer implements Consumer {
     return new EventBuffer(state, {
       service,
       source,
-      onPage: ({ gap, lostUntil }) => {
+      name,
+      onPage: ({ gap, lostUntil, incarnation }) => {
+        if (incarnation !== undefined) session().incarnation = incarnation
         if (lostUntil !== undefined) this.#reportLoss(groupStateIn(session().newest, this.#deps), lostUntil)
         else if (gap)
           logger?.warn({ group: name }, 'events may have expired before a consumer group read them')
@@ -185,7 +187,7 @@ export class GroupConsumer implements Consumer {
     const [from, to] = [readAt, until].map(time => time && new Date(time).toISOString())
     logger?.warn(
       { group: name, type: source.type, from, to },
-      "the event log was lost, and a consumer group may have missed the events of this period: they are still in the actors' histories ('perdure export TYPE --format audit')",
+      'a part of the event log was lost, and a consumer group may have missed the events of this period',
     )
     this.#lostUntil = until
   }
@@ -218,21 +220,54 @@ export class GroupConsumer implements Consumer {
     const concurrency = this.#phase === 'running' ? this.#deps.concurrency : 0
     const elapsed = this.#deps.service.clock.elapsed()
     const now = Math.max(newest.at, state.syncedAt ?? 0) + elapsed - receivedAt
+    if (typeof session.move === 'object') {
+      await this.#report(session, concurrency, session.move)
+      session.move = undefined
+      return true
+    }
+    session.move ??= this.#beginMove(session, state, now)
     const dueInMs = available(state, this.#id).map(({ dueAt = now }) => dueAt - now)
     const reports =
-      buffer.hasNews &&
-      state.pending.length < PENDING_MAX &&
-      dueInMs.filter(ms => ms <= 0).length < concurrency
+      session.move === undefined && buffer.hasNews && dueInMs.filter(ms => ms <= 0).length < concurrency
     const waitsMs = this.#leases.size > 0 ? [this.#renewAt - elapsed] : []
     if (this.#leases.size < concurrency)
       waitsMs.push(...(reports ? [0] : dueInMs), ...state.leases.map(({ expiresAt }) => expiresAt - now))
     const waitMs = this.#results.length > 0 || this.#lostUntil !== undefined ? 0 : Math.min(...waitsMs)
     if (waitMs > 0) await this.#wait(waitMs)
-    else this.#receive(session, await this.#sync(concurrency, reports ? buffer : undefined))
+    else await this.#report(session, concurrency, reports ? buffer.report() : {})
     return true
   }
 
-  async #sync(concurrency: number, buffer?: EventBuffer): Promise<CommittedState> {
+  /** Asks for other offsets if the commit log is a new one, or the group can leave the stream. */
+  #beginMove(session: Session, state: GroupState, now: number): Session['move'] {
+    const { service, source } = this.#deps
+    const isNewLog = (session.incarnation ?? 0) > (state.incarnation ?? 0)
+    if (!isNewLog && !(lacksCut(state) && (session.buffer.hasGap || !hasOlderConsumer(state, now))))
+      return undefined
+    service.api
+      .shardOffsets({
+        type: source.type,
+        beginAt: isNewLog ? 'incarnation' : 'cut',
+        streamReadAt: state.legacy?.readAt ?? 0,
+      })
+      .then(
+        ({ stream: _, ...offsets }) => {
+          session.move = isNewLog ? { newLog: offsets } : { cut: { ...offsets, after: state.offset } }
+          this.#wakeup.notify()
+        },
+        error => this.#fail(session, error),
+      )
+    return 'asking'
+  }
+
+  async #report(session: Session, concurrency: number, report: Partial<Sync>): Promise<void> {
+    const { restore } = groupStateIn(session.newest, this.#deps)
+    const committed = await this.#sync(concurrency, { ...report, ...(restore && { restore }) })
+    if (groupStateIn(committed, this.#deps).restore !== restore) throw wentBack()
+    this.#receive(session, committed)
+  }
+
+  async #sync(concurrency: number, report: Partial<Sync> = {}): Promise<CommittedState> {
     const { service, address, generation, leaseMs } = this.#deps
     const results = this.#results.slice(0, PENDING_MAX)
     const lostUntil = this.#lostUntil
@@ -244,7 +279,8 @@ export class GroupConsumer implements Consumer {
       concurrency,
       leaseMs,
       results,
-      ...buffer?.range(),
+      ranges: [],
+      ...report,
       ...(lostUntil !== undefined && { lostUntil }),
     })
     this.#results.splice(0, results.length)
@@ -317,4 +353,8 @@ export class GroupConsumer implements Consumer {
     await this.#wakeup.wait()
     cancel?.()
   }
+}
+
+function wentBack(): UnavailableError {
+  return new UnavailableError('the group was restored or deleted')
 }

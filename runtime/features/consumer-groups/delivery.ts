@@ -12,7 +12,8 @@ import { backoffMs } from '../../engine/step/apply-result.js'
 import type { ActorService, CommittedState } from '../../handle/service.js'
 import { inEmptyContext } from '../../util/async-context.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import type { EventResult, GroupEvent, GroupSource, PendingEvent } from './group-actor.js'
+import type { GroupEvent } from './group-actor.js'
+import type { EventResult, GroupSource, PendingEvent } from './group-state.js'
 import type { EventDelivery } from './types.js'
 
 export interface DeliveryDeps {

@@ -5,6 +5,7 @@
  * So an erasure drops those letters and prunes the group's whole history, with a base record that is free of the copies. A replay begins at
  * that base, so members of any version follow it. Pending events are marked, because a consumer may be about to give one up.
  */
+
 import { joined } from '../../../actors/codec/split-bytes.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import { auditKeyOf, ERASED } from '../../../actors/model/audit.js'
@@ -13,7 +14,8 @@ import type { ActorRecord, RecentCommand } from '../../../actors/model/record.js
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { ErasingCommit } from '../../engine/ports/shard-options.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
-import { actorHashOf, type GroupEvent, type GroupState, publisherIn, publisherOf } from './group-actor.js'
+import { actorHashOf, type GroupEvent, publisherIn, publisherOf } from './group-actor.js'
+import type { GroupState } from './group-state.js'
 import { groupsIn } from './unread-events.js'
 
 export function eraseEvents(erased: readonly Address[], commit: ErasingCommit, journal: Journal): void {

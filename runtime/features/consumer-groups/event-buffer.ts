@@ -1,155 +1,293 @@
-/** A consumer's copy of the event log: the group's pending events, and a bounded number of those that follow. */
+/** A consumer's copy of the events of its group: pending ones, and in each log a bounded number of those that follow. */
 import { encodedLength } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import {
   type EventPage,
   eventIdOf,
   isAfter,
+  isOfStream,
   type LoggedEvent,
   offsetBefore,
   parseOffset,
   SKIPPED_MAX,
+  shardIn,
 } from '../../../actors/ports/event-log.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
 import type { ActorService } from '../../handle/service.js'
-import {
-  actorHashOf,
-  type GroupSource,
-  type GroupState,
-  isWanted,
-  oldestPending,
-  type Sync,
-} from './group-actor.js'
+import { actorHashOf, isWanted, restoredKeyOf } from './group-actor.js'
+import { offsetBeside, offsetsOf, PENDING_MAX, readyToCatchUp } from './group-offsets.js'
+import type { EventReference, GroupSource, GroupState, LogRange, Sync } from './group-state.js'
+import { isAfterCut } from './legacy.js'
 
-/** Events in one report to the group. No further page is read while as many wait. */
+/** Events in one report to the group. No further page of a log is read while as many of it wait. */
 const RANGE_EVENTS_MAX = 128
-const BYTES_MAX = 32 * 1024 * 1024
+/** For pending events, and again for those that follow. Further pending ones are read when their turn comes. */
+const BYTES_MAX = 16 * 1024 * 1024
 
 interface BufferDeps {
   readonly service: ActorService
+  readonly name: string
   readonly source: GroupSource
   onPage(page: EventPage): void
   onFailed(error: unknown): void
 }
 
-interface Buffered {
+interface Buffered extends EventReference {
   readonly id: string
   readonly logged: LoggedEvent
   readonly bytes: number
+  /** The group gets it from another log, or has read it before a restore. */
+  readonly isSkipped: boolean
+}
+
+/** Follows one log. */
+interface Reader {
+  readonly closing: AbortController
+  readonly wakeup: Wakeup
+  /** The group's offset, and the events from there up to `to`. */
+  after: string
+  to: string
+  readonly events: Buffered[]
+  /** Entries and unwanted events that were read since the group's offset last moved. */
+  skipped: number
+  /** After a gap, reading may never arrive at a pending event. */
+  hasGap: boolean
+  /** It has come to the end of a stream that the group drains. */
+  isLast: boolean
+}
+
+/** A part of a log that was read again for actors that are behind. */
+interface CatchUp {
+  readonly after: string
+  readonly to: string
+  readonly events: readonly Buffered[]
 }
 
 export class EventBuffer {
   readonly #deps: BufferDeps
   readonly #closing = new AbortController()
-  readonly #wakeup = new Wakeup()
-  /** Events up to the group's offset, by id. */
+  /** In the order in which they are next reported. */
+  readonly #readers: Reader[]
+  /** By id. */
   readonly #pending = new Map<string, Buffered>()
-  /** Events after the group's offset, in order. */
-  readonly #ahead: Buffered[] = []
+  #pendingIds = new Set<string>()
   #bytes = 0
   #state: GroupState
-  #offset: string
-  /** Entries and unwanted events that were read since the group's offset last moved. */
-  #skipped = 0
-  /** After a gap, reading may never arrive at a pending event. */
-  #hasGap = false
+  #catchUp: CatchUp | 'reading' | undefined
 
   constructor(state: GroupState, deps: BufferDeps) {
     this.#deps = deps
     this.#state = state
-    const oldest = oldestPending(state)
-    this.#offset = oldest === undefined ? state.offset : offsetBefore(oldest.offset)
-    this.#read().catch(error => {
-      if (!this.#closing.signal.aborted) deps.onFailed(error)
-    })
+    this.#readers = offsetsOf(state).map(after => ({
+      closing: new AbortController(),
+      wakeup: new Wakeup(),
+      after,
+      to: after,
+      events: [],
+      skipped: 0,
+      hasGap: false,
+      isLast: false,
+    }))
+    for (const reader of this.#readers) this.#run(this.#follow(reader))
   }
 
-  /** Whether it may hold events of an actor that was erased since it read them. */
-  isOutdatedBy({ erasures }: GroupState): boolean {
-    return erasures !== this.#state.erasures
+  /** Whether the group reads other logs now, or this may hold events of an actor that was erased since it read them. */
+  isOutdatedBy(state: GroupState): boolean {
+    return (
+      (['erasures', 'isDraining', 'incarnation', 'restore'] as const).some(
+        key => state[key] !== this.#state[key],
+      ) || state.shards?.length !== this.#state.shards?.length
+    )
   }
 
   /** Drops what the group has acknowledged. */
   update(state: GroupState): void {
-    if (state.offset !== this.#state.offset) this.#skipped = 0
     this.#state = state
-    const known = this.#ahead.findIndex(({ id }) => isAfter(id, state.offset))
-    for (const event of this.#ahead.splice(0, known === -1 ? this.#ahead.length : known))
-      this.#pending.set(event.id, event)
-    const needed = new Set(state.pending.map(({ offset }) => eventIdOf(offset)))
+    this.#pendingIds = new Set(state.pending.map(({ offset }) => eventIdOf(offset)))
     for (const { id, bytes } of this.#pending.values()) {
-      if (needed.has(id)) continue
+      if (this.#pendingIds.has(id)) continue
       this.#pending.delete(id)
       this.#bytes -= bytes
     }
-    this.#wakeup.notify()
+    for (const reader of this.#readers) this.#advance(reader)
+    if (this.#catchUp === 'reading') return
+    this.#keepPending(this.#catchUp?.events ?? [])
+    if (!state.behind?.length) this.#catchUp = undefined
+    else if (this.#catchUpRange() === undefined) this.#run(this.#readBehind())
   }
 
-  /** Whether `range` has events, or progress that is worth a commit. */
+  get hasGap(): boolean {
+    return this.#readers.some(reader => reader.hasGap)
+  }
+
+  /** Whether `report` has events for which the group has room, or progress that is worth a commit. */
   get hasNews(): boolean {
-    return (
-      this.#ahead.length > 0 || (this.#skipped >= SKIPPED_MAX && isAfter(this.#offset, this.#state.offset))
-    )
+    const { pending, behind = [] } = this.#state
+    if (pending.length >= PENDING_MAX) return false
+    return (behind.length < PENDING_MAX && this.#readers.some(hasNews)) || this.#catchUpRange() !== undefined
   }
 
-  range(): Pick<Sync, 'read' | 'readAt'> {
-    const events = this.#ahead.slice(0, RANGE_EVENTS_MAX).map(({ logged: { offset, address } }) => ({
-      offset,
-      actor: actorHashOf(address),
-    }))
-    const to = events.length < this.#ahead.length ? events.at(-1)!.offset : this.#offset
-    const last = this.#ahead[events.length - 1]?.logged
-    // Only the event log of a cluster, whose offsets name their stream, can be lost apart from the group.
-    const mayBeLost = last !== undefined && parseOffset(last.offset).length > 2
-    return { read: { after: this.#state.offset, to, events }, ...(mayBeLost && { readAt: last.at }) }
+  report(): Pick<Sync, 'read' | 'readAt' | 'ranges'> {
+    const catchUp = this.#catchUpRange()
+    const ranges = catchUp === undefined ? [] : [catchUp]
+    let room = RANGE_EVENTS_MAX
+    for (const reader of this.#readers.filter(hasNews)) {
+      const read = rangeOf(reader, room)
+      if (this.#state.shards === undefined) {
+        const last = reader.events[read.events.length - 1]
+        return { ranges, read, ...(last && isOfStream(last.offset) && { readAt: last.logged.at }) }
+      }
+      ranges.push(reader.isLast && read.to === reader.to ? { ...read, isLast: true } : read)
+      this.#readers.push(...this.#readers.splice(this.#readers.indexOf(reader), 1))
+      room -= read.events.length
+      if (room === 0) break
+    }
+    return { ranges }
   }
 
   /** A pending event; undefined if the log no longer has it. @throws UnavailableError when the log cannot be read */
   async get(offset: string, signal: AbortSignal): Promise<LoggedEvent | undefined> {
     const id = eventIdOf(offset)
-    while (isAfter(offset, this.#offset) && !this.#hasGap && !this.#closing.signal.aborted)
-      await this.#wakeup.wait()
+    const reader = this.#pending.has(id)
+      ? undefined
+      : this.#readers.find(({ to }) => shardIn(to) === shardIn(offset))
+    while (reader !== undefined && isAboutToRead(reader, offset)) await reader.wakeup.wait()
     const buffered = this.#pending.get(id)
     if (buffered !== undefined) return buffered.logged
-    const { service, source } = this.#deps
-    for await (const page of service.api.eventLog({ type: source.type, after: offsetBefore(offset), signal }))
-      if (page.gap || !isAfter(offset, page.offset))
-        return page.events.find(one => eventIdOf(one.offset) === id)
+    for await (const page of this.#pages(offsetBefore(offset), signal)) {
+      if (!page.gap && !page.isLast && isAfter(offset, page.offset)) continue
+      const events = this.#wantedIn(page)
+      this.#keepPending(events)
+      return events.find(one => one.id === id)?.logged
+    }
     throw logClosed()
   }
 
   close(): void {
     this.#closing.abort()
-    this.#wakeup.notify()
+    for (const { closing, wakeup } of this.#readers) {
+      closing.abort()
+      wakeup.notify()
+    }
   }
 
-  async #read(): Promise<void> {
-    const { service, source, onPage } = this.#deps
-    const { signal } = this.#closing
-    for await (const page of service.api.eventLog({ type: source.type, after: this.#offset, signal })) {
-      this.#skipped += parseOffset(page.offset)[0] - parseOffset(this.#offset)[0]
-      for (const logged of page.events) this.#add(logged)
-      this.#offset = page.offset
-      this.#hasGap ||= page.gap === true
-      this.update(this.#state)
-      onPage(page)
-      while (this.#isFull() && !signal.aborted) await this.#wakeup.wait()
+  #run(reading: Promise<void>): void {
+    reading.catch(error => {
+      if (!this.#closing.signal.aborted) this.#deps.onFailed(error)
+    })
+  }
+
+  #pages(after: string, signal: AbortSignal): AsyncIterable<EventPage> {
+    return this.#deps.service.api.eventLog({ type: this.#deps.source.type, after, signal })
+  }
+
+  async #follow(reader: Reader): Promise<void> {
+    const { signal } = reader.closing
+    for await (const page of this.#pages(reader.to, signal)) {
+      const events = this.#wantedIn(page).filter(one => !one.isSkipped)
+      for (const event of events) reader.events.push(event)
+      const entries = parseOffset(page.offset)[0] - parseOffset(reader.to)[0]
+      reader.skipped += page.gap ? SKIPPED_MAX : entries + page.events.length - events.length
+      reader.to = page.offset
+      reader.hasGap ||= page.gap === true
+      reader.isLast ||= page.isLast === true && this.#state.isDraining === true
+      this.#advance(reader)
+      reader.wakeup.notify()
+      this.#deps.onPage(page)
+      while (this.#isFull(reader) && !signal.aborted) await reader.wakeup.wait()
     }
     throw logClosed()
   }
 
-  #add(logged: LoggedEvent): void {
-    if (isWanted(this.#deps.source, logged.event.type)) {
-      const bytes = encodedLength(logged.event)
-      this.#ahead.push({ id: eventIdOf(logged.offset), logged, bytes })
-      this.#bytes += bytes
-    } else this.#skipped++
+  #isFull({ events }: Reader): boolean {
+    if (events.length >= RANGE_EVENTS_MAX) return true
+    return events.reduce((sum, { bytes }) => sum + bytes, 0) >= BYTES_MAX / this.#readers.length
   }
 
-  /** Pending events are always read: they have fitted into the buffer of the consumer that reported them. */
-  #isFull(): boolean {
-    if (isAfter(this.#state.offset, this.#offset)) return false
-    return this.#ahead.length >= RANGE_EVENTS_MAX || this.#bytes >= BYTES_MAX
+  /** Moves a reader to the group's offset. */
+  #advance(reader: Reader): void {
+    const after = offsetBeside(this.#state, reader.to) ?? reader.after
+    const known = reader.events.findIndex(({ offset }) => isAfter(offset, after))
+    this.#keepPending(reader.events.splice(0, known === -1 ? reader.events.length : known))
+    if (after === reader.after) return
+    reader.after = after
+    reader.skipped = 0
+    reader.wakeup.notify()
+  }
+
+  #keepPending(events: readonly Buffered[]): void {
+    for (const event of events) {
+      if (this.#bytes >= BYTES_MAX || !this.#pendingIds.has(event.id) || this.#pending.has(event.id)) continue
+      this.#pending.set(event.id, event)
+      this.#bytes += event.bytes
+    }
+  }
+
+  #wantedIn({ events }: EventPage): Buffered[] {
+    const { source, name } = this.#deps
+    return events
+      .filter(({ event }) => isWanted(source, event.type))
+      .map(({ groups, entry, ...logged }) => {
+        const restored = groups?.[restoredKeyOf(name, this.#state)]
+        return {
+          id: eventIdOf(logged.offset),
+          offset: logged.offset,
+          actor: actorHashOf(logged.address),
+          logged: restored?.id === undefined ? logged : { ...logged, originalId: restored.id },
+          bytes: encodedLength(logged.event),
+          isSkipped: restored?.isRead === true || isAfterCut(this.#state, { entry }),
+        }
+      })
+  }
+
+  /** Reads one page. It begins with the actor that is furthest behind, so that actors come to share their pages. */
+  async #readBehind(): Promise<void> {
+    const [first, ...others] = readyToCatchUp(this.#state).map(({ offset }) => offset)
+    if (first === undefined) return
+    const after = others.reduce((a, b) => (shardIn(a) === shardIn(b) && isAfter(a, b) ? b : a), first)
+    this.#catchUp = 'reading'
+    for await (const page of this.#pages(after, this.#closing.signal)) {
+      if (!isAfter(page.offset, after)) continue
+      this.#catchUp = { after, to: page.offset, events: this.#wantedIn(page).filter(one => !one.isSkipped) }
+      return this.#deps.onPage(page)
+    }
+    throw logClosed()
+  }
+
+  #catchUpRange(): LogRange | undefined {
+    if (typeof this.#catchUp !== 'object') return undefined
+    const { after, to } = this.#catchUp
+    const offsets = new Map(
+      readyToCatchUp(this.#state)
+        .filter(
+          ({ offset }) => shardIn(offset) === shardIn(to) && !isAfter(after, offset) && isAfter(to, offset),
+        )
+        .map(({ actor, offset }) => [actor, offset]),
+    )
+    if (offsets.size === 0) return undefined
+    const events = this.#catchUp.events.filter(({ actor, offset }) =>
+      isAfter(offset, offsets.get(actor) ?? to),
+    )
+    // Events before an actor's offset are left out: that offset only grows.
+    return { ...rangeOf({ after, to, events }, RANGE_EVENTS_MAX), actors: [...offsets.keys()] }
+  }
+}
+
+function hasNews({ events, skipped, after, to, isLast }: Reader): boolean {
+  return events.length > 0 || isLast || (skipped >= SKIPPED_MAX && isAfter(to, after))
+}
+
+/** Whether another consumer has reported the event first, and the reader will come to it. */
+function isAboutToRead({ after, to, hasGap, closing }: Reader, offset: string): boolean {
+  return isAfter(offset, to) && !isAfter(offset, after) && !hasGap && !closing.signal.aborted
+}
+
+function rangeOf({ after, to, events }: CatchUp, eventsMax: number): LogRange {
+  const last = events.length > eventsMax ? events[eventsMax - 1] : undefined
+  return {
+    after,
+    to: last?.offset ?? to,
+    events: events.slice(0, eventsMax).map(({ offset, actor }) => ({ offset, actor })),
   }
 }
 

@@ -3,7 +3,7 @@
  * stores how far it was read, which events before that are not acknowledged, and who holds them. It has no timers:
  * leases expire in the next `SYNC` of any consumer.
  *
- * Invariants: every event up to `offset` is acknowledged or pending; the events of an actor are under at most one
+ * Invariants: every event up to its offsets is acknowledged, pending, or of an actor that is behind; the events of an actor are under at most one
  * lease, which begins with its oldest pending event; applying a `SYNC` twice acknowledges nothing twice.
  */
 import { hash } from 'node:crypto'
@@ -15,10 +15,20 @@ import type { ActorEvent } from '../../../actors/model/command.js'
 import { behavior } from '../../../actors/model/definition.js'
 import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type { ActorLogic, StepContext } from '../../../actors/model/logic.js'
-import { isAfter, type LoggedEvent, START_OFFSET } from '../../../actors/ports/event-log.js'
+import { isOfStream, type LoggedEvent, START_OFFSET } from '../../../actors/ports/event-log.js'
 import type { AnyDefinition } from '../../../machines/common/definition-types.js'
 import { defineActor } from '../../../machines/define/define-actor.js'
-import type { ConsumerGroupStatus } from './types.js'
+import { withNewLog, withRange } from './group-offsets.js'
+import type {
+  EventReference,
+  EventResult,
+  GroupSource,
+  GroupState,
+  PendingEvent,
+  ShardOffsets,
+  Sync,
+} from './group-state.js'
+import { hasOlderConsumer, refusalOfOlderConsumer, withConsumer, withDrainedStream } from './legacy.js'
 
 export const GROUP_TYPE = 'perdure:group'
 
@@ -28,6 +38,8 @@ const RETRIED_BYTES_MAX = 640 * 1024
 interface Create {
   readonly source: GroupSource
   readonly offset: string
+  readonly journals?: ShardOffsets
+  readonly mayUseShards?: boolean
 }
 
 /**
@@ -58,8 +70,10 @@ export function groupActor(): AnyDefinition {
     store: {
       context: { ...EMPTY, generation: 0 } as GroupState,
       on: {
-        CREATE: (state, { source, offset }: Create) =>
-          state.source === undefined ? { ...EMPTY, source, offset, generation: state.generation + 1 } : state,
+        CREATE: (state, { source, offset, journals, mayUseShards }: Create) =>
+          state.source === undefined
+            ? { ...EMPTY, source, offset, generation: state.generation + 1, ...(mayUseShards && journals) }
+            : state,
         SYNC: (state, sync: (Sync & { at: number }) | Move) =>
           'moved' in sync ? applyMove(state, sync) : applySync(state, sync, sync.at),
         REDELIVER: (state, event: Redeliver) => redeliver(state, event),
@@ -79,10 +93,13 @@ export function groupActor(): AnyDefinition {
       stimulus.type === 'event' ? { ...stimulus, event: eventInStep(stimulus.event, context) } : stimulus,
       context,
     )
-  const refusal: ActorLogic['refusal'] = (state, { event }, context) =>
-    event.type === 'REDELIVER'
-      ? refusalOfErased(logic.snapshot(state).context as GroupState, event, context)
+  const refusal: ActorLogic['refusal'] = (stored, { event }, context) => {
+    const state = logic.snapshot(stored).context as GroupState
+    if (event.type === 'REDELIVER') return refusalOfErased(state, event, context)
+    return 'consumer' in event
+      ? refusalOfOlderConsumer(state, event as unknown as Sync, context.self)
       : undefined
+  }
   return {
     ...definition,
     [behavior]: { ...definition[behavior], logic: { ...logic, initial, step, refusal } },
@@ -118,7 +135,8 @@ export function actorHashOf(address: Address): number {
 
 function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
   // The entry's time replaces the consumer's. In event time the entry has none, and all consumers are on one machine.
-  const event: ActorEvent = context.at > 0 ? { ...given, at: context.at } : given
+  const at = context.at > 0 ? context.at : given.at
+  const event: ActorEvent = { ...given, at, mayUseShards: mayUse(context, FORMAT_OF.shardOffsets) }
   const { readAt, lostUntil, ...older } = event
   // Members that read an older format ignore these fields, and a replay must do the same.
   return (readAt === undefined && lostUntil === undefined) || mayUse(context, FORMAT_OF.missedEvents)
@@ -137,114 +155,48 @@ function redeliver(state: GroupState, { generation, offset, actor, reason, copy 
   return { ...state, pending }
 }
 
-/** Pending events of a group. These bounds are part of its steps, so they cannot be configured. */
-export const PENDING_MAX = 1_000
 const MISSED_MAX = 10
 const LEASE_EVENTS_MAX = 64
 /** An event that was lost with this many consumers may be what ends them. A consumer gets one such event at a time. */
 const SUSPECT_LOSSES = 2
 
-export interface GroupSource {
-  /** Type of the actors. */
-  readonly type: string
-  /** Sorted event types; absent: all. */
-  readonly events?: readonly string[]
-}
-
-export interface GroupState {
-  /** Absent once the group is removed. */
-  readonly source?: GroupSource
-  /** Grows when a group is created under this name. */
-  readonly generation: number
-  readonly offset: string
-  readonly pending: readonly PendingEvent[]
-  readonly leases: readonly Lease[]
-  readonly lastLease: number
-  /** Time of the last `SYNC`. */
-  readonly syncedAt?: number
-  readonly handled: number
-  readonly deadLettered: number
-  /** Time of the last event that it has read from a cluster's event log. */
-  readonly readAt?: number
-  readonly missed?: ConsumerGroupStatus['missed']
-  /** Changes with each erasure of an actor whose events it may have read (erased-events.ts). */
-  readonly erasures?: number
-}
-
-export interface EventReference {
-  readonly offset: string
-  /** Hash of the actor's address. Actors with the same hash are only ordered more strictly than needed. */
-  readonly actor: number
-}
-
-export interface PendingEvent extends EventReference {
-  readonly lease?: number
-  /** Attempts that failed, including `losses`: those whose lease expired. */
-  readonly failures?: number
-  readonly losses?: number
-  readonly dueAt?: number
-  /** Set for a retried dead letter, whose event may have left the log. */
-  readonly retried?: { readonly copy?: LoggedEvent }
-  /** `auditKeyOf` its actor, if that was erased. */
-  readonly erased?: string
-}
-
-interface Lease {
-  readonly id: number
-  readonly consumer: string
-  readonly expiresAt: number
-}
-
-/** `failed` and `released` end the lease. `released` counts no attempt. */
-export interface EventResult {
-  readonly lease: number
-  readonly offset: string
-  readonly outcome: 'handled' | 'dead' | 'failed' | 'released'
-  readonly delayMs?: number
-}
-
-/** All events of the group in the log after `after`, up to `to`. */
-export interface LogRange {
-  readonly after: string
-  readonly to: string
-  readonly events: readonly EventReference[]
-}
-
-/** A consumer reports results and new events, renews its leases, and gets new ones until it has `concurrency`. */
-export interface Sync {
-  readonly consumer: string
-  readonly generation: number
-  readonly concurrency: number
-  readonly leaseMs: number
-  readonly results: readonly EventResult[]
-  readonly read?: LogRange
-  /** Time of the last event in `read`. */
-  readonly readAt?: number
-  /** The consumer has found that the event log was lost, and began anew at this time. */
-  readonly lostUntil?: number
-}
-
 /** A restore gives the group the offsets of another event log. This is a form of `SYNC` because the event types are in the fingerprint. */
 interface Move {
   readonly generation: number
+  readonly restore?: string
   /** `pending` has one offset for each pending event. */
-  readonly moved: { readonly offset: string; readonly pending: readonly string[] }
+  readonly moved: {
+    readonly offset: string
+    readonly pending: readonly string[]
+    readonly journals?: ShardOffsets
+  }
 }
 
 /** Also ends all leases, without counting an attempt. */
-function applyMove(state: GroupState, { generation, moved }: Move): GroupState {
+function applyMove(state: GroupState, { generation, restore, moved }: Move): GroupState {
   if (generation !== state.generation || moved.pending.length !== state.pending.length) return state
   const pending = state.pending.map((event, index) => ({
     ...withoutLease(event),
     offset: moved.pending[index]!,
   }))
-  return { ...state, offset: moved.offset, pending, leases: [] }
+  const { shards: _, isDraining: __, behind: ___, ...rest } = state
+  return {
+    ...rest,
+    ...moved.journals,
+    ...(restore && { restore }),
+    offset: moved.offset,
+    pending,
+    leases: [],
+  }
 }
 
 export function applySync(state: GroupState, sync: Sync, now: number): GroupState {
   if (state.source === undefined || sync.generation !== state.generation) return state
-  const renewed = withRenewal(withResults(state, sync.results, now), sync, now)
-  return { ...withNewLeases(withRange(withLoss(renewed, sync), sync), sync, now), syncedAt: now }
+  const isCurrent = sync.mayUseShards === true || state.legacy !== undefined || state.shards !== undefined
+  let next = isCurrent ? withConsumer(state, sync, now) : state
+  if (sync.newLog !== undefined) next = withNewLog(next, sync.newLog.shards, sync.newLog.incarnation)
+  next = withLoss(withRenewal(withResults(next, sync.results, now), sync, now), sync)
+  return { ...withNewLeases(withRanges(next, sync, now), sync, now), syncedAt: now }
 }
 
 /** Every consumer reports a loss, until the group has read an event of the new log. */
@@ -292,15 +244,16 @@ function withRenewal(state: GroupState, { consumer, leaseMs }: Sync, now: number
   return { ...state, leases, pending }
 }
 
-/** Several consumers may report overlapping ranges. */
-function withRange(state: GroupState, { read: range, readAt }: Sync): GroupState {
-  if (range === undefined || isAfter(range.after, state.offset) || !isAfter(range.to, state.offset))
-    return state
-  const unknown = range.events.filter(event => isAfter(event.offset, state.offset))
-  const added = unknown.slice(0, Math.max(0, PENDING_MAX - state.pending.length))
-  const offset = added.length === unknown.length ? range.to : (added.at(-1)?.offset ?? state.offset)
-  const isAllRead = readAt !== undefined && added.length === unknown.length
-  return { ...state, offset, pending: [...state.pending, ...added], ...(isAllRead && { readAt }) }
+function withRanges(state: GroupState, sync: Sync, now: number): GroupState {
+  if (sync.ranges !== undefined && sync.restore !== state.restore) return state
+  const { ranges = [], read, readAt } = sync
+  const mayFallBehind = (to: string) =>
+    !isOfStream(to) && (state.shards !== undefined || !hasOlderConsumer(state, now))
+  const next = ranges.reduce((before, range) => withRange(before, range, mayFallBehind(range.to)), state)
+  // A consumer that sends `read` has not seen the cut yet.
+  if (read === undefined || state.shards !== undefined) return withDrainedStream(next, sync)
+  const last = withRange(next, read, mayFallBehind(read.to))
+  return readAt !== undefined && last !== next && last.offset === read.to ? { ...last, readAt } : last
 }
 
 function withNewLeases(state: GroupState, { consumer, concurrency, leaseMs }: Sync, now: number): GroupState {
@@ -339,9 +292,9 @@ export function isWanted({ events }: GroupSource, eventType: string): boolean {
   return events === undefined || events.includes(eventType)
 }
 
-/** The oldest pending event that was read from the log, as opposed to a dead letter. */
-export function oldestPending({ pending }: GroupState): PendingEvent | undefined {
-  return pending.find(event => event.retried === undefined)
+/** A group's key in `PublishedEvent.groups`. */
+export function restoredKeyOf(name: string, { generation }: GroupState): string {
+  return `${name}:${generation}`
 }
 
 function isSuspect({ losses = 0 }: PendingEvent): boolean {

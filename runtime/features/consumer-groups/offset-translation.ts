@@ -1,58 +1,153 @@
 /**
- * Moves consumer groups to the event log that a restore writes. It is given the events in the order of the former log, each with its
- * old and its new offset, and keeps only the offsets that a group or one of its dead letters refers to.
+ * Moves consumer groups to the event logs that a restore writes. It is given the events in their new order, and keeps only the offsets that
+ * a group or one of its dead letters refers to.
+ *
+ * What a group has read of several logs is no prefix of a new one. So its new offset is before the first event that it has not read, and
+ * later ones that it has read are marked (`PublishedEvent.groups`).
  */
-import { type Address, typeOf } from '../../../actors/model/address.js'
+import { type Address, idOf, typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { PublishedEvent } from '../../../actors/model/commit.js'
-import { eventIdOf, isAfter, isRootOfType, START_OFFSET } from '../../../actors/ports/event-log.js'
-import { GROUP_TYPE, type GroupEvent, type GroupState, isWanted } from './group-actor.js'
+import {
+  eventIdOf,
+  inShard,
+  isAfter,
+  isRootOfType,
+  START_OFFSET,
+  shardIn,
+} from '../../../actors/ports/event-log.js'
+import { actorHashOf, GROUP_TYPE, type GroupEvent, isWanted, restoredKeyOf } from './group-actor.js'
+import type { GroupSource, GroupState } from './group-state.js'
+import { isAfterCut } from './legacy.js'
 
-type OldEvent = Pick<PublishedEvent, 'address' | 'event'> & { readonly id: string }
+/** `id` gives an event's place in a former log, and `originalId` its idempotency keys. */
+interface Ids {
+  readonly id: string
+  readonly originalId: string
+}
+
+export interface OldEvent extends PublishedEvent {
+  /** In the log of an embedded runtime or in a cluster's stream, and in the log of a shard. */
+  readonly inLog?: Ids | undefined
+  readonly inJournal?: Ids
+  /** For an event of the stream: as in `LoggedEvent`, and whether its shard's journal begins after it. */
+  readonly entry?: string
+  readonly isOfLostHistory?: boolean
+}
+
+/** Where an event is now. Undefined where it was left out. */
+interface NewOffsets {
+  readonly journal: string | undefined
+  readonly stream: string | undefined
+}
+
+interface Logs {
+  readonly isFromCluster: boolean
+  /** The offset before the first event of each new journal. */
+  readonly start: string
+  /** Absent for an embedded runtime. */
+  readonly cluster?:
+    | { readonly shards: number; readonly incarnation: number; readonly streamStart: string }
+    | undefined
+}
+
+interface Group {
+  readonly key: string
+  readonly state: GroupState
+  readonly source: GroupSource
+  /** A group that reads a cluster's stream stays there, since its consumers may know no other log. */
+  readonly log: keyof NewOffsets
+  /** By new log: the offset, and whether an unread event follows it. */
+  readonly offsets: string[]
+  readonly stopped: Set<number>
+  /** New offsets by old id, for pending events and dead letters; undefined until the event is found. */
+  readonly referenced: Map<string, string | undefined>
+}
+
+type Write = (fields: Pick<PublishedEvent, 'originalId' | 'groups'>, isNeededInJournal: boolean) => NewOffsets
 
 export class OffsetTranslation {
-  readonly #groups = new Map<Address, { readonly state: GroupState; offset: string }>()
-  /** New offsets by old id, for pending events and dead letters; undefined until the event is found. */
-  readonly #offsets = new Map<string, string | undefined>()
+  readonly #logs: Logs
+  readonly #groups = new Map<Address, Group>()
   #missing = 0
+
+  constructor(logs: Logs) {
+    this.#logs = logs
+  }
 
   get groups(): number {
     return this.#groups.size
   }
 
   addGroup(address: Address, state: GroupState): void {
-    if (state.source === undefined) return
-    this.#groups.set(address, { state, offset: START_OFFSET })
-    for (const { offset, retried } of state.pending)
-      if (retried?.copy === undefined) this.#offsets.set(eventIdOf(offset), undefined)
+    const { source, shards, pending } = state
+    if (source === undefined) return
+    const { isFromCluster, start, cluster } = this.#logs
+    const staysInStream = cluster !== undefined && isFromCluster && shards === undefined
+    const starts =
+      cluster === undefined
+        ? [start]
+        : Array.from({ length: cluster.shards }, (_, shard) => inShard(start, shard))
+    this.#groups.set(address, {
+      key: restoredKeyOf(idOf(address).key, state),
+      state,
+      source,
+      log: staysInStream ? 'stream' : 'journal',
+      offsets: staysInStream ? [cluster.streamStart] : starts,
+      stopped: new Set(),
+      referenced: new Map(
+        pending.filter(one => one.retried?.copy === undefined).map(one => [eventIdOf(one.offset), undefined]),
+      ),
+    })
   }
 
+  /** After its group. */
   addDeadLetter(command: Command): void {
     const offset = offsetToRead(command)
-    if (offset !== undefined) this.#offsets.set(eventIdOf(offset), undefined)
+    if (offset !== undefined) this.#groups.get(command.target)?.referenced.set(eventIdOf(offset), undefined)
   }
 
-  /** Whether a group has yet to handle the event. */
-  needs({ id, address, event }: OldEvent): boolean {
-    if (this.#offsets.has(id)) return true
-    for (const { state } of this.#groups.values()) {
-      const source = state.source!
-      if (isAfter(id, state.offset) && isRootOfType(address, source.type) && isWanted(source, event.type))
-        return true
+  /** @param shard the event's new shard */
+  move(event: OldEvent, shard: number, write: Write): void {
+    const { inLog, inJournal } = event
+    const originalId = (inLog ?? inJournal)?.originalId
+    const marks: Record<string, { isRead?: boolean; id?: string }> = {}
+    let isNeeded = false
+    for (const group of this.#groups.values()) {
+      const { source, key, log, stopped } = group
+      if (!isRootOfType(event.address, source.type) || !isWanted(source, event.event.type)) continue
+      const unread = unreadAs(event, group)
+      const needed = unread ?? referencedAs(event, group)
+      if (unread !== undefined) stopped.add(log === 'stream' ? 0 : shard)
+      if (log === 'stream') continue
+      isNeeded ||= needed !== undefined
+      const id = needed && (event.groups?.[key]?.id ?? needed.originalId)
+      if (id !== undefined && id !== originalId) marks[key] = { id }
+      if (unread === undefined && stopped.has(shard)) marks[key] = { ...marks[key], isRead: true }
     }
-    return false
-  }
-
-  moved(id: string, offset: string): void {
-    if (this.#offsets.has(id)) this.#offsets.set(id, offset)
-    for (const group of this.#groups.values()) if (!isAfter(id, group.state.offset)) group.offset = offset
+    const written = write({ originalId, groups: Object.keys(marks).length > 0 ? marks : undefined }, isNeeded)
+    for (const group of this.#groups.values()) {
+      const [offset, index] = [written[group.log], group.log === 'stream' ? 0 : shard]
+      if (offset === undefined) continue
+      const referenced = referencedAs(event, group)
+      if (referenced !== undefined) group.referenced.set(referenced.id, offset)
+      if (!group.stopped.has(index)) group.offsets[index] = offset
+    }
   }
 
   /** After the last event: the commands that give each group its new offsets. */
   commands(mintId: () => string): Command[] {
-    return [...this.#groups].map(([target, { state, offset }]) => {
-      const pending = state.pending.map(one => (one.retried?.copy ? one.offset : this.#translate(one.offset)))
-      const event: GroupEvent = { type: 'SYNC', generation: state.generation, moved: { offset, pending } }
+    const { cluster } = this.#logs
+    return [...this.#groups].map(([target, group]) => {
+      const { state, offsets, log } = group
+      const pending = state.pending.map(one =>
+        one.retried?.copy ? one.offset : this.#translate(one.offset, group),
+      )
+      const moved =
+        cluster === undefined || log === 'stream'
+          ? { offset: offsets[0] ?? START_OFFSET, pending }
+          : { offset: START_OFFSET, pending, journals: { shards: offsets, incarnation: cluster.incarnation } }
+      const event: GroupEvent = { type: 'SYNC', generation: state.generation, restore: mintId(), moved }
       return { kind: 'message', commandId: mintId(), target, event: { ...event } }
     })
   }
@@ -60,14 +155,35 @@ export class OffsetTranslation {
   /** After the last event: the command of a dead letter, with the new offset of the event that it refers to. */
   deadLetter(command: Command): Command {
     const offset = offsetToRead(command)
-    if (offset === undefined || command.kind !== 'message') return command
-    return { ...command, event: { ...command.event, offset: this.#translate(offset) } }
+    const group = this.#groups.get(command.target)
+    if (offset === undefined || group === undefined || command.kind !== 'message') return command
+    return { ...command, event: { ...command.event, offset: this.#translate(offset, group) } }
   }
 
   /** An event that had left the former log gets an offset before all others, where it is not found either. */
-  #translate(offset: string): string {
-    return this.#offsets.get(eventIdOf(offset)) ?? `0.${++this.#missing}`
+  #translate(offset: string, { referenced, offsets: [first = ''] }: Group): string {
+    return referenced.get(eventIdOf(offset)) ?? inShard(`0.${++this.#missing}`, shardIn(first))
   }
+}
+
+/** The ids under which the group would have read the event; undefined if it has passed it. */
+function unreadAs(event: OldEvent, { key, state }: Group): Ids | undefined {
+  const { inLog, inJournal } = event
+  if (event.groups?.[key]?.isRead === true) return undefined
+  const ifUnread = (ids: Ids | undefined, offset = START_OFFSET) => {
+    if (ids === undefined) return undefined
+    const actor = state.behind?.length ? actorHashOf(event.address) : undefined
+    const behind = state.behind?.find(one => one.actor === actor && shardIn(one.offset) === shardIn(ids.id))
+    return isAfter(ids.id, behind?.offset ?? offset) ? ids : undefined
+  }
+  if (state.shards === undefined || (state.isDraining && inLog !== undefined && !isAfterCut(state, event)))
+    return ifUnread(inLog, state.offset)
+  if (inJournal !== undefined) return ifUnread(inJournal, state.shards[shardIn(inJournal.id) ?? 0])
+  return event.isOfLostHistory && isAfterCut(state, event) ? inLog : undefined
+}
+
+function referencedAs({ inLog, inJournal }: OldEvent, { referenced }: Group): Ids | undefined {
+  return [inLog, inJournal].find(ids => ids !== undefined && referenced.has(ids.id))
 }
 
 /** Whether it is a consumer's command to its group. It names offsets of the former log, and the consumer repeats what it lacks. */

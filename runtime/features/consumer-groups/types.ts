@@ -64,8 +64,8 @@ export interface ConsumerGroupStatus {
   /** Pending events that have failed before. */
   readonly retrying: number
   /**
-   * Periods whose events the group may never get, because a cluster's event log was lost before it had read them; absent if there is none.
-   * They are still in the actors' histories. Times are in ms since 1970; without `from`, the period begins with the group.
+   * Periods whose events the group may never get, because a cluster has lost a shard's history before it had read them; absent if there is none.
+   * Times are in ms since 1970; without `from`, the period begins with the group.
    */
   readonly missed?: readonly { readonly from?: number; readonly to: number }[]
 }

@@ -1,36 +1,61 @@
-/**
- * Tells retention which published events the consumer groups of an embedded runtime still need. Groups of a cluster do
- * not read journals.
- */
+/** Tells retention which published events the consumer groups still need. */
 import { joined } from '../../../actors/codec/split-bytes.js'
 import type { Address } from '../../../actors/model/address.js'
-import { isRootOfType, parseOffset, SKIPPED_MAX } from '../../../actors/ports/event-log.js'
+import { isRootOfType, parseOffset, SKIPPED_MAX, shardIn } from '../../../actors/ports/event-log.js'
 import type { Journal } from '../../../actors/ports/journal.js'
+import type { FirstUnread } from '../../engine/ports/shard-options.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import { GROUP_TYPE, type GroupSource, type GroupState, isWanted, oldestPending } from './group-actor.js'
+import { GROUP_TYPE, isWanted } from './group-actor.js'
+import { acknowledgedOffsets } from './group-offsets.js'
+import type { GroupSource, GroupState } from './group-state.js'
 
 const GROUPS_AT_ONCE = 100
 
-/** By actor type, the position from which entries must be kept. Types that no group reads are absent. */
-export function firstUnread(deps: {
+export interface GroupProgress {
+  readonly source: GroupSource
+  /** In each log, up to where all events are acknowledged. */
+  readonly offsets: readonly string[]
+  readonly incarnation: number | undefined
+}
+
+interface Deps {
   readonly journal: Journal
   readonly bindings: Bindings
-}): ReadonlyMap<string, number> {
-  const { journal, bindings } = deps
-  const positions = new Map<string, number>()
-  if (journal.logPosition !== undefined) return positions
-  for (const address of groupsIn(journal, 'active')) {
+}
+
+/** Of the groups whose actors are in this journal. */
+export function progressOfGroups({ journal, bindings }: Deps): GroupProgress[] {
+  return [...groupsIn(journal, 'active')].flatMap(address => {
     const { record } = journal.read(address)!
     const { logic } = bindings.of(record)
     const state = logic.snapshot(logic.decode(joined(record.state))).context as GroupState
-    if (state.source === undefined) continue
-    const oldest = oldestPending(state)
-    const unread = oldest ? parseOffset(oldest.offset)[0] : nextWanted(journal, state.source, state.offset)
-    // Restored entries cannot be compared with the positions of events, so all are kept until the group has passed them.
-    const first = unread <= (journal.rebuiltUpTo ?? 0) ? 0 : unread
-    positions.set(state.source.type, Math.min(first, positions.get(state.source.type) ?? first))
+    const { source, incarnation } = state
+    return source === undefined ? [] : { source, offsets: acknowledgedOffsets(state), incarnation }
+  })
+}
+
+/** For an embedded runtime, whose journal has all groups. */
+export function firstUnread(deps: Deps): FirstUnread {
+  const end = deps.journal.position + 1
+  const positions = new Map<string, number>()
+  for (const group of progressOfGroups(deps)) {
+    const { type } = group.source
+    positions.set(type, Math.min(firstNeeded(deps.journal, group, undefined), positions.get(type) ?? end))
   }
-  return positions
+  return type => positions.get(type) ?? end
+}
+
+/** The position from which a journal must keep entries for a group. */
+export function firstNeeded(
+  journal: Journal,
+  { source, offsets }: GroupProgress,
+  shard: number | undefined,
+): number {
+  const offset = offsets.find(one => shardIn(one) === shard)
+  if (offset === undefined) return Number.POSITIVE_INFINITY
+  const unread = nextWanted(journal, source, offset)
+  // Restored entries cannot be compared with the positions of events, so all are kept until the group has passed them.
+  return unread <= (journal.rebuiltUpTo ?? 0) ? 0 : unread
 }
 
 export function* groupsIn(journal: Journal, status?: 'active'): Generator<Address> {
@@ -49,11 +74,15 @@ export function* groupsIn(journal: Journal, status?: 'active'): Generator<Addres
 
 /** Consumers store their progress over unwanted entries only now and then, so these are skipped here, up to a bound. */
 function nextWanted(journal: Journal, source: GroupSource, offset: string): number {
-  const [from] = parseOffset(offset)
+  const [from, read] = parseOffset(offset)
+  // A history that is fetched later applies the same removals.
+  if (Math.max(1, from) < journal.historyFrom) return 0
   for (const { last, published } of journal.published(Math.max(0, from - 1))) {
-    for (const { position, address, event } of published)
-      if (position >= from && isRootOfType(address, source.type) && isWanted(source, event.type))
-        return position
+    let index = 0
+    for (const { position, address, event } of published) {
+      if (position < from || (position === from && ++index <= read)) continue
+      if (isRootOfType(address, source.type) && isWanted(source, event.type)) return position
+    }
     if (last - from > 2 * SKIPPED_MAX) return last + 1
   }
   return journal.position + 1

@@ -6,7 +6,7 @@
  */
 
 import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
-import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
+import { type Api, type Input, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import {
   asPublicError,
@@ -23,7 +23,9 @@ import { type About, type LiveDeps, liveApi } from '../../api/live-api.js'
 import type { QueueMessage } from '../../engine/ports/queues.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { logBrokenRuns } from '../../engine/verify/code-trial.js'
+import { progressOfGroups } from '../../features/consumer-groups/unread-events.js'
 import type { ShardService } from '../../shard/shard-service.js'
+import type { PageRequest } from '../../transports/cluster/cluster-events.js'
 import { QUEUE_VERB } from '../../transports/cluster/cluster-queues.js'
 import { END_MESSAGE, errorMessage, readFeedRequest } from '../../transports/cluster/feeds.js'
 import { isFiltered, subjectTypeOf } from '../../transports/cluster/shard-requests.js'
@@ -35,6 +37,7 @@ import type { MemberShard } from '../shards/member-shard.js'
 import { Feed } from './feed.js'
 import { MemberActors } from './member-actors.js'
 import { type CommitWatchDeps, whileCommitting } from './while-committing.js'
+import { ShardEvents } from './shard-events.js'
 
 export interface ShardEndpointsDeps extends CommitWatchDeps {
   readonly log: ClusterCommitLog
@@ -47,6 +50,8 @@ export interface ShardEndpointsDeps extends CommitWatchDeps {
   readonly pause: LiveDeps['pause']
   readonly eraseCopies: LiveDeps['eraseCopies']
   readonly relay?: LiveDeps['relay']
+  readonly historyKeeper: { isFetching(shard: MemberShard): boolean }
+  readonly membership: { readonly formatSince: number | undefined }
   /** Subject of requests to the owner of a shard. */
   verbsOf(shard: number): string
 }
@@ -65,7 +70,8 @@ export class ShardEndpoints {
   }
 
   /** Also announces the new owner to clients, with the position from which it answers commands, and tries changed code. */
-  open(number: number, { service, shard, epoch }: MemberShard): void {
+  open(number: number, owned: MemberShard): void {
+    const { service, shard, epoch } = owned
     const { client, api: cluster, verbsOf, bindings, about, clock, logger, eraseCopies } = this.#deps
     if (service === undefined || shard === undefined || epoch === undefined) return
     this.actors.add(number, shard)
@@ -82,8 +88,10 @@ export class ShardEndpoints {
       shard: () => shard,
     })
     const isStillOwned = () => shard.host.isStillOwned
+    const events = this.#eventsOf(owned, service)
     const verbs = new ShardVerbs({
       api: { ...api, erase: request => this.#erase(request, api) },
+      events,
       service,
       shard,
       cluster,
@@ -105,6 +113,7 @@ export class ShardEndpoints {
       stop()
       stopTyped()
       verbs.end()
+      events.end()
     })
     const taken = shard.journal.taken().find(one => one.inbox === 'commands')
     client.ownershipNotices.announce(number, taken?.sequence ?? 0)
@@ -120,6 +129,17 @@ export class ShardEndpoints {
 
   #erase(request: Parameters<Api['erase']>[0], api: Api): ReturnType<Api['erase']> {
     return whileCommitting(api.erase(request), request.address, this.#deps)
+  }
+
+  #eventsOf(owned: MemberShard, service: ShardService): ShardEvents {
+    const { client, historyKeeper, membership } = this.#deps
+    return new ShardEvents({
+      shard: owned.number,
+      service,
+      client,
+      isFetching: () => historyKeeper.isFetching(owned),
+      formatSince: () => membership.formatSince,
+    })
   }
 
   shut(number: number): void {
@@ -147,6 +167,7 @@ interface Requester {
 
 interface ShardVerbsDeps {
   readonly api: Api
+  readonly events: ShardEvents
   readonly service: ShardService
   readonly shard: NonNullable<MemberShard['shard']>
   readonly cluster: Pick<Api, 'restorePoint'>
@@ -220,6 +241,9 @@ class ShardVerbs {
   #result(verb: string, request: unknown): Promise<unknown> {
     if (verb === QUEUE_VERB) return this.#deps.shard.host.queues.receive(request as QueueMessage)
     if (verb === BLOBS_VERB) return this.#aboutBlobs(request as BlobRequest)
+    if (verb === 'eventPage') return this.#deps.events.page(request as PageRequest)
+    if (verb === 'shardOffsets') return this.#deps.events.offset(request as Input<'shardOffsets'>)
+    if (verb === 'groups') return Promise.resolve(progressOfGroups(this.#deps.service))
     if (verb === 'fork') return this.#fork(request as ForkRequest)
     if (!isShardVerb(verb))
       throw new PerdureError(

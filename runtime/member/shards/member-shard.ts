@@ -26,6 +26,7 @@ import { shardFeatures } from '../../features/built-in.js'
 import { type Shard, ShardService } from '../../shard/shard-service.js'
 import { type BlobCollector, ShardBlobs } from './cluster-blobs.js'
 import type { DetachedAttempts } from './detached-attempts.js'
+import type { GroupHolds } from './group-holds.js'
 import { MemberInbox } from './inbox.js'
 import {
   appendToReplica,
@@ -127,6 +128,7 @@ type HostParts = Pick<
 export interface MemberShardDeps extends HostParts, CopyDeps {
   readonly streams: ShardStreams
   readonly blobCollector: BlobCollector
+  readonly groupHolds: Pick<GroupHolds, 'firstUnread'>
   readonly histories?: SharedHistories
   openJournal(): Journal
   mintId(): string
@@ -365,7 +367,10 @@ export class MemberShard {
     const copied = new ReplicatedLog(this.number, log, journal, this.#deps)
     const blobs = new ShardBlobs({ shard: this.number, collector: this.#deps.blobCollector, journal, format })
     const host = new ShardHost({
-      features: shardFeatures,
+      features: {
+        ...shardFeatures,
+        firstUnread: () => this.#deps.groupHolds.firstUnread(this.number, journal),
+      },
       journal,
       log: blobs.observing(copied),
       blobs,

@@ -35,6 +35,7 @@ import { actorView } from '../../views/views.js'
 import { Reconnecting } from '../remote/reconnecting.js'
 import type { Transport } from '../remote/transport.js'
 import { waitingVerbs } from '../remote/waiting-verbs.js'
+import { ClusterEvents } from './cluster-events.js'
 import { workerVerbs } from './cluster-queues.js'
 import { type CheckCluster, statusVerbs } from './cluster-status.js'
 import { letterId, summariesOfAllShards } from './cluster-summaries.js'
@@ -60,6 +61,7 @@ interface ClusterApiDeps {
 export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): ClusterApi {
   const { limits } = deps
   const requests = new ShardRequests(client, limits)
+  const { eventLog, shardOffsets, page } = new ClusterEvents(client, limits)
   const ofOwner = forwardingApi((name, input) => requests.ofOwner(name, input))
   const watch: Transport['watch'] = (request, listener) => openFeed(client, limits, request, listener)
   const transport: ClusterApi = {
@@ -67,7 +69,7 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
     ...commandsThrough(client, deps),
     ...ofAllShards(requests, client, limits),
     ...summariesOfAllShards(requests, limits),
-    ...statusVerbs(client, requests, () => transport, deps.checkCluster),
+    ...statusVerbs(client, requests, page, () => transport, deps.checkCluster),
     ...workerVerbs(client, requests, limits),
     fork: async request => {
       const shard = client.shardOf(addressOf(typeOf(request.address), request.key))
@@ -77,7 +79,8 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
     audit: (request = {}) => auditOfAll(request, requests, client.shards, limits),
     changes: request => changesFromFeeds(request, watch),
     events: request => events(client, limits, request, ofOwner.published),
-    eventLog: request => client.eventLog(request),
+    eventLog,
+    shardOffsets,
     describeShards: () => requests.ofAll('describe', {}),
     isCluster: true,
     blobs: client.blobs,

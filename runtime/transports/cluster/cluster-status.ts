@@ -9,6 +9,7 @@ import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ClusterClient } from '../../../cluster/index.js'
 import { clusterSystem } from '../../api/system/cluster-system.js'
 import { findingsOf } from '../../api/system/findings.js'
+import type { ReadEvents } from '../../api/system/lag.js'
 import type { ShardRequests } from './shard-requests.js'
 
 /** The checks of servers, streams and members. */
@@ -18,6 +19,7 @@ export type CheckCluster = () => Promise<readonly Finding[]>
 export function statusVerbs(
   client: ClusterClient,
   requests: ShardRequests,
+  readEvents: ReadEvents,
   api: () => Api,
   check: CheckCluster | undefined,
 ): Pick<Api, 'definition' | 'system' | 'doctor'> {
@@ -27,7 +29,7 @@ export function statusVerbs(
     },
     clock: client.clock,
     tables: () => client.tables(),
-    readEvents: (type, after) => client.eventPage(type, after),
+    readEvents,
     ofShard: one => requests.of(one, 'system', {}),
   })
   const doctor = async () =>

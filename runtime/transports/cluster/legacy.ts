@@ -7,8 +7,10 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { historyPage } from '../../views/history-window.js'
 
 /** @throws OlderOwnerError if the error of a request says that the owner lacks its verb */
-export function assertKnowsVerb(shard: number, verb: VerbName, { message }: Error): void {
-  if (/^(no|unknown) verb '/.test(message)) throw new OlderOwnerError(shard, `'${verb}'`)
+export function assertKnowsVerb(shard: number, verb: string, { message }: Error): void {
+  // On the subject of a type it checks first what the request is about, which it cannot tell.
+  if (/^(no|unknown) verb '|^'\w+' on the subject of the type /.test(message))
+    throw new OlderOwnerError(shard, `'${verb}'`)
 }
 
 /** For a response to `list` or `count` that names no format: such an owner ignores filters that it does not know. @throws OlderOwnerError */

@@ -13,7 +13,8 @@ import { assertKnowsFilters, assertKnowsVerb } from './legacy.js'
 /** The one type of actors that a request reads or changes, as a token of an address. Undefined if it may concern others too. */
 export function subjectTypeOf(verb: string, input: unknown): string | undefined {
   const { address, token, type } = (input ?? {}) as Readonly<Record<string, unknown>>
-  if (isFiltered(verb)) return typeof type === 'string' && type !== '' ? encodeToken(type) : undefined
+  if (isFiltered(verb) || verb === 'eventPage' || verb === 'shardOffsets')
+    return typeof type === 'string' && type !== '' ? encodeToken(type) : undefined
   if (verb !== FEED_VERB && verbOf(verb as VerbName)?.servedBy !== 'owner') return undefined
   const actors = [address, typeof token === 'string' ? readAttemptToken(token).actor : undefined]
   const [only, ...others] = new Set(

@@ -98,9 +98,8 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   await report('restore', fixture.path('up'), '--nats', url, '--shards', '3')
   const member = await fixture.start('member', { cluster: { servers: url } })
   assert.deepEqual(await stateOf(member), before)
-  for (const text of ['new', 'secret', 'third']) await member.actor(notice, text).start(text)
-  // The events of these actors stay in the cluster's event log, although retention removes the actors.
-  await until(async () => (await member.count(notice)) === 0 || undefined)
+  for (const text of ['new', 'secret', 'third'])
+    await member.actor(notice, text).start(text, { until: 'done' })
   await report('backup', fixture.path('down'), '--nats', url)
   await fixture.stopAll()
 

@@ -162,8 +162,15 @@ test('erased events that were the last of the event log hold up nothing, and sta
   const group = await second.consumerGroup('all', person, { from: 'start' })
   const keys: string[] = []
   const consumer = group.consume(({ key }) => void keys.push(key), { concurrency: 1 })
-  await until(() => keys.includes('dee') || undefined)
+  await until(() => (keys.includes('ann') && keys.includes('dee')) || undefined)
   await consumer.stop()
-  assert.deepEqual(keys, ['ann', 'dee'])
+  assert.deepEqual(keys.sort(), ['ann', 'dee'])
+  const { body } = await second.fetch(new Request('http://localhost/events/person?after=0.0'))
+  let exported = ''
+  for await (const text of body!.pipeThrough(new TextDecoderStream())) {
+    exported += text
+    if (exported.includes('person/dee')) break
+  }
+  assert.deepEqual(exported.match(/person\/\w+/g), ['person/ann', 'person/dee'])
   await fixture.stopAll()
 })

@@ -1,4 +1,5 @@
 /** Histories outlive the members that wrote them, and a history that is incomplete says so. */
+
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { rm, writeFile } from 'node:fs/promises'
@@ -16,6 +17,7 @@ import { defineActor } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { strict } from '../../support/http-fixture.js'
+import { newsroom, publish } from '../../support/newsroom.js'
 import { add, RepairFixture } from '../../support/repair-fixture.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -40,12 +42,13 @@ const [FIRST, SECOND, THIRD] = (() => {
 })()
 
 /** A cluster whose log was purged. Only the stopped member `THIRD` has the first four entries of `old` and `erased`. */
-async function purged(t: TestContext) {
+async function purged(t: TestContext, begin?: (member: ClusterMember) => Promise<void>) {
   // Before the server stops.
   t.after(() => fixture.stopAll())
-  const fixture = await RepairFixture.open(t, [strict, ticker])
+  const fixture = await RepairFixture.open(t, [strict, ticker, newsroom])
   const floors = new LogFloors(await connectionFor(t, fixture.server.url), { names: namesOf() })
   const member = await fixture.start(THIRD, {}, { ...LIMITS, checkpointCheckMs: 50, checkpointEntriesMin: 5 })
+  await begin?.(member)
   for (const key of ['old', 'erased']) await add(member, key, 3)
   const journal = member.shard(0)!.journal!
   // A checkpoint includes the entries that are not materialized.
@@ -177,3 +180,22 @@ test('the doctor is bad and drain fails while a history cannot be copied', async
   const again = await start(SECOND)
   await until(() => isWhole(again) && (holder.shards.length === 0 || undefined))
 })
+
+for (const isLost of [false, true])
+  test(`a consumer group ${isLost ? 'is told of a history that is lost' : 'gets the events of a fetched history'}`, async t => {
+    const { start } = await purged(t, async member => {
+      await member.consumerGroup('readers', newsroom, { events: ['story'] })
+      await publish(member, 'a', 1)
+    })
+    if (!isLost) await start(THIRD)
+    const member = await start(FIRST)
+    await until(() => member.owned.length > 0 || undefined)
+    await publish(member, 'a', 2)
+    const group = await member.consumerGroup('readers', newsroom, { events: ['story'] })
+    const got: number[] = []
+    await using _ = group.consume(({ event }) => got.push((event as { n: number }).n), {
+      leaseMs: TIMEOUT_MS,
+    })
+    await until(() => got.includes(2) || undefined)
+    assert.deepEqual([got, (await group.status()).missed?.length], isLost ? [[2], 1] : [[1, 2], undefined])
+  })

@@ -78,18 +78,15 @@ test('streams restored from snapshots of NATS start as they were, more than once
   assert.deepEqual(fixture.errors, [])
 })
 
-test('after an accepted loss, members with a shorter journal or none join, and a group learns what it missed', async t => {
+test('after an accepted loss, members with a shorter journal or none join, and a group misses nothing', async t => {
   const fixture = await RepairFixture.open(t, [account])
   const first = await fixture.start('m1')
   await book(first, 'read')
-  const {
-    events: [read],
-  } = await consume(first, 1)
+  await consume(first, 1)
   const standby = await fixture.start('short')
   await until(() => standby.shard(0)?.journal?.logPosition)
   await fixture.stop('short')
-  await book(first, 'missed')
-  const { at } = (await all(first.actor(account, 'ann').history())).at(-1)!
+  await book(first, 'unread')
   await fixture.stopAll()
   await removeStreams(t, fixture.server.url)
 
@@ -112,18 +109,12 @@ test('after an accepted loss, members with a shorter journal or none join, and a
     assert.deepEqual([...member.broken], [])
     if (id === 'short') continue
     await book(member, 'new')
-    const { events, status } = await consume(member, 2)
+    const { events, status } = await consume(member, 3)
     assert.deepEqual(
       events.map(({ transfer }) => transfer),
-      ['new'],
+      ['unread', 'new'],
     )
-    const [period, ...others] = status.missed ?? []
-    assert.deepEqual([period?.from, others], [read!.at, []])
-    assert.ok(at <= period!.to && period!.to <= events[0]!.at)
-    assert.equal(
-      fixture.warnings.filter(({ message }) => message.includes('the event log was lost')).length,
-      1,
-    )
+    assert.equal(status.missed, undefined)
   }
 })
 

@@ -186,6 +186,8 @@ export class Member implements Owner {
     if (known !== undefined) return known
     const { plan, table } = this.#deps
     const shard = new MemberShard(number, {
+      // The simulation has no consumer groups.
+      groupHolds: { firstUnread: async () => () => Number.POSITIVE_INFINITY },
       // The simulated actors have no blobs, so it never uses a client.
       blobCollector: new BlobCollector({ client: {} } as never),
       bindings: this.bindings,

@@ -1,12 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  applySync,
-  type GroupState,
-  leasesOf,
-  PENDING_MAX,
-  type Sync,
-} from '../../../../runtime/features/consumer-groups/group-actor.js'
+import { applySync, leasesOf } from '../../../../runtime/features/consumer-groups/group-actor.js'
+import { PENDING_MAX } from '../../../../runtime/features/consumer-groups/group-offsets.js'
+import type { GroupState, Sync } from '../../../../runtime/features/consumer-groups/group-state.js'
 
 const empty: GroupState = {
   source: { type: 't' },
@@ -53,4 +49,15 @@ test('events that lost two consumers are leased one at a time', () => {
   const once = sync(sync(empty, 'a', 0, range(0, 3)), 'b', 10)
   assert.equal(leasesOf(once, 'b').size, 3)
   assert.equal(leasesOf(sync(sync(once, 'c', 20), 'c', 21), 'c').size, 1)
+})
+
+test('after a new log, the group reads the positions again that a shorter journal has lost', () => {
+  const events = ['3.1:0', '8.1:0'].map((offset, actor) => ({ offset, actor }))
+  const start = { ...empty, shards: ['1.0:0', '4.0:1'], incarnation: 1 }
+  const read = sync(start, 'a', 0, { ranges: [{ after: '1.0:0', to: '9.0:0', events }] })
+  const { shards, pending } = sync(read, 'a', 0, {
+    ranges: [],
+    newLog: { shards: ['6.0:0', '7.0:1'], incarnation: 2 },
+  })
+  assert.deepEqual([shards, pending.map(({ offset }) => offset)], [['6.0:0', '4.0:1'], ['3.1:0']])
 })

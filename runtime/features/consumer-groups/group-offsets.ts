@@ -1,0 +1,140 @@
+/**
+ * How far a consumer group has read, and how reported events become pending. A group has one offset in each log that it reads. An actor
+ * with more than its share of the pending events falls *behind*: it gets an offset of its own, and the group reads on for the others.
+ */
+import { isAfter, offsetBefore, shardIn } from '../../../actors/ports/event-log.js'
+import type { EventReference, GroupState, LogRange, PendingEvent } from './group-state.js'
+
+/** Pending events of a group, and actors that are behind. These bounds are part of its steps, so they cannot be configured. */
+export const PENDING_MAX = 1_000
+/** An actor may have one pending event for this many free places. */
+const FREE_PER_EVENT = 8
+
+/** The offsets from which the group reads on. */
+export function offsetsOf({ offset, shards, isDraining }: GroupState): readonly string[] {
+  return shards === undefined || isDraining ? [offset] : shards
+}
+
+/** The group's offset in the log that another offset belongs to; undefined if it does not read that log now. */
+export function offsetBeside(state: GroupState, other: string): string | undefined {
+  const own = offsetsOf(state)[shardIn(other) ?? 0]
+  return own !== undefined && shardIn(own) === shardIn(other) ? own : undefined
+}
+
+/** In each log, the offset up to which all events are acknowledged. Retried dead letters do not count. */
+export function acknowledgedOffsets(state: GroupState): string[] {
+  const oldest = new Map<number | undefined, string>()
+  for (const offset of [
+    ...offsetsOf(state),
+    ...(state.shards ?? []),
+    ...(state.behind ?? []).map(one => one.offset),
+    ...state.pending.flatMap(one => (one.retried === undefined ? offsetBefore(one.offset) : [])),
+  ]) {
+    const known = oldest.get(shardIn(offset))
+    if (known === undefined || isAfter(known, offset)) oldest.set(shardIn(offset), offset)
+  }
+  return [...oldest.values()]
+}
+
+/** The actors that are behind and use less than half of their share, those with the fewest pending events first. */
+export function readyToCatchUp({ behind = [], pending }: GroupState): NonNullable<GroupState['behind']> {
+  if (behind.length === 0) return behind
+  const shares = new Shares(pending)
+  return behind
+    .filter(({ actor }) => 2 * shares.usedBy(actor) < shares.size)
+    .sort((a, b) => shares.usedBy(a.actor) - shares.usedBy(b.actor))
+}
+
+/** Several consumers may report overlapping ranges. @param mayFallBehind otherwise one actor may have all pending events */
+export function withRange(state: GroupState, range: LogRange, mayFallBehind: boolean): GroupState {
+  const from = offsetBeside(state, range.after)
+  if (from === undefined || isAfter(range.after, from)) return state
+  if (range.actors !== undefined) return withCatchUp(state, range, new Set(range.actors))
+  if (!isAfter(range.to, from)) return state
+  const shard = shardIn(from)
+  const shares = new Shares(state.pending)
+  const elsewhere = state.behind?.filter(one => shardIn(one.offset) !== shard) ?? []
+  const behind = new Map(
+    state.behind?.filter(one => shardIn(one.offset) === shard).map(one => [one.actor, one]),
+  )
+  let reached = from
+  const isAllRead = range.events.every(event => {
+    const { actor, offset } = event
+    if (!isAfter(offset, from)) return true
+    if (shares.size <= 0 || elsewhere.length + behind.size >= PENDING_MAX) return false
+    if (behind.has(actor) || (mayFallBehind && !shares.hasRoomFor(actor)))
+      behind.set(actor, { actor, offset: behind.get(actor)?.offset ?? offsetBefore(offset), last: offset })
+    else shares.add(event)
+    reached = offset
+    return true
+  })
+  const offset = isAllRead ? range.to : reached
+  return {
+    ...state,
+    ...(shard === undefined ? { offset } : { shards: state.shards?.with(shard, offset) }),
+    pending: shares.pending,
+    ...(behind.size > 0 && { behind: [...elsewhere, ...behind.values()] }),
+  }
+}
+
+function withCatchUp(state: GroupState, { after, to, events }: LogRange, actors: Set<number>): GroupState {
+  const shares = new Shares(state.pending)
+  const behind = (state.behind ?? []).flatMap(one => {
+    const { actor, offset, last } = one
+    const isCovered = shardIn(offset) === shardIn(after) && !isAfter(after, offset) && isAfter(to, offset)
+    if (!actors.has(actor) || !isCovered) return one
+    for (const event of events) {
+      if (event.actor !== actor || !isAfter(event.offset, offset) || isAfter(event.offset, last)) continue
+      if (!shares.hasRoomFor(actor)) return { ...one, offset: offsetBefore(event.offset) }
+      shares.add(event)
+    }
+    return isAfter(last, to) ? { ...one, offset: to } : []
+  })
+  return { ...state, pending: shares.pending, behind }
+}
+
+/** A new log may continue journals that are shorter than what the group has read, and then uses their positions again. */
+export function withNewLog(state: GroupState, starts: readonly string[], incarnation: number): GroupState {
+  if (state.shards === undefined || incarnation <= (state.incarnation ?? 0)) return state
+  const capped = (offset: string) => {
+    const start = starts[shardIn(offset) ?? -1]
+    return start !== undefined && isAfter(offset, start) ? start : offset
+  }
+  const remains = ({ offset }: EventReference) => capped(offset) === offset
+  return {
+    ...state,
+    incarnation,
+    shards: state.shards.map(capped),
+    pending: state.pending.filter(one => one.retried !== undefined || remains(one)),
+    behind: (state.behind ?? [])
+      .map(one => ({ ...one, last: capped(one.last) }))
+      .filter(({ offset, last }) => isAfter(last, offset)),
+  }
+}
+
+/** Shares shrink as the pending events grow, so some room is left for further actors. */
+class Shares {
+  readonly pending: PendingEvent[] = []
+  readonly #used = new Map<number, number>()
+
+  constructor(pending: readonly PendingEvent[]) {
+    for (const event of pending) this.add(event)
+  }
+
+  get size(): number {
+    return (PENDING_MAX - this.pending.length) / FREE_PER_EVENT
+  }
+
+  usedBy(actor: number): number {
+    return this.#used.get(actor) ?? 0
+  }
+
+  hasRoomFor(actor: number): boolean {
+    return this.usedBy(actor) < this.size
+  }
+
+  add(event: PendingEvent): void {
+    this.pending.push(event)
+    this.#used.set(event.actor, this.usedBy(event.actor) + 1)
+  }
+}

@@ -1,0 +1,115 @@
+/** The state of a consumer group, and what its consumers report. */
+import type { LoggedEvent } from '../../../actors/ports/event-log.js'
+import type { ConsumerGroupStatus } from './types.js'
+
+export interface GroupSource {
+  /** Type of the actors. */
+  readonly type: string
+  /** Sorted event types; absent: all. */
+  readonly events?: readonly string[]
+}
+
+export interface GroupState {
+  /** Absent once the group is removed. */
+  readonly source?: GroupSource
+  /** Grows when a group is created under this name. */
+  readonly generation: number
+  /** In the journal of an embedded runtime, or in the stream `EVENTS` (legacy.ts). */
+  readonly offset: string
+  /** In a cluster: the offset in each shard's journal, and the incarnation of the commit log in which they hold. */
+  readonly shards?: readonly string[] | undefined
+  readonly incarnation?: number
+  /** Identifies the restore that gave it its offsets. */
+  readonly restore?: string
+  /** It reads the stream up to `shards` first. */
+  readonly isDraining?: true
+  /** Actors whose events after `offset`, up to `last`, were passed over (group-offsets.ts). */
+  readonly behind?: readonly (EventReference & { readonly last: string })[]
+  /** From format 6 on: when an older consumer last sent a `SYNC`, and when any reported events of the stream. */
+  readonly legacy?: { readonly syncedAt?: number; readonly readAt?: number }
+  readonly pending: readonly PendingEvent[]
+  readonly leases: readonly Lease[]
+  readonly lastLease: number
+  /** Time of the last `SYNC`. */
+  readonly syncedAt?: number
+  readonly handled: number
+  readonly deadLettered: number
+  /** Time of the last event that it has read from the stream. */
+  readonly readAt?: number
+  readonly missed?: ConsumerGroupStatus['missed']
+  /** Changes with each erasure of an actor whose events it may have read (erased-events.ts). */
+  readonly erasures?: number
+}
+
+export interface EventReference {
+  readonly offset: string
+  /** Hash of the actor's address. Actors with the same hash are only ordered more strictly than needed. */
+  readonly actor: number
+}
+
+export interface PendingEvent extends EventReference {
+  readonly lease?: number
+  /** Attempts that failed, including `losses`: those whose lease expired. */
+  readonly failures?: number
+  readonly losses?: number
+  readonly dueAt?: number
+  /** Set for a retried dead letter, whose event may have left the log. */
+  readonly retried?: { readonly copy?: LoggedEvent }
+  /** `auditKeyOf` its actor, if that was erased. */
+  readonly erased?: string
+}
+
+interface Lease {
+  readonly id: number
+  readonly consumer: string
+  readonly expiresAt: number
+}
+
+/** `failed` and `released` end the lease. `released` counts no attempt. */
+export interface EventResult {
+  readonly lease: number
+  readonly offset: string
+  readonly outcome: 'handled' | 'dead' | 'failed' | 'released'
+  readonly delayMs?: number
+}
+
+/** All events of the group in the log after `after`, up to `to`. */
+export interface LogRange {
+  readonly after: string
+  readonly to: string
+  readonly events: readonly EventReference[]
+  /** It has only the events of these actors, which are behind. */
+  readonly actors?: readonly number[]
+  /** The stream is drained with it. */
+  readonly isLast?: true
+}
+
+export interface ShardOffsets {
+  readonly shards: readonly string[]
+  readonly incarnation: number
+}
+
+/** A consumer reports results and new events, renews its leases, and gets new ones until it has `concurrency`. */
+export interface Sync {
+  readonly consumer: string
+  readonly generation: number
+  readonly concurrency: number
+  readonly leaseMs: number
+  readonly results: readonly EventResult[]
+  /** Absent only from consumers before format 6. */
+  readonly ranges?: readonly LogRange[]
+  /** As in the state by which the consumer has read. */
+  readonly restore?: string | undefined
+  /** Where the journals take over from the stream, if the group's offset is still `after`. */
+  readonly cut?: ShardOffsets & { readonly after: string }
+  /** Where a new incarnation of the commit log began. */
+  readonly newLog?: ShardOffsets
+  /** Set by the step, if all members read format 6. */
+  readonly mayUseShards?: boolean
+  /** For a group without `shards`. */
+  readonly read?: LogRange
+  /** Time of the last event in `read`. */
+  readonly readAt?: number
+  /** The consumer has found that events up to this time are lost. */
+  readonly lostUntil?: number
+}

@@ -1,0 +1,72 @@
+/**
+ * Groups and consumers from before format 6. In a cluster they read the stream `EVENTS`, whose offsets are in their idempotency keys, and
+ * they know of no actors that are behind. A group stays as they need it while one of them is at work.
+ *
+ * Then a consumer stores a cut: an offset in each journal, after all that the group has read. The group drains the stream of the events
+ * before the cut, and continues in the journals.
+ */
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import { isAfter, isOfStream, type LoggedEvent, shardIn } from '../../../actors/ports/event-log.js'
+import type { GroupState, Sync } from './group-state.js'
+
+/** For how long after its last `SYNC` an older consumer counts as being at work. */
+const AT_WORK_MS = 60_000
+
+export function hasOlderConsumer({ legacy }: GroupState, now: number): boolean {
+  return legacy === undefined || (legacy.syncedAt !== undefined && now < legacy.syncedAt + AT_WORK_MS)
+}
+
+/** Whether the group can store a cut, and has none. */
+export function lacksCut({ legacy, shards, offset }: GroupState): boolean {
+  return legacy !== undefined && shards === undefined && isOfStream(offset)
+}
+
+/** Whether an event of the stream is left to the journals. */
+export function isAfterCut({ shards }: GroupState, { entry }: Pick<LoggedEvent, 'entry'>): boolean {
+  if (entry === undefined) return false
+  const cut = shards?.[shardIn(entry) ?? -1]
+  return cut !== undefined && !isAfter(cut, entry)
+}
+
+/** A new group whose first consumer is an older one reads the stream. */
+function mayReadStream({ syncedAt, offset }: GroupState): boolean {
+  return syncedAt === undefined && isOfStream(offset)
+}
+
+export function refusalOfOlderConsumer(
+  state: GroupState,
+  sync: Sync,
+  group: Address,
+): PerdureError | undefined {
+  if (sync.ranges !== undefined || sync.generation !== state.generation || mayReadStream(state))
+    return undefined
+  if (state.shards === undefined && !state.behind?.length) return undefined
+  return new PerdureError(
+    'InvalidEvent',
+    `${group}: consumers of a newer version of Perdure have taken this group over, and its events wait for them: upgrade this consumer`,
+    { actorId: group },
+  )
+}
+
+/** Notes who has sent the `SYNC`, and stores its cut unless the group has read on meanwhile. */
+export function withConsumer(state: GroupState, { ranges, read, cut }: Sync, now: number): GroupState {
+  const { syncedAt } = state
+  const legacy = {
+    ...(state.legacy ??
+      (syncedAt !== undefined && state.shards === undefined && { syncedAt, readAt: syncedAt })),
+    ...(ranges === undefined && { syncedAt: now }),
+    ...(read !== undefined && isOfStream(read.to) && { readAt: now }),
+  }
+  const { shards: _, ...ofStream } = state
+  if (ranges === undefined && mayReadStream(state)) return { ...ofStream, legacy }
+  if (cut?.after !== state.offset || !lacksCut(state)) return { ...state, legacy }
+  return { ...state, legacy, shards: cut.shards, incarnation: cut.incarnation, isDraining: true }
+}
+
+export function withDrainedStream(state: GroupState, { ranges = [] }: Sync): GroupState {
+  if (!state.isDraining || !ranges.some(({ isLast, to }) => isLast && !isAfter(to, state.offset)))
+    return state
+  const { isDraining: _, readAt: __, ...drained } = state
+  return drained
+}

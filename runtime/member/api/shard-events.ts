@@ -1,0 +1,97 @@
+/** Serves the event log of an owned shard to consumer groups (runtime/transports/cluster/cluster-events.ts). */
+
+import type { Input } from '../../../actors/contract/contract.js'
+import { type EventPage, inShard, parseOffset, SKIPPED_MAX } from '../../../actors/ports/event-log.js'
+import { onAbort } from '../../../actors/util/listeners.js'
+import type { ClusterClient } from '../../../cluster/index.js'
+import { journalPage, positionAt } from '../../shard/journal-events.js'
+import type { ShardService } from '../../shard/shard-service.js'
+import {
+  EVENTS_WAIT_MS,
+  type PageRequest,
+  type ShardOffset,
+} from '../../transports/cluster/cluster-events.js'
+import { cutTime } from '../shards/legacy.js'
+
+interface ShardEventsDeps {
+  readonly shard: number
+  readonly service: ShardService
+  readonly client: ClusterClient
+  /** Whether the journal lacks history that may still come. */
+  isFetching(): boolean
+  /** Since when the cluster writes its present format. */
+  formatSince(): number | undefined
+}
+
+export class ShardEvents {
+  readonly #deps: ShardEventsDeps
+  readonly #waits = new Set<AbortController>()
+
+  constructor(deps: ShardEventsDeps) {
+    this.#deps = deps
+  }
+
+  async offset({ beginAt: at, streamReadAt = 0 }: Input<'shardOffsets'>): Promise<ShardOffset> {
+    const { shard, service, client, isFetching, formatSince } = this.#deps
+    const { journal } = service
+    let position = journal.position + 1
+    if (at === 'start') position = isFetching() ? 1 : journal.historyFrom
+    else if (at === 'incarnation') position = positionAt(journal, client.logCreatedAt)
+    else if (at === 'cut') {
+      position = positionAt(journal, cutTime(streamReadAt, formatSince(), service))
+      await client.untilEventsCopied()
+    }
+    return { offset: inShard(`${position}.0`, shard), incarnation: client.incarnation }
+  }
+
+  async page(request: PageRequest): Promise<EventPage> {
+    const { shard, client } = this.#deps
+    const [position, index] = parseOffset(request.after)
+    const page = await this.#read({ ...request, after: `${position}.${index}` }, position)
+    const events = page.events.map(event => ({ ...event, offset: inShard(event.offset, shard) }))
+    return { ...page, events, offset: inShard(page.offset, shard), incarnation: client.incarnation }
+  }
+
+  /** The shard leaves: readers then ask its next owner. */
+  end(): void {
+    for (const wait of this.#waits) wait.abort()
+  }
+
+  async #read({ type, after, waits }: PageRequest, position: number): Promise<EventPage> {
+    const { service, isFetching } = this.#deps
+    const { journal, clock } = service
+    const { historyFrom } = journal
+    let page: EventPage = { events: [], offset: after }
+    if (Math.max(1, position) < historyFrom) {
+      if (!isFetching()) {
+        const [first] = journal.published(historyFrom - 1)
+        return { events: [], offset: `${historyFrom}.0`, gap: true, lostUntil: first?.at ?? clock.now() }
+      }
+      if (waits)
+        await this.#wait(
+          signal => new Promise(resolve => onAbort(signal, () => resolve())),
+          service.limits.shardRetryMs,
+        )
+      return page
+    }
+    if (!waits)
+      return position > journal.position ? { ...page, isLast: true } : journalPage(journal, type, after)
+    await this.#wait(async signal => {
+      for await (page of service.eventLog({ type, after, signal }))
+        if (page.events.length > 0 || parseOffset(page.offset)[0] - position >= SKIPPED_MAX) return
+    })
+    return page
+  }
+
+  async #wait(until: (signal: AbortSignal) => Promise<void>, ms = EVENTS_WAIT_MS): Promise<void> {
+    const wait = new AbortController()
+    const cancel = this.#deps.service.clock.after(Math.min(ms, EVENTS_WAIT_MS), () => wait.abort())
+    this.#waits.add(wait)
+    try {
+      await until(wait.signal)
+    } finally {
+      cancel()
+      this.#waits.delete(wait)
+    }
+  }
+}

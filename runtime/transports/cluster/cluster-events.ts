@@ -1,0 +1,99 @@
+/** Reads the event logs of a cluster: a shard's from its owner (runtime/member/api/shard-events.ts), or else the stream `EVENTS`. */
+
+import { decodeReceived, encode } from '../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import { InvalidEventError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type EventPage, parseOffset, shardIn } from '../../../actors/ports/event-log.js'
+import { defined } from '../../../actors/util/defined.js'
+import { onAbort } from '../../../actors/util/listeners.js'
+import type { ClusterClient } from '../../../cluster/index.js'
+import type { ReadEvents } from '../../api/system/lag.js'
+import type { GroupProgress } from '../../features/consumer-groups/unread-events.js'
+import { errorIn } from '../control/wire-reply.js'
+import { assertKnowsVerb } from './legacy.js'
+import { subjectTypeOf } from './shard-requests.js'
+
+/** For how long an owner holds a request for events while there are none. */
+export const EVENTS_WAIT_MS = 10_000
+
+export interface PageRequest {
+  readonly type: string
+  readonly after: string
+  readonly waits: boolean
+}
+
+export interface ShardOffset {
+  readonly offset: string
+  readonly incarnation: number
+}
+
+export class ClusterEvents {
+  readonly #client: ClusterClient
+  readonly #limits: Limits
+
+  constructor(client: ClusterClient, limits: Limits) {
+    this.#client = client
+    this.#limits = limits
+  }
+
+  readonly eventLog: Api['eventLog'] = request => {
+    const { after = '' } = request
+    const shard = shardIn(after)
+    if (shard === undefined) return this.#client.eventLog(request)
+    parseOffset(after)
+    if (shard < this.#client.shards) return this.#pages(shard, after, request)
+    throw new InvalidEventError(
+      'the event log',
+      `an offset in one of ${this.#client.shards} shards`,
+      `'${after}'`,
+    )
+  }
+
+  readonly page: ReadEvents = (type, after) => {
+    const shard = shardIn(after)
+    if (shard === undefined) return this.#client.eventPage(type, after)
+    return this.#ask(shard, 'eventPage', { type, after, waits: false })
+  }
+
+  readonly shardOffsets: Api['shardOffsets'] = async ({ type, beginAt, streamReadAt }) => {
+    const stream = await this.#client.endOfEvents()
+    const all = await Promise.all(this.#askAll<ShardOffset>('shardOffsets', { type, beginAt, streamReadAt }))
+    const incarnation = Math.min(...all.map(one => one.incarnation))
+    return { shards: all.map(one => one.offset), incarnation, ...defined({ stream }) }
+  }
+
+  /** By the shard of each group's actor. */
+  groups(): Promise<readonly GroupProgress[]>[] {
+    return this.#askAll('groups', {})
+  }
+
+  async *#pages(shard: number, from: string, { type, signal }: Input<'eventLog'>): AsyncGenerator<EventPage> {
+    yield { events: [], offset: from }
+    // The first response comes at once, so that a reader that looks for a removed event learns that it is gone.
+    for (let after = from, waits = false; signal?.aborted !== true; waits = true) {
+      const page = await new Promise<EventPage | undefined>((resolve, reject) => {
+        const stop = signal && onAbort(signal, () => resolve(undefined))
+        this.#ask<EventPage>(shard, 'eventPage', { type, after, waits }).then(resolve, reject).finally(stop)
+      })
+      if (page === undefined) return
+      after = page.offset
+      yield page
+    }
+  }
+
+  #askAll<Result>(verb: string, request: object): Promise<Result>[] {
+    return Array.from({ length: this.#client.shards }, (_, shard) => this.#ask(shard, verb, request))
+  }
+
+  async #ask<Result>(shard: number, verb: string, request: object): Promise<Result> {
+    const timeoutMs = EVENTS_WAIT_MS + this.#limits.remoteReplyMsMax
+    const options = { timeoutMs, isRead: true, type: subjectTypeOf(verb, request) }
+    const response = decodeReceived(await this.#client.owners.ask(shard, verb, encode(request), options))
+    const { ok, result } = response as { ok: boolean; result: Result }
+    if (ok) return result
+    const error = errorIn(response)
+    assertKnowsVerb(shard, verb, error)
+    throw error
+  }
+}

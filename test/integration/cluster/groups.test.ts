@@ -1,0 +1,211 @@
+/** Consumer groups read journals: they outlast the stream of events, hold back retention, and keep their keys through restores. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { activity, type Client, type ConsumerGroup, type Runtime, workflow } from '../../../runtime/index.js'
+import { perdure } from '../../scenarios/cli/terminal.js'
+import { all, BackupFixture, report } from '../../support/bank.js'
+import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
+import { type News, newsroom, publish } from '../../support/newsroom.js'
+import { filesWith } from '../../support/stored-text.js'
+import { NEVER_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const billing = (type: string) =>
+  workflow({
+    type,
+    version: '1',
+    retainMs: 1,
+    rememberIdsMs: 1,
+    actors: { render: activity(async ({ input }: { input: string }) => new Blob([input])) },
+    types: { emitted: {} as { type: 'billed'; pdf: Blob } },
+    *run({ render, emit, key }) {
+      for (const page of [1, 2]) emit({ type: 'billed', pdf: yield* render(`${type} ${key} ${page}`) })
+    },
+  })
+const [bill, draft] = [billing('bill'), billing('draft')]
+const limits = { ...testLimits, retentionSweepMs: 50, leaveMsMax: 100, stopMsMax: 100 }
+const steady = { leaseMs: TIMEOUT_MS }
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
+const numbers = (count: number) => Array.from({ length: count }, (_, n) => n)
+const handled = (group: ConsumerGroup<unknown>, count: number) =>
+  until(async () => (await group.status()).handled >= count || undefined)
+const removed = (client: Client, type: typeof bill) =>
+  until(async () => (await client.count(type)) === 0 || undefined)
+
+async function open(t: TestContext) {
+  const fixture = await BackupFixture.open(t, [bill, draft, newsroom])
+  const { url } = await serverFor(t)
+  const { streams } = await managerOf(await connectionTo(t, url))
+  const member = (name = 'perdure', shards = 3) =>
+    fixture.start(name, { limits, cluster: { servers: url, name, shards } })
+  const copied = (count: number) =>
+    until(async () => (await streams.info('PERDURE_EVENTS')).state.last_seq >= count || undefined)
+  return { fixture, url, streams, member, copied }
+}
+
+/** Handles stories until the group has handled that many in all. Returns them by actor, with their idempotency keys. */
+async function read(client: Client, count: number, name = 'readers') {
+  const group: ConsumerGroup<News> = await client.consumerGroup(name, newsroom)
+  const got: Record<string, [n: number, key: string][]> = {}
+  await using _ = group.consume(({ key, event, idempotencyKey }) => {
+    if (event.type === 'story') got[key] = [...(got[key] ?? []), [event.n, idempotencyKey]]
+  }, steady)
+  await handled(group, count)
+  return got
+}
+
+/** Sends what a client before format 6 sends to its group. */
+function sendAsOlder(runtime: Runtime, name: string, event: object): Promise<Response> {
+  const init = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(event),
+  }
+  return runtime.fetch(new Request(`http://localhost/actors/perdure:group/${name}/send`, init))
+}
+
+for (const loss of ['none, embedded', 'expired', 'deleted'] as const)
+  test(`a consumer that was down gets every event in order, with its blobs (stream: ${loss})`, async t => {
+    const { fixture, url, streams, member, copied } = await open(t)
+    const isEmbedded = loss === 'none, embedded'
+    const runtime = await (isEmbedded ? fixture.start('one', { limits }) : member())
+    const mailer = await runtime.consumerGroup('mailer', bill)
+    for (const type of [bill, draft])
+      await Promise.all(KEYS.map(key => runtime.actor(type, key).start(undefined, { until: 'done' })))
+    await removed(runtime, draft)
+    assert.equal(await runtime.count(bill), KEYS.length)
+    if (loss !== 'deleted') {
+      const { stdout } = await perdure(
+        undefined,
+        'doctor',
+        '--json',
+        ...(isEmbedded ? ['--path', fixture.path('one')] : ['--nats', url]),
+      )
+      assert.match(stdout, /'mailer' holds back the retention of 'bill': 12 unhandled/)
+    }
+    if (loss === 'deleted') await streams.delete('PERDURE_EVENTS')
+    if (loss === 'expired') {
+      await copied(24)
+      await streams.update('PERDURE_EVENTS', { max_age: 100e6, duplicate_window: 0 })
+      await until(async () => (await streams.info('PERDURE_EVENTS')).state.messages === 0 || undefined)
+    }
+    const got = new Map(KEYS.map(key => [key, [] as string[]]))
+    mailer.consume(async ({ key, event }) => got.get(key)?.push(await event.pdf.text()), steady)
+    await handled(mailer, 12)
+    assert.deepEqual(
+      [...got.values()],
+      KEYS.map(key => [`bill ${key} 1`, `bill ${key} 2`]),
+    )
+    assert.deepEqual(await mailer.status(), { handled: 12, deadLettered: 0, pending: 0, retrying: 0 })
+    await removed(runtime, bill)
+  })
+
+test('through restores to other shapes, groups get exactly what they had not handled, under the same keys', async t => {
+  const { fixture, url, streams, member, copied } = await open(t)
+  const first = await member()
+  const group = await first.consumerGroup('readers', newsroom)
+  await first.consumerGroup('idle', newsroom)
+  await publish(first, 'slow', ...numbers(200))
+  for (const key of KEYS) await publish(first, key, 0)
+  const consumer = group.consume(({ key }) => key === 'slow' && new Promise(() => {}), {
+    ...steady,
+    attemptMs: NEVER_MS,
+  })
+  await handled(group, 6)
+  await consumer.stop()
+  for (const key of KEYS) await publish(first, key, 1)
+  await copied(212)
+  await streams.purge('PERDURE_EVENTS', { seq: 150 })
+  await report('backup', fixture.path('1'), '--nats', url)
+  const rest = async (client: Client) => [await read(client, 212), await read(client, 212, 'idle')] as const
+  const expected = await rest(first)
+  assert.deepEqual([expected[0].slow?.map(([n]) => n), expected[0].a?.length], [numbers(200), 1])
+  await fixture.stopAll()
+
+  await report('restore', fixture.path('1'), '--nats', url, '--cluster-name', 'second', '--shards', '2')
+  const second = await member('second', 2)
+  await report('backup', fixture.path('2'), '--nats', url, '--cluster-name', 'second')
+  assert.deepEqual(await rest(second), expected)
+  await report('restore', fixture.path('2'), fixture.path('third'))
+  assert.deepEqual(await rest(await fixture.start('third')), expected)
+  await fixture.stopAll()
+  for (const name of ['perdure', 'second', 'third']) fixture.verify(name)
+})
+
+test('a group of an earlier release drains the stream under its keys, and then reads the journals', async t => {
+  const { fixture, url, streams, member, copied } = await open(t)
+  const first = await member()
+  await first.actor(bill, 'kept').start(undefined, { until: 'done' })
+  await first.actor(bill, 'secret').start(undefined, { until: 'done' })
+  await removed(first, bill)
+  for (const key of KEYS) await publish(first, key, 0, 1)
+  await copied(16)
+  for (const [name, type] of [
+    ['readers', 'newsroom'],
+    ['mailer', 'bill'],
+  ] as const) {
+    const created = await sendAsOlder(first, name, { type: 'CREATE', source: { type }, offset: '0.0.0.0' })
+    assert.ok(created.ok, await created.text())
+  }
+  await first.consumerGroup('newer', newsroom)
+  await report('backup', fixture.path('backup'), '--nats', url)
+  await fixture.stopAll()
+
+  await report('restore', fixture.path('backup'), fixture.path('embedded'))
+  const embedded = await fixture.start('embedded')
+  const expected = await read(embedded, 12)
+  assert.match(expected.a?.[0]?.[1] ?? '', /^readers:\d+:1\.\d+$/)
+  // Only the stream had the events of these actors.
+  await embedded.actor(bill, 'secret').erase()
+  const keys: string[] = []
+  const mailer = await embedded.consumerGroup('mailer', bill)
+  mailer.consume(({ key }) => keys.push(key), steady)
+  await handled(mailer, 2)
+  assert.deepEqual(keys, ['kept', 'kept'])
+  assert.ok(
+    !filesWith(fixture.path('embedded'), 'secret').includes(join(fixture.path('embedded'), 'journal.db')),
+  )
+
+  // In the restored cluster, all these events are from before its format began.
+  await report('restore', fixture.path('backup'), '--nats', url, '--cluster-name', 'second')
+  const second = await member('second')
+  await publish(second, 'a', 2)
+  const got = await read(second, 13)
+  assert.equal(got.a?.pop()?.[0], 2)
+  assert.deepEqual(got, expected)
+  await publish(second, 'a', 3)
+  assert.deepEqual(
+    (await read(second, 14)).a?.map(([n]) => n),
+    [3],
+  )
+  await streams.delete('SECOND_EVENTS')
+  await publish(second, 'a', 4)
+  assert.deepEqual(
+    (await read(second, 15)).a?.map(([n]) => n),
+    [4],
+  )
+  const sync = { type: 'SYNC', consumer: 'old', generation: 1, concurrency: 1, leaseMs: 1, results: [] }
+  assert.match(await (await sendAsOlder(second, 'readers', sync)).text(), /upgrade this consumer/)
+})
+
+test('a group of an earlier release holds back retention, and is told what only a lost stream had', async t => {
+  const { streams, member, copied } = await open(t)
+  const runtime = await member()
+  // It has read an event of a stream that no longer exists.
+  const offset = '1.1.1.1'
+  await sendAsOlder(runtime, 'mailer', { type: 'CREATE', source: { type: 'bill' }, offset })
+  const letter = { type: 'REDELIVER', generation: 1, offset, actor: 1, reason: '' }
+  await sendAsOlder(runtime, 'mailer', letter)
+  for (const type of [bill, draft]) await runtime.actor(type, 'a').start(undefined, { until: 'done' })
+  await removed(runtime, draft)
+  await copied(4)
+  await streams.purge('PERDURE_EVENTS')
+  const got: string[] = []
+  const mailer = await runtime.consumerGroup('mailer', bill)
+  mailer.consume(async ({ event }) => got.push(await event.pdf.text()), steady)
+  await handled(mailer, 2)
+  await until(async () => (await mailer.status()).deadLettered === 1 || undefined)
+  assert.deepEqual([got, (await mailer.status()).missed?.length], [['bill a 1', 'bill a 2'], 1])
+  assert.match((await all(runtime.deadLetters.list()))[0]?.error.message ?? '', /no longer stored/)
+})

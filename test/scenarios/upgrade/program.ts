@@ -1,0 +1,124 @@
+/** One process of a rolling upgrade, on the build of Perdure that it is given. It reports what it sees to its parent (run.ts). */
+import { setTimeout as pause } from 'node:timers/promises'
+import type * as Perdure from '../../../runtime/index.js'
+
+export interface Setup {
+  /** URL of the package's main module. */
+  readonly build: string
+  readonly servers: string
+  readonly role: 'member' | 'client' | 'worker' | 'consumer'
+  /** A member's directory, or a consumer's group. */
+  readonly name: string
+}
+
+export type Report =
+  | { readonly kind: 'ready' }
+  | { readonly kind: 'acknowledged'; readonly order: string }
+  | { readonly kind: 'counted'; readonly count: number | undefined }
+  | {
+      readonly kind: 'effect'
+      readonly by: string
+      readonly order: string
+      readonly text: string
+      readonly key: string
+    }
+
+const { build, servers, role, name } = JSON.parse(process.argv[2] ?? '') as Setup
+const { activity, connect, createRuntime, createWorker, defineActor, workflow } = (await import(
+  build
+)) as typeof Perdure
+const report = (message: Report) => new Promise(resolve => process.send?.(message, resolve))
+let isStopping = false
+const stopped = new Promise(resolve => process.once('message', resolve)).then(() => {
+  isStopping = true
+})
+process.once('disconnect', () => process.exit(1))
+
+const charge = activity(
+  async ({ input, actor, idempotencyKey }: Perdure.ActivityArguments<Blob>) => {
+    await report({
+      kind: 'effect',
+      by: 'worker',
+      order: actor.key,
+      text: await input.text(),
+      key: idempotencyKey,
+    })
+    return new Blob([`invoice ${actor.key}`])
+  },
+  { queue: 'pay' },
+)
+const order = workflow({
+  type: 'order',
+  version: '1',
+  actors: { charge },
+  types: { emitted: {} as { type: 'filed'; file: Blob } },
+  *run({ charge, emit }, basket: Blob) {
+    emit({ type: 'filed', file: basket })
+    emit({ type: 'filed', file: yield* charge(basket) })
+  },
+})
+const counter = defineActor({
+  type: 'counter',
+  version: '1',
+  create: () => undefined,
+  store: { context: { count: 0 }, on: { add: ({ count }: { count: number }) => ({ count: count + 1 }) } },
+})
+const actors = [order, counter]
+
+async function repeated(request: () => Promise<unknown>): Promise<void> {
+  for (;;) {
+    try {
+      return void (await request())
+    } catch (error) {
+      if (!['Unavailable', 'Timeout'].includes((error as Perdure.PerdureError).code)) throw error
+      await pause(100)
+    }
+  }
+}
+
+async function load(client: Perdure.Client, lane: string): Promise<void> {
+  for (let number = 0; !isStopping; number++) {
+    const id = `${lane}-${number}`
+    await repeated(() => client.actor(order, id).start(new Blob([`basket ${id}`]), { id }))
+    await repeated(() => client.actor(counter, lane).send({ type: 'add' }, { id }))
+    await report({ kind: 'acknowledged', order: id })
+    await pause(100)
+  }
+  await report({ kind: 'counted', count: (await client.actor(counter, lane).getSnapshot())?.context.count })
+}
+
+/** Resolves with a function that stops it. */
+async function start(): Promise<() => Promise<unknown>> {
+  if (role === 'member') {
+    const limits = { formatWaitMs: 2_000 }
+    const runtime = await createRuntime({
+      actors,
+      path: name,
+      limits,
+      queues: 'elsewhere',
+      cluster: { servers, shards: 4 },
+    })
+    while (!(await runtime.fetch(new Request('http://localhost/readyz'))).ok) await pause(100)
+    return () => runtime.stop()
+  }
+  if (role === 'worker') {
+    const worker = await createWorker({ servers, queue: 'pay', activities: { charge } })
+    return () => worker.stop()
+  }
+  const client = await connect({ actors, servers })
+  const lanes = role === 'client' ? ['a', 'b', 'c', 'd'].map(lane => load(client, lane)) : []
+  if (role === 'consumer') {
+    const consumer = (await client.consumerGroup(name, order)).consume(
+      async ({ event, key, idempotencyKey }) =>
+        report({ kind: 'effect', by: name, order: key, text: await event.file.text(), key: idempotencyKey }),
+    )
+    void consumer.closed.then(error => error && Promise.reject(error))
+  }
+  return () => Promise.all(lanes).then(() => client.close())
+}
+
+const stop = await start()
+await report({ kind: 'ready' })
+await stopped
+await stop()
+process.exit(0)

@@ -1,0 +1,109 @@
+/**
+ * Upgrades a cluster under load, from a built checkout of a release to this one: `npm run test:upgrade -- DIR`. Its client, its worker and
+ * some consumers stay on the release. This process is the outside world, which deduplicates by idempotency key.
+ */
+import assert from 'node:assert/strict'
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { startNatsServer } from '../../../runtime/testing/index.js'
+import { until } from '../../support/until.js'
+import type { Report, Setup } from './program.js'
+
+assert.ok(process.argv[2], 'expected the directory of a built release')
+const OLD = pathToFileURL(resolve(process.argv[2], 'dist/bundle/index.js')).href
+const NEW = new URL('../../../bundle/index.js', import.meta.url).href
+/** By their consumers: only old ones, old and new ones together, and old ones that are killed and replaced. */
+const GROUPS = ['old', 'mixed', 'replaced']
+
+const directory = mkdtempSync(join(tmpdir(), 'perdure-upgrade-'))
+const nats = await startNatsServer()
+const running = new Set<() => Promise<void>>()
+const orders: string[] = []
+const effects = new Map<string, string[]>()
+const keys = new Set<string>()
+const seen = { counted: 0, repeats: 0, fromJournals: 0 }
+
+function note(report: Report): void {
+  if (report.kind === 'acknowledged') orders.push(report.order)
+  if (report.kind === 'counted') seen.counted += report.count ?? 0
+  if (report.kind !== 'effect') return
+  const { by, order, text, key } = report
+  if (keys.has(key)) return void seen.repeats++
+  keys.add(key)
+  effects.set(`${by} ${order}`, [...(effects.get(`${by} ${order}`) ?? []), text])
+  if (/^replaced:\d+:\d+\.\d+:\d+$/.test(key)) seen.fromJournals++
+}
+
+async function start(build: string, role: Setup['role'], name = '') {
+  const child = fork(new URL('./program.js', import.meta.url), [
+    JSON.stringify({ build, role, name, servers: nats.url }),
+  ])
+  const exited = once(child, 'exit')
+  const stop = async () => {
+    running.delete(stop)
+    if (child.connected) child.send('stop')
+    assert.equal((await exited)[0], 0, `the ${role} ${name} has failed`)
+  }
+  running.add(stop)
+  child.on('message', note)
+  await Promise.race([once(child, 'message'), exited])
+  return { stop, kill: () => running.delete(stop) && child.kill('SIGKILL') }
+}
+
+async function underLoad(step: string): Promise<void> {
+  const goal = orders.length + 100
+  await until(() => orders.length >= goal || undefined)
+  console.log(`${step}: ${orders.length} orders`)
+}
+
+async function upgrade(): Promise<void> {
+  const members = []
+  for (const path of ['a', 'b', 'c'].map(name => join(directory, name)))
+    members.push({ path, ...(await start(OLD, 'member', path)) })
+  await start(OLD, 'worker')
+  const consumers = await Promise.all(GROUPS.map(group => start(OLD, 'consumer', group)))
+  const client = await start(OLD, 'client')
+  await start(NEW, 'consumer', 'mixed')
+  await underLoad('on the release')
+  for (const [index, { path, stop }] of members.entries()) {
+    await stop()
+    await start(NEW, 'member', path)
+    await underLoad(`${index + 1} of ${members.length} members upgraded`)
+  }
+  consumers.at(-1)?.kill()
+  await underLoad('a consumer killed')
+  await start(NEW, 'consumer', 'replaced')
+  for (let round = 0; seen.fromJournals < 200; round++) {
+    assert.ok(round < 50, 'the group does not move to the journals')
+    await underLoad(`its successor has ${seen.fromJournals} events from journals`)
+  }
+  await client.stop()
+  const expected = new Map(
+    orders.flatMap(order => [
+      [`worker ${order}`, [`basket ${order}`]],
+      ...GROUPS.map((group): [string, string[]] => [
+        `${group} ${order}`,
+        [`basket ${order}`, `invoice ${order}`],
+      ]),
+    ]),
+  )
+  await until(() => keys.size >= orders.length * (1 + 2 * GROUPS.length) || undefined)
+  await Promise.all([...running].map(stop => stop()))
+  assert.deepEqual(effects, expected)
+  assert.equal(seen.counted, orders.length)
+  console.log(
+    `nothing lost or doubled: ${orders.length} orders, ${keys.size} effects, ${seen.repeats} repeats under their keys`,
+  )
+}
+
+try {
+  await upgrade()
+} finally {
+  await Promise.allSettled([...running].map(stop => stop()))
+  await nats.stop()
+  rmSync(directory, { recursive: true, force: true })
+}
