@@ -54,6 +54,10 @@ export class Branch {
   claims = NO_CLAIMS
   /** The error of a clean-up that it has waited for, until its code gets that error. */
   cleanUpFailure: Settled | undefined = undefined
+  /** The last error that a step has thrown in its running code. */
+  lastFailure: Settled | undefined = undefined
+  /** The errors that an `allSettled` within its pending step has taken. */
+  rejections: PromiseRejectedResult[] | undefined = undefined
   hasHadTurn = false
   /** The task that it is, or is a part of. */
   task: BackgroundTask | undefined = undefined

@@ -34,6 +34,8 @@ export interface JoinHost<Branch> {
   stop(branch: Branch): void
   /** The results with these events are dropped. */
   release(claims: readonly Claim[]): void
+  /** An `allSettled` has put this into its result. */
+  rejected(rejection: PromiseRejectedResult): void
   /** The result of a `shield` reaches no code. */
   dropped(): void
   /** A stop or the error of a clean-up takes the place of what the join would have ended with. */
@@ -127,8 +129,11 @@ export class Join<Branch extends { readonly kept: Kept | undefined }> {
   #store(index: number, result: Settled, claims: readonly Claim[]): void {
     for (const claim of claims) this.#claims.push(claim)
     if (claims.length > 0) this.#claiming = (this.#claiming ?? new Set<number>()).add(index)
-    if (this.#request.kind === 'allSettled') this.#results[index] = settledOf(result)
-    else if (result.ok) this.#results[index] = result.value
+    if (this.#request.kind === 'allSettled') {
+      const settled = settledOf(result)
+      this.#results[index] = settled
+      if (settled.status === 'rejected') this.#host.rejected(settled)
+    } else if (result.ok) this.#results[index] = result.value
   }
 
   #wonBy(index: number): Settled {

@@ -10,7 +10,7 @@ import { errorOf } from '../../actors/errors/wire-error.js'
 import { callSites } from '../common/call-sites.js'
 import { type GeneratorSource, sourceOfGenerator } from './generator-source.js'
 import { runningGenerators } from './own-generators.js'
-import { contains, type TryStatement } from './try-statements.js'
+import { contains, isInHandler, type TryStatement } from './try-statements.js'
 import type { Step } from './types.js'
 import { framesOf, type Settled } from './unwinding.js'
 
@@ -51,9 +51,7 @@ export class PendingStop {
     this.#steps = steps
     this.#positions = positions
     this.failure = failure
-    this.replacesError = positions.some(({ source, offset }) =>
-      source.statements.some(one => contains(one.catch, offset) || contains(one.finally, offset)),
-    )
+    this.replacesError = positions.some(({ source, offset }) => isInHandler(source.statements, offset))
   }
 
   /** For code that gets the result of a `shield`. Undefined if it must be stopped there, since its source is not known. */

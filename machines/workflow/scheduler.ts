@@ -4,7 +4,7 @@
  * Deterministic: branches take turns in the order in which they became ready, until all of them wait.
  */
 
-import { toErrorValue, toTracedError } from '../../actors/codec/codec.js'
+import { toTracedError } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import { resumeBody } from '../common/deterministic-window.js'
@@ -24,6 +24,7 @@ import {
   Turns,
   Wait,
 } from './branch.js'
+import { logAbandoned, logInterrupted, logRejections, logReplaced } from './dropped-errors.js'
 import { FailedTasks } from './failed-tasks.js'
 import { Join, type JoinRequest } from './join.js'
 import type { Claim } from './mailbox.js'
@@ -49,8 +50,6 @@ const TURNS_MAX = 100_000
 const UNAWAITED_FAILURE =
   'a task of begin failed: its error is thrown where the task is awaited, or else when the code that began it ends'
 const REPLACED_ERROR = 'a stop has replaced the error that the code threw after a shield or a finally block'
-const UNSEEN_ERROR =
-  'the error of a branch or task has reached no code, since a stop or another error has replaced it'
 const HIDDEN_ERROR =
   'like return, continueAsNew in a finally block discards an error that its function has thrown: call it after the try statement'
 const DROPPED_RESULT =
@@ -63,6 +62,7 @@ const RAN_TO_END =
 
 interface Restart {
   readonly input: unknown
+  readonly caller: Branch
 }
 
 export class Scheduler {
@@ -137,14 +137,14 @@ export class Scheduler {
   }
 
   #takeTurns(): void {
-    for (let turn = this.#turns.first; turn !== undefined && this.#next === undefined; turn = turn.next) {
-      if (this.#turnsTaken++ > TURNS_MAX)
+    for (let turn = this.#turns.first; turn !== undefined; turn = turn.next) {
+      if (this.#next === undefined && this.#turnsTaken++ > TURNS_MAX)
         throw new WorkflowMistake(
           `the workflow took more than ${TURNS_MAX} steps without waiting for an activity, a timer or an event: check it for an endless loop`,
         )
       const { branch, how } = turn
-      if (this.isDue(turn)) this.#takeTurn(branch, how)
-      else if (how !== branch.cleanUpFailure) this.#logReplaced(how)
+      if (this.#next === undefined && this.isDue(turn)) this.#takeTurn(branch, how)
+      else if (how !== branch.cleanUpFailure) logReplaced(this.recorder, how)
       // Only now, since a task may stop itself.
       if (this.#tasksToStop.length > 0 && this.#next === undefined)
         for (const task of this.#tasksToStop.splice(0)) this.stop(task.branch)
@@ -200,6 +200,9 @@ export class Scheduler {
     const { state, steps, isPlain } = branch
     if (how !== 'stop' && !how.ok) branch.cleanUpFailure = undefined
     const mayRun = state !== ABANDONED
+    if (state === RUNNING && how !== 'stop' && !how.ok) branch.lastFailure = how
+    const mayAct = state.is === 'finishing' ? state.stop.awaited !== undefined : mayRun
+    logRejections(this.recorder, branch, mayAct ? how : 'stop')
     if (mayRun && !isPlain) this.#waits.handOver(branch)
     if (state.is === 'finishing' && how !== 'stop') return this.#finish(branch, state.stop, how)
     if (mayRun && how !== 'stop')
@@ -229,7 +232,7 @@ export class Scheduler {
     if (progress.ok || (stop.thrown !== undefined && progress.error === stop.thrown))
       return stop.failure ?? ENDED
     if (!stop.replacesError || stop.isOfCleanUp(progress.error)) return progress
-    this.#logReplaced(progress, REPLACED_ERROR)
+    logReplaced(this.recorder, progress, REPLACED_ERROR)
     return stop.failure ?? ENDED
   }
 
@@ -247,7 +250,8 @@ export class Scheduler {
   #unwind(branch: Branch, failure: Settled | undefined): Progress {
     const unwinding = this.unwinding(branch.steps, failure)
     branch.state = { is: 'unwinding', unwinding }
-    return unwinding.start()
+    logInterrupted(this.recorder, branch, () => unwinding.frames)
+    return unwinding.start(replaced => logReplaced(this.recorder, replaced))
   }
 
   protected unwinding(steps: Step<unknown>, failure: Settled | undefined): Unwinding {
@@ -323,7 +327,12 @@ export class Scheduler {
       },
       stop: other => this.stop(other),
       release: claims => this.#waits.release(claims),
-      replaced: result => this.#logReplaced(result),
+      replaced: result => logReplaced(this.recorder, result),
+      rejected: rejection => {
+        const receiver = branch.codeBranch ?? branch
+        receiver.rejections ??= []
+        receiver.rejections.push(rejection)
+      },
       dropped: () => this.#warn(DROPPED_RESULT),
       ended: (how, claims, cleanUpFailure) => {
         if (how !== 'stop' && (branch.state === STOPPING || branch.state === ABANDONED))
@@ -364,11 +373,6 @@ export class Scheduler {
 
   protected get unwindsAbandoned(): boolean {
     return true
-  }
-
-  #logReplaced(result: Resumption | undefined, message = UNSEEN_ERROR): void {
-    if (result === 'stop' || result?.ok !== false) return
-    this.recorder.log({ level: 'warn', fields: { error: toErrorValue(result.error) }, message })
   }
 
   #warn(message: string): void {
@@ -419,12 +423,20 @@ export class Scheduler {
     const isStopping =
       this.unwindsAbandoned && (this.#stoppedWith !== undefined || hasOpenCleanUp(this.#main))
     if (isStopping || this.#deferred !== undefined || delaysRestart(this.#main)) {
-      this.#deferred ??= { input }
+      this.#deferred ??= { input, caller }
       return this.#abandon(caller)
     }
     this.#waits.clear()
-    this.#next = { input }
+    this.#restart(
+      { input, caller },
+      abandonedBy(caller, this.#main, () => false),
+    )
     if (this.#stoppedWith !== undefined) this.cancel()
+  }
+
+  #restart(next: Restart, abandoned: readonly Branch[]): void {
+    this.#next = next
+    logAbandoned(this.recorder, abandoned, next.caller)
   }
 
   /**
@@ -455,7 +467,7 @@ export class Scheduler {
         if (task.result === undefined) return
         if (result.ok) result = task.result
       }
-    for (const task of tasks ?? []) if (task.result !== result) this.#logReplaced(task.result)
+    for (const task of tasks ?? []) if (task.result !== result) logReplaced(this.recorder, task.result)
     if (branch.isAbandoned) {
       this.#abandoned ??= []
       this.#abandoned.push(branch)
@@ -473,11 +485,14 @@ export class Scheduler {
     const isCalledOff = hasOwnEnd || this.#stoppedWith !== undefined
     const branch = isCalledOff && this.unwindsAbandoned ? toUnwind.pop() : undefined
     if (branch !== undefined)
-      this.#stopAbandoned(branch, own => this.#endMain(own.ok ? result : own, toUnwind))
+      this.#stopAbandoned(branch, own => {
+        if (!own.ok) logReplaced(this.recorder, result)
+        this.#endMain(own.ok ? result : own, toUnwind)
+      })
     else if (result.ok && this.#stoppedWith?.ok === false) this.#result = this.#stoppedWith
     else if (hasOwnEnd || this.#deferred === undefined) this.#result = result
     else if (this.#stoppedWith !== undefined) this.#result = ENDED
-    else this.#next = this.#deferred
+    else this.#restart(this.#deferred, toUnwind)
   }
 
   /** Its generators are as `continueAsNew` has left them, and all else has ended. */

@@ -17,6 +17,11 @@ export function contains(block: Block | undefined, offset: number): boolean {
   return block !== undefined && block.start <= offset && offset < block.end
 }
 
+/** Whether the offset is in a `catch` or `finally` block. */
+export function isInHandler(statements: readonly TryStatement[], offset: number): boolean {
+  return statements.some(one => contains(one.catch, offset) || contains(one.finally, offset))
+}
+
 interface Bracket {
   readonly start: number
   /** The keyword that the bracket belongs to. */

@@ -64,7 +64,7 @@ const ESCAPES_MAX = 100
 
 export class Unwinding {
   /** The generators that have not ended, outermost first, as they were suspended when the stop came. */
-  protected readonly frames: Frame[]
+  readonly frames: Frame[]
   /** The progress of the innermost generator, which the constructor has stopped. */
   protected readonly first: Progress
   /** Resumed with the result of the pending step. */
@@ -79,6 +79,7 @@ export class Unwinding {
   /** The error that was last thrown into the last frame. */
   #handled: Settled | undefined
   #failure: Settled | undefined
+  #replaced: ((failure: Settled) => void) | undefined
 
   /** Stops the innermost generator, usually that of a step. @param failure of a clean-up within that step */
   constructor(outermost: Step<unknown>, failure: Settled | undefined) {
@@ -101,8 +102,9 @@ export class Unwinding {
     return this.#pending(source).some(one => one.finally?.hasThrow && one.finally.start < this.#blockStart)
   }
 
-  /** Begins with the `finally` blocks. */
-  start(): Progress {
+  /** Begins with the `finally` blocks. @param replaced gets each error of the clean-up that a later one replaces */
+  start(replaced?: (failure: Settled) => void): Progress {
+    this.#replaced = replaced
     return this.#continueFrom(this.first)
   }
 
@@ -117,7 +119,7 @@ export class Unwinding {
     let result = progress
     let how: Resumption = this.#cleanUp === undefined ? 'stop' : result
     if (!result.ok && (this.#cleanUp === undefined || !this.#handles(this.#cleanUp))) {
-      this.#failure = result
+      this.#fail(result)
       how = 'stop'
     } else if (!result.ok) this.#handled = result
     for (let frame = this.frames.at(-1); frame !== undefined; frame = this.frames.at(-1)) {
@@ -159,12 +161,17 @@ export class Unwinding {
       'a stopped generator left its finally block and continued: an error from that block was caught outside of it, ' +
         'or the block used break or continue',
     )
-    this.#failure = this.#handled ?? { ok: false, error }
+    this.#fail(this.#handled ?? { ok: false, error })
+  }
+
+  #fail(failure: Settled): void {
+    if (this.#failure !== undefined) this.#replaced?.(this.#failure)
+    this.#failure = failure
   }
 
   /** What the last frame has ended with. A value that no `finally` block has returned shows that it escaped. */
   #resultOf(result: Settled): Settled {
-    if (!result.ok) this.#failure = result
+    if (!result.ok) this.#fail(result)
     if (!result.ok || result.value === STOPPED) return result
     const source = this.source()
     if (source === undefined || this.#pending(source).some(one => one.finally?.hasReturn)) return result

@@ -323,3 +323,88 @@ for (const [what, body] of Object.entries({
       ['thrown', 'logged'],
     )
   })
+
+function loggedErrors({ logs = [] }: ReturnType<SteppedWorkflow['cancel']>): unknown[] {
+  return logs.map(({ fields }) => Object(fields).error?.message)
+}
+
+function* failedTask({ begin, win }: Steps) {
+  return yield* begin(failingAfter(win, 'logged'))
+}
+
+const holders = {
+  *'a finally block'(steps: Steps) {
+    try {
+      yield* yield* failedTask(steps)
+    } finally {
+      yield* steps.refund()
+    }
+  },
+  *'a catch block'(steps: Steps) {
+    try {
+      yield* yield* failedTask(steps)
+    } catch (error) {
+      yield* steps.refund()
+      throw error
+    }
+  },
+  *'an allSettled'(steps: Steps) {
+    yield* steps.allSettled([yield* failedTask(steps), steps.refund()])
+  },
+  *'a finished allSettled in an all'(steps: Steps) {
+    yield* steps.all([steps.allSettled([yield* failedTask(steps)]), steps.refund()])
+  },
+}
+
+for (const [holder, hold] of Object.entries(holders))
+  test(`an error in ${holder} is logged once by a stop or a restart, and not otherwise`, () => {
+    const afterFailure = (body: (steps: Steps) => Step<unknown>) => {
+      const run = stepped(body)
+      assert.deepEqual(loggedErrors(run.finish('win')), [])
+      return run
+    }
+    const ends = [
+      afterFailure(hold).cancel(),
+      afterFailure(steps => steps.race({ lost: hold(steps), won: steps.renew() })).finish('renew'),
+      afterFailure(steps => steps.all([hold(steps), renewal(steps)])).finish('renew'),
+      afterFailure(function* (steps) {
+        yield* steps.begin(renewal(steps))
+        yield* hold(steps)
+      }).finish('renew'),
+    ]
+    for (const end of ends) assert.deepEqual(loggedErrors(end), ['logged'])
+    assert.deepEqual(loggedErrors(afterFailure(hold).finish('refund')), [])
+  })
+
+test('a restart warns if it interrupts the finally block of code that has thrown by itself', () => {
+  const run = stepped(function* (steps) {
+    yield* steps.begin(renewal(steps))
+    try {
+      assert.fail('hidden')
+    } finally {
+      yield* steps.refund()
+    }
+  })
+  assert.match(JSON.stringify(run.finish('renew').logs), /interrupted a catch or finally block/)
+})
+
+test('the error of a clean-up is logged when that of the code around it fails too', () => {
+  const inner = ({ sleep }: Steps) => failingAfter(() => sleep('1d'), 'logged')
+  const canceled = stepped(steps => failingAfter(() => steps.all([inner(steps)]), 'thrown'))
+  const restarted = stepped(function* (steps) {
+    yield* steps.begin(inner(steps))
+    yield* failingAfter(() => renewal(steps), 'thrown')
+  })
+  assert.deepEqual([canceled.cancel(), restarted.finish('renew')].map(loggedErrors), [['logged'], ['logged']])
+  assert.deepEqual([canceled, restarted].map(endOf), ['thrown', 'thrown'])
+})
+
+test('an error in an allSettled is logged if only stopped code gets it, with the result of a shield', () => {
+  const run = stepped(function* (steps) {
+    yield* steps.allSettled([yield* failedTask(steps), steps.shield(steps.refund())])
+    yield* steps.renew()
+  })
+  run.finish('win')
+  run.cancel()
+  assert.deepEqual(loggedErrors(run.finish('refund')), ['logged'])
+})

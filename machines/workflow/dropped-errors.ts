@@ -1,0 +1,79 @@
+/**
+ * Logs the errors that no code has received or finished handling when a stop, a restart or another error takes their place.
+ * None of this changes what a workflow does.
+ */
+import { toErrorValue } from '../../actors/codec/codec.js'
+import type { Branch } from './branch.js'
+import { sourceOfGenerator } from './generator-source.js'
+import type { Recorder } from './recorder.js'
+import { WorkflowMistake } from './steps.js'
+import { isInHandler } from './try-statements.js'
+import { type Frame, framesOf, type Resumption } from './unwinding.js'
+
+const UNSEEN_ERROR =
+  'the error of a branch or task has reached no code that could act on it, since a stop or another error has replaced it'
+const INTERRUPTED =
+  'a stop or continueAsNew has interrupted a catch or finally block, which discards any error that was passing through it'
+
+export function logReplaced(
+  recorder: Recorder,
+  result: Resumption | undefined,
+  message = UNSEEN_ERROR,
+): void {
+  if (result === 'stop' || result?.ok !== false) return
+  recorder.log({ level: 'warn', fields: { error: toErrorValue(result.error) }, message })
+}
+
+/** Logs what an `allSettled` has held for a branch, unless its code gets that now, at any depth of joins. */
+export function logRejections(recorder: Recorder, branch: Branch, how: Resumption): void {
+  const { rejections } = branch
+  if (rejections === undefined) return
+  branch.rejections = undefined
+  const parts = new Set(how !== 'stop' && how.ok ? [how.value] : [])
+  for (const part of parts) {
+    if (Array.isArray(part)) for (const item of part) parts.add(item)
+    else parts.add(Object.getOwnPropertyDescriptor(part ?? {}, 'value')?.value)
+  }
+  for (const one of rejections) if (!parts.has(one)) logReplaced(recorder, { ok: false, error: one.reason })
+}
+
+/** JavaScript does not show the error of a suspended block, so only one that a step has thrown can be named. */
+export function logInterrupted(
+  recorder: Recorder,
+  { lastFailure }: Branch,
+  frames: () => readonly Frame[],
+): void {
+  try {
+    if (recorder.isReplay || !frames().some(waitsInHandler)) return
+  } catch (error) {
+    // Code that cannot be inspected may still stop or restart.
+    if (error instanceof WorkflowMistake) return
+    throw error
+  }
+  if (lastFailure === undefined)
+    recorder.log({ level: 'warn', fields: {}, message: INTERRUPTED, isOnce: true })
+  else
+    logReplaced(
+      recorder,
+      lastFailure,
+      `${INTERRUPTED}: this is the last one that a step threw in that branch`,
+    )
+}
+
+/** For the branches that a restart drops. Its caller has chosen to leave its own blocks. */
+export function logAbandoned(recorder: Recorder, branches: readonly Branch[], caller: Branch): void {
+  // Looking into an iterator that is no generator runs the `finally` blocks around it.
+  recorder.admitEffect = () => false
+  for (const branch of branches) {
+    logRejections(recorder, branch, 'stop')
+    if (!branch.isPlain && branch !== (caller.codeBranch ?? caller))
+      logInterrupted(recorder, branch, () => framesOf(branch.steps))
+  }
+  recorder.admitEffect = undefined
+}
+
+function waitsInHandler({ generator, site }: Frame): boolean {
+  if (site === undefined) return false
+  const source = sourceOfGenerator(generator, site)
+  return source !== undefined && isInHandler(source.statements, source.offsetOf(site))
+}
