@@ -130,7 +130,8 @@ export class OutboxRelay implements Endpoint, Relay {
       }),
     )
     if (errors.length > 0) throw errors[0]
-    if (isAll) for (const { inbox } of owned) this.#markedUntil.set(inbox, fetchedAt - 1)
+    for (const { inbox, host } of owned)
+      if (isAll && !host.isPaused) this.#markedUntil.set(inbox, fetchedAt - 1)
     return rows.length > 0
   }
 
