@@ -36,8 +36,8 @@ import type { BlobRequest } from '../shards/cluster-blobs.js'
 import type { MemberShard } from '../shards/member-shard.js'
 import { Feed } from './feed.js'
 import { MemberActors } from './member-actors.js'
-import { type CommitWatchDeps, whileCommitting } from './while-committing.js'
 import { ShardEvents } from './shard-events.js'
+import { type CommitWatchDeps, whileCommitting } from './while-committing.js'
 
 export interface ShardEndpointsDeps extends CommitWatchDeps {
   readonly log: ClusterCommitLog
