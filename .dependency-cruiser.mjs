@@ -32,7 +32,7 @@ const LAYERS = {
     'status', 'client', 'service', 'backup', '.',
   ],
   runtime: [
-    'util/', 'engine/', 'observe/', 'handle/', 'views/', 'shard/', 'features/', 'api/', 'transports/', 'worker/',
+    'util/', 'engine/', 'observe/', 'handle/', 'views/', 'shard/', 'features/', 'api/', 'transports/', 'worker/', 'web/',
     'console/', 'inspector/', 'client/', 'embedded/', 'member/', 'backup/', 'outbox/', 'postgres/', '.', 'cli/', 'testing/',
   ],
   'runtime/engine': ['step', 'ports', 'inbox', 'commit', 'verify', 'recovery', 'dispatch', 'maintenance', '.'],

@@ -27,6 +27,8 @@ const OUT = 'dist/bundle'
 const PROGRAMS = {
   index: 'runtime/index.ts',
   postgres: 'runtime/postgres/index.ts',
+  client: 'runtime/web/index.ts',
+  react: 'runtime/web/react.ts',
   testing: 'runtime/testing/index.ts',
   agents: 'machines/agent/index.ts',
   main: 'runtime/cli/main.ts',
@@ -73,6 +75,8 @@ function writeScope() {
   const exports = {
     '.': './runtime/index.js',
     './postgres': './runtime/postgres/index.js',
+    './client': './runtime/web/index.js',
+    './react': './runtime/web/react.js',
     './testing': './runtime/testing/index.js',
     './agents': './machines/agent/index.js',
   }
@@ -129,6 +133,8 @@ async function bundleTypes() {
     input: {
       index: './dist/runtime/index.d.ts',
       postgres: './dist/runtime/postgres/index.d.ts',
+      client: './dist/runtime/web/index.d.ts',
+      react: './dist/runtime/web/react.d.ts',
       testing: './dist/runtime/testing/index.d.ts',
       agents: './dist/machines/agent/index.d.ts',
     },

@@ -62,5 +62,6 @@ export type {
   Wait,
 } from './handle/types.js'
 export type { InspectOptions, InspectQuery } from './inspector/options.js'
+export type { Grant } from './transports/http/grants.js'
 export type { Permission } from './transports/http/permissions.js'
 export { createWorker, type Worker, type WorkerOptions } from './worker/create-worker.js'

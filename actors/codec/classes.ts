@@ -27,7 +27,12 @@ export type OpaqueEntries = readonly [['class', string], ['value', unknown], [ty
 
 const MARKER = '\u0000'
 
-const CLASS_OPTIONS = new OptionNames<AnyClass>('defineClass', { is: true, encode: true, decode: true })
+/** Marked as pure, so that a page that defines no class can leave it out. */
+const CLASS_OPTIONS = /* @__PURE__ */ new OptionNames<AnyClass>('defineClass', {
+  is: true,
+  encode: true,
+  decode: true,
+})
 
 /** After a hot reload, instances of the classes that earlier loads defined may still be in memory. */
 const DEFINITIONS_PER_NAME_MAX = 16

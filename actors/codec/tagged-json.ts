@@ -1,4 +1,4 @@
-/** Reads the JSON of `toJson` and `toReplyJson` back into values. Only for text that Perdure has written: users' JSON has no tags. */
+/** Reads the JSON of `toJson` and `toReplyJson` back into values. Only for text that is known to be tagged: users' JSON is not. */
 
 import { setOwn } from '../util/objects.js'
 import { reviveJsonBlobs } from './blob.js'

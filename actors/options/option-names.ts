@@ -161,7 +161,10 @@ const warned = new WeakMap<WarningLogger, Set<string>>()
 
 const processWarnings: WarningLogger = {
   warn: (_fields, message) =>
-    process.emitWarning(message, { type: 'PerdureWarning', code: 'PERDURE_OPTION' }),
+    typeof process === 'object' && typeof process.emitWarning === 'function'
+      ? process.emitWarning(message, { type: 'PerdureWarning', code: 'PERDURE_OPTION' })
+      : // biome-ignore lint/suspicious/noConsole: a browser has nothing else
+        console.warn(message),
 }
 
 function hasWarned(key: string, logger = processWarnings): boolean {

@@ -1,7 +1,7 @@
 /**
  * Types of what `defineActor` returns. Clients infer the types of an actor from the logic in them.
  */
-import type { AnyActorLogic, SnapshotFrom } from 'xstate'
+import type { AnyActorLogic, AnyStateMachine, SnapshotFrom, StateSchemaFrom } from 'xstate'
 import type { Definition } from '../../actors/model/definition.js'
 
 /** Named functions of a state. `nowMs` is the current time; a selector must not read a clock. `argument` comes from `select`. */
@@ -21,6 +21,7 @@ export interface ActorDefinition<
   Named = Record<never, never>,
   Found = Record<never, never>,
   ParsedInput = unknown,
+  Type extends string = string,
 > extends Definition,
     Searchable<Found> {
   /** The machine as given; for a store, equivalent XState logic that runs under `createActor`. */
@@ -28,7 +29,16 @@ export interface ActorDefinition<
   readonly selectors: Named
   /** Only a type: what the `input` schema returns. */
   readonly '~parsed'?: { readonly input: ParsedInput }
+  /** Only a type: the value of `type`, by which `perdure/client` finds the definition. */
+  readonly '~type'?: Type
 }
+
+/** Keeps the name for the compiler, while definitions with different names remain assignable to each other. */
+export type TypeName<Type extends string> = Type | (string & {})
+
+/** The `id` of a machine from `setup`, which is its default `type`. */
+export type MachineId<Machine extends AnyStateMachine> =
+  StateSchemaFrom<Machine> extends { readonly id: infer Id extends string } ? Id : string
 
 /** A definition of any type. */
 export interface AnyDefinition extends Definition, Searchable<object> {

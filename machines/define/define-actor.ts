@@ -35,7 +35,13 @@ import type { ActorLogic } from '../../actors/model/logic.js'
 import { type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
-import type { ActorDefinition, AnyDefinition, Selectors } from '../common/definition-types.js'
+import type {
+  ActorDefinition,
+  AnyDefinition,
+  MachineId,
+  Selectors,
+  TypeName,
+} from '../common/definition-types.js'
 import type {
   AnySchema,
   AnySchemas,
@@ -249,13 +255,23 @@ export function defineActor<
   const Value extends string | object = string,
   InputSchema extends AnySchema | undefined = undefined,
   EventSchemas extends AnySchemas | undefined = undefined,
+  Type extends string = MachineId<Machine>,
 >(
-  definition: MachineDefinition<Machine, Named, Found, Previous, Value, InputSchema, EventSchemas>,
+  definition: { readonly type?: Type } & MachineDefinition<
+    Machine,
+    Named,
+    Found,
+    Previous,
+    Value,
+    InputSchema,
+    EventSchemas
+  >,
 ): ActorDefinition<
   MachineForSenders<Machine, InputSchema, EventSchemas>,
   Named,
   Found,
-  SchemaType<InputSchema, 'output', unknown>
+  SchemaType<InputSchema, 'output', unknown>,
+  TypeName<Type>
 >
 export function defineActor<
   Context extends StoreContext,
@@ -267,8 +283,9 @@ export function defineActor<
   const Previous extends Versions = Versions,
   InputSchema extends AnySchema | undefined = undefined,
   EventSchemas extends AnySchemas | undefined = undefined,
+  Type extends string = string,
 >(
-  definition: StoreDefinition<
+  definition: { readonly type: Type } & StoreDefinition<
     Context,
     Events,
     EmittedBy<EmittedSchemas>,
@@ -279,15 +296,15 @@ export function defineActor<
     InputSchema,
     EventSchemas
   > & {
-    readonly store: StoreConfig<
-      Context,
-      Events,
-      EmittedSchemas,
-      Input,
-      NoInfer<InputSchema>,
-      NoInfer<EventSchemas>
-    >
-  },
+      readonly store: StoreConfig<
+        Context,
+        Events,
+        EmittedSchemas,
+        Input,
+        NoInfer<InputSchema>,
+        NoInfer<EventSchemas>
+      >
+    },
 ): ActorDefinition<
   StoreActorLogic<
     Context,
@@ -297,7 +314,8 @@ export function defineActor<
   >,
   Named,
   Found,
-  SchemaType<InputSchema, 'output', unknown>
+  SchemaType<InputSchema, 'output', unknown>,
+  TypeName<Type>
 >
 export function defineActor<
   Context extends StoreContext,
@@ -307,8 +325,9 @@ export function defineActor<
   Found extends DeclaredAttributes = None,
   const Previous extends Versions = Versions,
   EventSchemas extends AnySchemas | undefined = undefined,
+  Type extends string = string,
 >(
-  definition: StoreDefinition<
+  definition: { readonly type: Type } & StoreDefinition<
     Context,
     Events,
     Emitted,
@@ -319,12 +338,14 @@ export function defineActor<
     undefined,
     EventSchemas & NoInfer<SchemasFor<EventSchemas, ExtractEvents<Events>>>
   > & {
-    readonly store: Store<Context, Events, Emitted>
-  },
+      readonly store: Store<Context, Events, Emitted>
+    },
 ): ActorDefinition<
   StoreActorLogic<Context, SentPayloads<Events, EventSchemas>, Emitted, undefined>,
   Named,
-  Found
+  Found,
+  unknown,
+  TypeName<Type>
 >
 export function defineActor(given: object): unknown {
   ACTOR_OPTIONS.assertForSetup(given)

@@ -7,7 +7,7 @@ import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import { behavior } from '../../actors/model/definition.js'
 import type { ActorLogic, CancelEvent, ChildSource, Parser, Source } from '../../actors/model/logic.js'
 import { OptionNames, suggestion } from '../../actors/options/option-names.js'
-import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
+import type { ActorDefinition, AnyDefinition, TypeName } from '../common/definition-types.js'
 import type {
   AnySchema,
   AnySchemas,
@@ -190,8 +190,9 @@ export function workflow<
   InputSchema extends AnySchema | undefined = undefined,
   EventSchemas extends AnySchemas | undefined = undefined,
   ReplySchemas extends AnySchemas | undefined = undefined,
+  Type extends string = string,
 >(
-  options: WorkflowOptions<
+  options: { readonly type: Type } & WorkflowOptions<
     Actors,
     Input,
     Output,
@@ -216,7 +217,8 @@ export function workflow<
   >,
   Named,
   Found,
-  SchemaType<InputSchema, 'output', unknown>
+  SchemaType<InputSchema, 'output', unknown>,
+  TypeName<Type>
 > {
   return workflowDefinition(options as UncheckedOptions) as never
 }

@@ -89,6 +89,7 @@ export class LocalClient {
       logger: this.#logger ?? quietLogger(),
       onEnd: listener => this.#service.onEnd(listener),
       blobs: () => this.#service.blobs,
+      watch: (address, listener) => this.#service.watch(address, listener),
     }
   }
 

@@ -72,7 +72,11 @@ export type Until<L extends AnyActorLogic> =
   | ((snapshot: DurableSnapshot<L>) => boolean)
 
 /** The third parameter of a selector, if it has one. */
-type ArgumentOf<Selector> = Selector extends (snapshot: never, nowMs: never, ...rest: infer Rest) => unknown
+export type ArgumentOf<Selector> = Selector extends (
+  snapshot: never,
+  nowMs: never,
+  ...rest: infer Rest
+) => unknown
   ? [Rest[0]] extends [never]
     ? []
     : Rest

@@ -131,7 +131,8 @@ export function clientBlobsContract(name: string, makeFixture: FixtureMaker): vo
         a.send({ type: 'PUT', item: new Blob(['123456']) }),
         a.send({ type: 'PUT', item: new Blob(['12345']) }),
       ]
-      await assert.rejects(refused, { code: 'InvalidEvent', message: tooLarge })
+      const message = fixture.isWeb ? new RegExp(tooLarge.source.replace('a Blob', 'the body')) : tooLarge
+      await assert.rejects(refused, { code: 'InvalidEvent', message })
       await next
       await assert.rejects(a.send({ type: 'NOTE', text: 'x'.repeat(SIZE) }), useBlob)
       await assert.rejects(a.send({ type: 'MAKE' }), {

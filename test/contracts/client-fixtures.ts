@@ -17,6 +17,8 @@ export interface ClientFixture extends AsyncDisposable {
    * in a Timeout that holds the command id to retry with.
    */
   readonly storesCommands?: boolean
+  /** `perdure/client`, which lacks the definitions, and cannot tell a stopped runtime from an outage. */
+  readonly isWeb?: boolean
   /** Restarts the runtime on the same journal. */
   crash(): Promise<void>
   /** Stops the runtime permanently. */

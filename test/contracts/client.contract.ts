@@ -206,7 +206,7 @@ function readsContract(fixture: FixtureMaker): void {
     await c.send(add(1))
     const snapshot = (await c.getSnapshot())!
     assert.deepEqual([snapshot.seq, snapshot.version], [2, 'v7'])
-    assert.ok(snapshot.matches('counting') && snapshot.hasTag('open') && snapshot.can(add(1)))
+    assert.ok(snapshot.matches('counting') && snapshot.hasTag('open') && (w.isWeb || snapshot.can(add(1))))
     const { value, context, status, tags, seq } = JSON.parse(JSON.stringify(snapshot))
     assert.deepEqual(
       { value, context, status, tags, seq },
@@ -369,7 +369,7 @@ function inputsContract(fixture: FixtureMaker): void {
   const types = { events: {} as { type: 'PING'; url?: string } }
   const PING = { type: 'PING' } as const
 
-  test('start: undefined starts an actor that declares no input, and no other', async () => {
+  test('start: undefined starts an actor that declares no input, and no other', async t => {
     const inbox = workflow({
       type: 'inbox',
       version: '1',
@@ -388,6 +388,7 @@ function inputsContract(fixture: FixtureMaker): void {
       },
     })
     await using w = await fixture([inbox, greeter, errand, counter])
+    if (w.isWeb) return t.skip('only the definition says whether it has an input')
     await assert.rejects(w.client.actor(inbox, 'sent').send(PING, {}), { code: 'NotFound' })
     await w.client.actor(inbox, 'sent').send(PING, { start: undefined })
     assert.equal(await w.client.actor(inbox, 'sent').output(), 'PING')
@@ -423,8 +424,9 @@ function inputsContract(fixture: FixtureMaker): void {
 function vainWaitsContract(fixture: FixtureMaker): void {
   const patience = { timeoutMs: 60_000 }
 
-  test('a wait for an unknown state is refused before sending, listing the valid states', async () => {
+  test('a wait for an unknown state is refused before sending, listing the valid states', async t => {
     await using w = await fixture([errand, counter])
+    if (w.isWeb) return t.skip('only the compiler knows the states')
     const one = w.client.actor(errand, 'one')
     const calls = (until: string) => [
       () => one.waitFor(until as 'paid', patience),
@@ -508,8 +510,9 @@ function endsContract(fixture: FixtureMaker): void {
     await assert.rejects(c.output(), { code: 'StepFailed', message: /stopped/ })
   })
 
-  test('after the runtime stops, pending waits and new calls fail with retryable errors', async () => {
+  test('after the runtime stops, pending waits and new calls fail with retryable errors', async t => {
     await using w = await fixture([counter], { askTimeoutMs: 20_000 }, true)
+    if (w.isWeb) return t.skip('it repeats requests until their timeouts')
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
     // In a cluster a wait outlasts the outage, so it ends by its signal.

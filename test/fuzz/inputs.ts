@@ -150,6 +150,16 @@ export function json(dice: Dice, around = (value: unknown) => value): Uint8Array
   return dice.oneIn(2) ? bytes : mutated(dice, bytes)
 }
 
+const TAGS =
+  'undefined number bigint date map set bare object regexp ref class blob error bytes utf16 Float64Array new'.split(
+    ' ',
+  )
+
+/** JSON with the tags of special values, around their own parts or any others. */
+export function taggedJson(dice: Dice, around: (value: unknown) => unknown): Uint8Array {
+  return json(dice, value => around({ [`$${dice.pick(TAGS)}`]: dice.oneIn(3) ? [['key', value]] : value }))
+}
+
 /** Types and extensions of MessagePack. */
 const MARKS = [0x00, 0x40, 0x42, 0x62, 0x65, 0x69, 0x70, 0x72, 0x73, 0x74, 0x78, 0x8f, 0x9f, 0xbf, 0xff]
 

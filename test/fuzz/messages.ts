@@ -13,8 +13,9 @@ import { HEADER, headerFields, JSON_TYPE, MSGPACK_TYPE } from '../../cluster/wir
 import { readCommand, type StoredMessage } from '../../cluster/wire/read-command.js'
 import { readReply } from '../../cluster/wire/reply.js'
 import { defineActor } from '../../runtime/index.js'
+import { TAGGED_JSON } from '../../runtime/transports/http/paths.js'
 import { engineFixture } from '../support/engine-fixture.js'
-import { type Dice, json, messagePack, mutated, plainValue, text } from './inputs.js'
+import { type Dice, json, messagePack, mutated, plainValue, taggedJson, text } from './inputs.js'
 
 /** Returns whether the input was decoded. @throws if it was neither decoded nor refused in the proper way */
 export type Target = (dice: Dice) => boolean | Promise<boolean>
@@ -124,7 +125,10 @@ export async function openHttp(): Promise<{ target: Target; close(): Promise<voi
     const fields = http.body?.fields ?? []
     const withFields = (value: unknown) =>
       Object.fromEntries(fields.map(name => [name, dice.oneIn(2) ? value : plainValue(dice, 1)]))
-    const { type, body } = bodyOf(dice, fields.includes('event') ? asEvent : withFields)
+    const around = fields.includes('event') ? asEvent : withFields
+    const { type, body } = dice.oneIn(4)
+      ? { type: TAGGED_JSON, body: taggedJson(dice, around) }
+      : bodyOf(dice, around)
     const path = http.path.replace(/:(\w+)/g, (_, name) => (name === 'type' ? 'box' : `k${dice.below(9)}`))
     const init = { method: http.method, headers: { 'content-type': type }, body: Buffer.from(body) }
     const response = await runtime.fetch(new Request(`http://localhost${path}`, init))

@@ -1,5 +1,6 @@
 /** Clients: they make requests under ids, and note what they are told. */
 import { PerdureError } from 'perdure'
+import { createClient } from 'perdure/client'
 import type { Input } from './actors/parts.js'
 import { nodesOf } from './actors/programs.js'
 import { type Actor, type Answer, idOf, type Request, type Scene, secretOf } from './scene.js'
@@ -37,9 +38,10 @@ export async function make(scene: Scene, request: Request, isHasty = false): Pro
   return answer.told
 }
 
-async function submit(scene: Scene, { actor, verb, name: id, isSlow }: Request): Promise<Answer> {
+async function submit(scene: Scene, { actor, verb, name: id, isSlow, isFromWeb }: Request): Promise<Answer> {
   const handle = scene.handle(actor)
   const event = { type: 'NOTE', name: id, secret: secretOf(actor), ...(isSlow && { isSlow }) }
+  if (isFromWeb) return askFromWeb(scene, actor, event, id)
   if (verb === 'call')
     return { told: 'acknowledged', reply: await handle.call(event, { id, timeoutMs }).catch(asRejection) }
   if (verb === 'ask') return { told: (await handle.ask(event, { id })).handled ? 'acknowledged' : 'refused' }
@@ -65,6 +67,24 @@ export async function transact(
   request.isInOutbox = end === 'COMMIT'
   request.answers.push({ told: request.isInOutbox ? 'acknowledged' : 'refused' })
   return `a client writes ${name} for ${idOf(actor)} to the outbox: ${end}`
+}
+
+async function askFromWeb(
+  scene: Scene,
+  { type, key }: Actor,
+  event: { type: string },
+  id: string,
+): Promise<Answer> {
+  let responses = 0
+  const client = createClient({
+    url: 'http://ledger.test',
+    async fetch(url, init) {
+      const response = await scene.host.client.fetch(new globalThis.Request(url, init))
+      if (response.ok && responses++ === 0) throw new Error('the response is lost')
+      return response
+    },
+  })
+  return { told: (await client.actor(type, key).ask(event, { id })).handled ? 'acknowledged' : 'refused' }
 }
 
 function asRejection(error: PerdureError): string {

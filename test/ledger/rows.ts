@@ -227,6 +227,15 @@ const clients = {
     run: (scene, { actor, pick }) =>
       transact(scene, actor, pick([true, true, false]) ? 'COMMIT' : 'ROLLBACK'),
   },
+  webAsk: {
+    weight: 3,
+    // It pauses in real time.
+    hosts: REAL,
+    async run(scene, { actor }) {
+      const request = Object.assign(newRequest(scene, actor, 'ask'), { isFromWeb: true })
+      return `a browser asks ${idOf(actor)} with ${request.name}, and loses a response: ${await make(scene, request)}`
+    },
+  },
   call: client(7, 'call', ['order', 'wallet']),
   rejectedCall: client(2, 'call', ['order', 'wallet'], 'r'),
   repeat: {

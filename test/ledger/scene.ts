@@ -26,6 +26,8 @@ export interface Request {
   readonly answers: Answer[]
   /** Whether an asynchronous schema checks its event. */
   isSlow?: boolean
+  /** Whether it is made by `perdure/client`, which loses the first response. */
+  isFromWeb?: boolean
   /** The request that its client made just before, and did not wait for. */
   follows?: Request | undefined
   /** Whether it was sent to a failed actor that no operator has touched since. */

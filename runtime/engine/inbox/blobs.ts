@@ -8,12 +8,12 @@ import {
   asStored,
   blobUse,
   chunksOf,
-  isLazy,
   readBlob,
   storedHashOf,
   withBlobs,
 } from '../../../actors/codec/blob.js'
 import { copyKnown, encodedLength } from '../../../actors/codec/codec.js'
+import { isLazy } from '../../../actors/codec/lazy-blob.js'
 import { BlobNotFoundError, InvalidEventError, TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'

@@ -12,16 +12,17 @@ import { CALLER_CHARS_MAX } from '../../../actors/model/caller.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { currentOrLast } from '../../views/last-described.js'
 import type { HttpRequest } from './exchange.js'
+import { assertGranted, type Grant, isGrantable, problemOfGrant } from './grants.js'
 import { type Permission, permissionsFor } from './permissions.js'
 
-type Decision = string | false | null | undefined
+type Decision = string | Grant | false | null | undefined
 
 /** Who may use `handler`, `fetch` and `console`, and what they see. */
 export interface AccessOptions {
   /**
    * Called for each permission that a request needs, with the request as your server passed it. Return the caller's name to allow it,
-   * `undefined` for an unknown caller (401), or `false` for one who lacks the permission (403). Throwing refuses too. Default: all
-   * requests are allowed.
+   * a grant to allow only some selectors and events, `undefined` for an unknown caller (401), or `false` for one who lacks the permission (403).
+   * Throwing refuses too. Default: all requests are allowed.
    */
   authorize?(request: IncomingMessage | Request, permission: Permission): Decision | Promise<Decision>
   /** Names of fields whose values are replaced by `[redacted]` in the console, the HTTP API, the inspector and exports. */
@@ -60,28 +61,33 @@ export class Guard {
     this.#deps = deps
   }
 
-  /** Returns the caller's name if it has every permission that the verb needs. @throws AccessError */
+  /** Returns the caller's name if it has every permission that the verb needs, or the grant that admits the request. @throws AccessError */
   async verb(
     request: HttpRequest,
     name: VerbName,
     input: Readonly<Record<string, unknown>>,
-  ): Promise<string> {
-    let caller = ''
+  ): Promise<string | Grant> {
+    let caller: string | Grant = ''
     for await (const permission of permissionsFor(name, input, {
       api: this.#api,
       types: () => currentOrLast(name, this.#knownTypes(), this.#lastTypes, this.#deps.clock),
     }))
       caller = await this.any(request, permission)
+    if (typeof caller !== 'string') assertGranted(caller, name, input)
     return caller
   }
 
-  /** Returns the caller's name if it has the permission, with its role or another of these. @throws AccessError */
-  async any(request: HttpRequest, permission: Permission, others: readonly Role[] = []): Promise<string> {
+  /** Returns the caller's name or grant if it has the permission, with its role or another of these. @throws AccessError */
+  async any(
+    request: HttpRequest,
+    permission: Permission,
+    others: readonly Role[] = [],
+  ): Promise<string | Grant> {
     const first = await this.#ask(request, permission)
-    if (typeof first === 'string') return first
+    if (!(first instanceof Error)) return first
     for (const role of others) {
       const next = await this.#ask(request, { ...permission, role })
-      if (typeof next === 'string') return next
+      if (!(next instanceof Error)) return next
     }
     throw first
   }
@@ -96,7 +102,7 @@ export class Guard {
     return { caller, roles: ROLES.filter((_, index) => typeof answers[index] === 'string') }
   }
 
-  async #ask(request: HttpRequest, permission: Permission): Promise<string | Error> {
+  async #ask(request: HttpRequest, permission: Permission): Promise<string | Grant | Error> {
     const authorize = this.#authorize
     const { verb, role } = permission
     // Which actor a dead letter belongs to is part of what the caller may not see.
@@ -110,8 +116,19 @@ export class Guard {
       if (status === 403) return new AccessError('Forbidden', String(message), { ...shown })
       return this.#failed({ verb, role }, "'authorize' threw an error", { error: toErrorValue(error) })
     }
-    if (typeof decision === 'string' && decision !== '')
-      return decision.slice(0, CALLER_CHARS_MAX).toWellFormed()
+    if (typeof decision === 'string' && decision !== '') return callerName(decision)
+    if (typeof decision === 'object' && decision !== null && 'caller' in decision) {
+      const problem = problemOfGrant(decision)
+      if (problem !== undefined)
+        return this.#failed({ verb, role }, "'authorize' returned an invalid grant", { problem })
+      const { caller, selectors, events } = decision as Grant
+      if (isGrantable(permission)) return { caller: callerName(caller), selectors, events }
+      return new AccessError(
+        'Forbidden',
+        `${needs(shown)}, but this caller is granted only selectors and events`,
+        { ...shown },
+      )
+    }
     if (decision === false)
       return new AccessError('Forbidden', `${needs(shown)}, which this caller lacks`, { ...shown })
     if (decision === undefined || decision === null || decision === '')
@@ -121,7 +138,7 @@ export class Guard {
       )
     return this.#failed(
       { verb, role },
-      `'authorize' must return the caller's name, false or undefined, but returned a value of type ${typeof decision}`,
+      `'authorize' must return the caller's name, a grant, false or undefined, but returned a value of type ${typeof decision}`,
       {},
     )
   }
@@ -145,6 +162,10 @@ export class Guard {
     this.#lastTypes = (await this.#api.describe()).types
     return this.#lastTypes
   }
+}
+
+function callerName(name: string): string {
+  return name.slice(0, CALLER_CHARS_MAX).toWellFormed()
 }
 
 function needs({ verb, role, type, key }: Permission): string {

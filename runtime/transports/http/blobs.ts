@@ -33,6 +33,16 @@ export async function serveBlob(
     await store.write(hash, blob)
     return reply(request, response, 200, { ok: true, blob: asStored(blob, hash) })
   }
+  return replyBlob(hash, request, response, store)
+}
+
+/** @throws BlobNotFoundError */
+export async function replyBlob(
+  hash: string,
+  request: HttpRequest,
+  response: HttpResponse,
+  store: BlobStore,
+): Promise<void> {
   const size = await store.size(hash)
   if (size === undefined) throw new BlobNotFoundError(hash)
   // Never the blob's own type: a browser would run an uploaded page.

@@ -25,12 +25,14 @@ import { BATCH_TYPE, useStoredNames } from '../../features/batches/batch-workflo
 import { GROUP_TYPE } from '../../features/consumer-groups/group-actor.js'
 import { parseEventId } from '../../handle/events.js'
 import { isErased } from '../../handle/first-state.js'
+import type { StateSource } from '../../handle/service.js'
 import { callByName } from '../../views/forwarding-api.js'
 import { redactingApi } from '../../views/redaction.js'
 import { type AccessOptions, Guard } from './access.js'
-import { serveBlob } from './blobs.js'
+import { replyBlob, serveBlob } from './blobs.js'
 import { assertNotForged } from './cross-origin.js'
 import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
+import { assertShowsBlob, callGranted, type Grant } from './grants.js'
 import { openApiDocument } from './openapi.js'
 import {
   BLOB_PATH,
@@ -41,10 +43,12 @@ import {
   METRICS_PATH,
   OPENAPI_PATH,
   READY_PATH,
+  WATCH_PATH,
 } from './paths.js'
 import { bodyOf, one, oneOf, type RequestParts, readInput, unexpectedBodyOf } from './read-input.js'
 import { HttpRefusal, reply, replyDocument, replyError, replyMetrics, SAFE_HEADERS } from './replies.js'
 import { type StreamDeps, stream } from './stream.js'
+import { serveWatches } from './watch.js'
 
 export interface HandlerDeps {
   /** Does not apply to the control socket. */
@@ -56,6 +60,8 @@ export interface HandlerDeps {
   readonly logger: { error(fields: object, message: string): void }
   /** Where `/blobs` reads and stores. */
   blobs?(): BlobStore
+  /** Tells `/actors/watch` when an actor has changed. */
+  readonly watch?: StateSource['watch']
   /** Metrics in Prometheus' text format. @throws UnavailableError when there are none */
   metrics?(): Promise<string>
   /** The current health; healthy when absent. */
@@ -72,6 +78,11 @@ export interface Health {
   readonly unhealthy?: string
   /** No requests should be sent at present (`/readyz`). */
   readonly unready?: string
+}
+
+function blobsOf(deps: HandlerContext): BlobStore {
+  if (deps.blobs === undefined) throw new UnavailableError('no blobs are stored here', undefined, false)
+  return deps.blobs()
 }
 
 export function metricsOff(): UnavailableError {
@@ -148,14 +159,21 @@ async function serve(
   if (what === 'blob') {
     const [role, ...others] = BLOB_ROLES[method]!
     await deps.guard?.any(request, { verb: what, role }, others)
-    if (deps.blobs === undefined) throw new UnavailableError('no blobs are stored here', undefined, false)
-    return serveBlob(params.hash!, request, response, { store: deps.blobs(), limits: deps.limits })
+    return serveBlob(params.hash!, request, response, { store: blobsOf(deps), limits: deps.limits })
   }
+  if (what === 'watch') return serveWatches(api, request, response, deps)
   const verb = verbOf(what)
   if (verb.http.method !== 'GET') assertNotForged(request, response)
   const signal = verb.waits || verb.stream !== undefined ? disconnectSignal(response, verb) : undefined
-  const { input, hasBody } = await authorizedInput(what, request, { params, search: query }, deps)
+  const { input, hasBody, grant } = await authorizedInput(what, request, { params, search: query }, deps)
   if (signal !== undefined) input.signal = signal
+  if (grant !== undefined) {
+    const result = await callGranted(api, grant, what, input, deps.admit)
+    const hash = one(query, 'blob')
+    if (hash === undefined) return reply(request, response, 200, { ok: true, ...result })
+    assertShowsBlob(result, hash)
+    return replyBlob(hash, request, response, blobsOf(deps))
+  }
   if (verb.stream !== undefined && input.address !== undefined && input.after !== undefined)
     await assertReached(api, String(input.address), String(input.after))
   if (hasBody) await deps.admit?.(input)
@@ -178,21 +196,22 @@ async function authorizedInput(
   request: HttpRequest,
   parts: Pick<RequestParts, 'params' | 'search'>,
   { guard, limits, isLocal, via = 'http' }: HandlerContext,
-): Promise<{ readonly input: Record<string, unknown>; readonly hasBody: boolean }> {
+): Promise<{ readonly input: Record<string, unknown>; readonly hasBody: boolean; readonly grant?: Grant }> {
   const { http, role } = verbOf(name)
   const { headers } = request
   try {
     const body = await (http.body === undefined ? unexpectedBodyOf : bodyOf)(request, limits)
     const input = readInput(name, { ...parts, headers, body })
     if (parts.params.type === BATCH_TYPE) useStoredNames(input)
-    const known = guard && (await guard.verb(request, name, input))
+    const allowed = guard && (await guard.verb(request, name, input))
+    const [known, grant] = typeof allowed === 'object' ? [allowed.caller, allowed] : [allowed]
     const isOperation = role === 'operate' || (role === 'act' && parts.params.type?.startsWith('perdure:'))
     const remote = known === undefined ? isOperation && { via } : { name: known, via }
     const caller = isLocal === true ? callerIn(headers[CALLER_HEADER]) : remote
     // Consumers acknowledge events all the time.
     const isRoutine = parts.params.type === GROUP_TYPE && Object(input.event).type === 'SYNC'
     if (caller && (role === 'act' || role === 'operate') && !isRoutine) input.caller = caller
-    return { input, hasBody: body !== undefined }
+    return { input, hasBody: body !== undefined, grant }
   } catch (error) {
     // Only a caller with the role learns what is wrong with its request.
     const { type, key } = parts.params
@@ -270,7 +289,7 @@ export function targetIn(url: string): { path: string; search: string } {
 export type Document = 'caller' | 'openapi' | 'metrics' | 'healthz' | 'readyz'
 
 export interface Matched {
-  readonly what: VerbName | Document | 'blob'
+  readonly what: VerbName | Document | 'blob' | 'watch'
   /** Parameters in the path, decoded. */
   readonly params: Readonly<Record<string, string>>
 }
@@ -286,13 +305,12 @@ const DOCUMENTS: ReadonlyMap<string, Document> = new Map([
 const routes = [
   ...verbNames.map(name => ({ name, ...verbOf(name).http })),
   ...['GET', 'PUT'].map(method => ({ name: 'blob' as const, method, path: BLOB_PATH })),
-].map(
-  (route: Pick<Verb['http'], 'path' | 'alias' | 'open'> & { name: VerbName | 'blob'; method: string }) => ({
-    ...route,
-    parts: partsOf(route.path),
-    aliasParts: partsOf(route.alias ?? route.path),
-  }),
-)
+  { name: 'watch' as const, method: 'POST', path: WATCH_PATH },
+].map((route: Pick<Verb['http'], 'path' | 'alias' | 'open'> & { name: Matched['what']; method: string }) => ({
+  ...route,
+  parts: partsOf(route.path),
+  aliasParts: partsOf(route.alias ?? route.path),
+}))
 
 const publicRoutes = routes.filter(route => route.open === undefined)
 

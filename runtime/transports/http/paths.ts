@@ -16,6 +16,10 @@ export const CALLER_PATH = '/caller'
 /** The bytes of a blob. */
 export const BLOB_PATH = '/blobs/:hash'
 
+/** The current states or selected values of several actors, in one stream. */
+export const WATCH_PATH = '/actors/watch'
+export const WATCHES_MAX = 1_000
+
 export const OCTET_STREAM = 'application/octet-stream'
 /** Only on the control socket: asks the owner for its data directory. The header identifies the process that asks. */
 export const HANDOVER_PATH = '/handover'
@@ -33,6 +37,8 @@ export const CALLER_HEADER = 'perdure-caller'
 export const ESCAPED_PARAMETER = 'jsonEscaped'
 
 export const MSGPACK = 'application/msgpack'
+/** JSON whose tags lose nothing. Its name does not end with `+json`, so whatever would read the tags as plain data refuses it. */
+export const TAGGED_JSON = 'application/x-perdure-json'
 
 /**
  * The address for a path and its `child`. `type` and `key` are decoded already.

@@ -3,6 +3,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { parseJsonWithBlobs, reviveJsonBlobs } from '../../../actors/codec/blob.js'
 import { decodeReceived, toErrorValue } from '../../../actors/codec/codec.js'
+import { fromTaggedJson } from '../../../actors/codec/tagged-json.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Schema, Verb } from '../../../actors/contract/schema.js'
 import { USE_A_BLOB } from '../../../actors/errors/errors.js'
@@ -12,7 +13,7 @@ import { isDurationName, toMs } from '../../../actors/options/duration.js'
 import { nearMiss } from '../../../actors/util/similar-names.js'
 import { assertBodyNames, assertQueryNames, assertTakesAddress, queryFields } from '../../views/parameters.js'
 import type { HttpRequest } from './exchange.js'
-import { addressIn, ESCAPED_PARAMETER, MSGPACK } from './paths.js'
+import { addressIn, ESCAPED_PARAMETER, MSGPACK, TAGGED_JSON } from './paths.js'
 import { badRequest, HttpRefusal } from './replies.js'
 
 /** The parts of a request. */
@@ -169,13 +170,18 @@ const DRAIN_FACTOR = 8
  * @throws HttpRefusal 400, 413, 415
  */
 export async function bodyOf(request: HttpRequest, limits: Limits): Promise<unknown> {
-  const bytes = await contentOf(request, limits.requestBytesMax, USE_A_BLOB)
+  const content = await contentOf(request, limits.requestBytesMax, USE_A_BLOB)
+  const type = mediaType(request.headers['content-type'])
+  // Middleware may parse bodies of every type as JSON.
+  const isParsed = type === TAGGED_JSON && !(content instanceof Uint8Array)
+  const bytes = isParsed ? Buffer.from(JSON.stringify(content)) : content
   if (!(bytes instanceof Uint8Array)) return reviveJsonBlobs(bytes)
   if (bytes.length === 0) return undefined
-  const type = mediaType(request.headers['content-type'])
+  const text = () => new TextDecoder('utf-8', { fatal: true }).decode(bytes)
   try {
     if (type === MSGPACK) return decodeReceived(bytes)
-    if (isJson(type)) return parseJsonWithBlobs(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+    if (type === TAGGED_JSON) return fromTaggedJson(text())
+    if (isJson(type)) return parseJsonWithBlobs(text())
   } catch (error) {
     throw badRequest('body', `valid ${type}`, toErrorValue(error).message)
   }
@@ -238,7 +244,7 @@ export function mediaType(header: string | undefined): string {
 
 /** Whether a body may have that media type. */
 export function isReadable(type: string): boolean {
-  return type === MSGPACK || isJson(type)
+  return type === MSGPACK || type === TAGGED_JSON || isJson(type)
 }
 
 function isJson(type: string): boolean {

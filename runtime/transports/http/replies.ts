@@ -1,6 +1,6 @@
 /** Writes responses as JSON or MessagePack, and maps errors to HTTP statuses. Responses must not be cached. */
 
-import { encode, toReplyJson } from '../../../actors/codec/codec.js'
+import { encode, toJson, toReplyJson } from '../../../actors/codec/codec.js'
 import {
   PerdureError,
   type RequestErrorCode,
@@ -16,7 +16,7 @@ import {
   type PublicError,
 } from '../../../actors/errors/wire-error.js'
 import type { HttpRequest, HttpResponse } from './exchange.js'
-import { MSGPACK } from './paths.js'
+import { MSGPACK, TAGGED_JSON } from './paths.js'
 
 export const SAFE_HEADERS = {
   'cache-control': 'no-store, no-transform',
@@ -35,12 +35,12 @@ export function reply(
   body: object,
   headers: Readonly<Record<string, string>> = {},
 ): void {
-  const isPacked = wantsPacked(request)
-  const bytes = isPacked ? encode(body) : Buffer.from(jsonText(body))
+  const isPacked = accepts(request, MSGPACK)
+  const bytes = isPacked ? encode(body) : Buffer.from(jsonText(request, body))
   send(response, status, bytes, {
     ...headers,
     vary: 'accept',
-    'content-type': isPacked ? MSGPACK : JSON_TYPE,
+    'content-type': isPacked ? MSGPACK : accepts(request, TAGGED_JSON) ? TAGGED_JSON : JSON_TYPE,
   })
 }
 
@@ -93,8 +93,8 @@ function statusOf(error: PublicError): number {
 }
 
 /** Leaves out encoded states, which only a client with the definition can read. */
-export function jsonText(body: object): string {
-  return toReplyJson(withoutState(body))
+export function jsonText(request: HttpRequest, body: object): string {
+  return (accepts(request, TAGGED_JSON) ? toJson : toReplyJson)(withoutState(body))
 }
 
 function withoutState(body: object): object {
@@ -107,8 +107,8 @@ function withoutState(body: object): object {
   return exposed
 }
 
-function wantsPacked(request: HttpRequest): boolean {
-  return (request.headers.accept ?? '').toLowerCase().includes(MSGPACK)
+function accepts(request: HttpRequest, type: string): boolean {
+  return (request.headers.accept ?? '').toLowerCase().includes(type)
 }
 
 /**

@@ -49,26 +49,24 @@ export async function stream<Item extends object>(
     response.end()
     return
   }
+  const written = (item: object) =>
+    isPacked ? Buffer.from(encode(item)).toString('base64') : jsonText(request, item)
   const writer = new Writer(response, deps)
   try {
     await writer.write(`retry: ${RETRY_MS}\n\n`)
     for await (const item of items) {
       const id = idOf(item)
       const named = id === undefined ? '' : `id: ${id}\n`
-      if (!(await writer.write(`event: ${event}\n${named}data: ${written(item, isPacked)}\n\n`))) return
+      if (!(await writer.write(`event: ${event}\n${named}data: ${written(item)}\n\n`))) return
     }
   } catch (thrown) {
     const error = asPublicError(thrown)
     if (error === undefined) deps.unexpected(thrown)
     const exposed = error ?? internalError('the stream', true)
-    await writer.write(`event: failed\ndata: ${written(errorBody(exposed), isPacked)}\n\n`)
+    await writer.write(`event: failed\ndata: ${written(errorBody(exposed))}\n\n`)
   } finally {
     writer.end()
   }
-}
-
-function written(item: object, isPacked: boolean): string {
-  return isPacked ? Buffer.from(encode(item)).toString('base64') : jsonText(item)
 }
 
 /** Writes text, waits until the client can take more, and sends a comment from time to time to keep the connection open. */

@@ -6,7 +6,14 @@ import { child, children, nameOf, parseSource, type Source, type SyntaxNode, wal
 import { code, commentText, item, paragraphs, sentence } from './markdown.js'
 
 const BUNDLE = join(root, 'dist/bundle')
-const ENTRY_POINTS = ['index.d.ts', 'testing.d.ts', 'agents.d.ts', 'postgres.d.ts']
+const ENTRY_POINTS = [
+  'index.d.ts',
+  'client.d.ts',
+  'react.d.ts',
+  'testing.d.ts',
+  'agents.d.ts',
+  'postgres.d.ts',
+]
 const MEMBER = /^(TSPropertySignature|TSMethodSignature|PropertyDefinition)$/
 /** The fields that lead from a declaration to its members and to the types that it includes. */
 const PARTS = ['body', 'extends', 'typeAnnotation', 'types', 'members']

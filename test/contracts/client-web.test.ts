@@ -1,0 +1,58 @@
+/** The client contracts on `perdure/client`, through a real HTTP server. For the methods that it lacks, the runtime's own handles stand in. */
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import type { AnyDefinition } from '../../runtime/index.js'
+import { createClient } from '../../runtime/web/index.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
+import { clientContract } from './client.contract.js'
+import { clientBlobsContract } from './client-blobs.contract.js'
+import { clientErrorsContract } from './client-errors.contract.js'
+import { type FixtureMaker, localFixture } from './client-fixtures.js'
+import { clientFollowingContract } from './client-following.contract.js'
+import { clientWaitsContract } from './client-waits.contract.js'
+
+function overlaid<Base extends object>(base: Base, own: object): Base {
+  return new Proxy(base, {
+    get(_, name) {
+      const owner = name in own ? own : base
+      const value: unknown = Reflect.get(owner, name)
+      return typeof value === 'function' ? value.bind(owner) : value
+    },
+  })
+}
+
+/** `crash` also cuts every connection. */
+const webFixture: FixtureMaker = async (actors, limits) => {
+  const local = await localFixture(actors, limits)
+  const server = createServer(local.client.handler)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const web = createClient({
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    timeoutMs: TIMEOUT_MS,
+  })
+  const actor = (definition: AnyDefinition, key: string) =>
+    overlaid(local.client.actor(definition, key), web.actor(definition.type, key))
+  return {
+    client: overlaid(local.client, { actor }),
+    isWeb: true,
+    stop: local.stop,
+    crash() {
+      server.closeAllConnections()
+      return local.crash()
+    },
+    async [Symbol.asyncDispose]() {
+      server.close().closeAllConnections()
+      await local[Symbol.asyncDispose]()
+    },
+  }
+}
+
+for (const contract of [
+  clientContract,
+  clientErrorsContract,
+  clientFollowingContract,
+  clientWaitsContract,
+  clientBlobsContract,
+])
+  contract('over fetch', webFixture)

@@ -1,0 +1,90 @@
+/** `perdure/react` and `perdure/client` from the bundled package, as a bundler gives them to a browser. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { gzipSync } from 'node:zlib'
+import { createElement } from 'react'
+import { renderToString } from 'react-dom/server'
+import { useActor } from '../../runtime/web/react.js'
+import { launchBrowser } from '../support/console/tab.js'
+import { pageScript } from '../support/page-script.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
+import { until } from '../support/until.js'
+import { account, webFixture } from '../support/web-fixture.js'
+
+test('the client and the hook need nothing of Node.js, and have less than 15 KB gzipped', async t => {
+  const source = "export { createClient, PerdureError } from 'perdure/client'; export * from 'perdure/react'"
+  const { length } = gzipSync(await pageScript(source, { minify: true, external: ['react'] }))
+  t.diagnostic(`${length} bytes`)
+  assert.ok(length < 15_000, `${length} bytes`)
+})
+
+const PAGE = `
+import { createClient } from 'perdure/client'
+import { useActor } from 'perdure/react'
+import { StrictMode } from 'react'
+import { hydrateRoot } from 'react-dom/client'
+const client = createClient({ url: '/' })
+function Total({ id }) {
+  const { data, isLive, send } = useActor(client.actor('account', id), { select: 'times', argument: 2n, initialData: -1n })
+  window.rendered.add(id + ' ' + data)
+  return <p onClick={() => send({ type: 'ADD', n: 100 })}>{id + ' ' + data + ' ' + isLive}</p>
+}
+const page = ids => <StrictMode>{ids.map((id, index) => <Total key={index} id={id} />)}</StrictMode>
+window.rendered = new Set()
+const root = hydrateRoot(document.querySelector('main'), page(window.ids))
+window.show = ids => root.render(page(ids))
+window.sendFile = async () => {
+  const handle = client.actor('account', 'files')
+  await handle.start([new File(['hello'], 'a.txt')])
+  const { file, since } = await handle.select('view')
+  return [file instanceof File, file.name, await file.text(), await new Response(file.stream()).text(), since.getTime()]
+}
+`
+
+test('fifty hooks are rendered on the server, hydrate under StrictMode, and share one connection', async t => {
+  const { runtime, url, client, streams } = await webFixture(t)
+  const ids = Array.from({ length: 50 }, (_, n) => `a${n}`)
+  await Promise.all(ids.map((id, n) => runtime.actor(account, id).send({ type: 'ADD', n })))
+  function Total({ id }: { id: string }) {
+    const { data, isLive } = useActor(client.actor('account', id), {
+      select: 'times',
+      argument: 2n,
+      initialData: -1n,
+    })
+    return createElement('p', null, `${id} ${data satisfies bigint | undefined} ${isLive}`)
+  }
+  const html = renderToString(ids.map(id => createElement(Total, { id, key: id })))
+  assert.ok(html.startsWith('<p>a0 -1 false</p>'), html)
+
+  await using browser = await launchBrowser()
+  const page = await browser.newPage()
+  const faults: Error[] = []
+  page.on('pageerror', error => faults.push(error)).setDefaultTimeout(TIMEOUT_MS)
+  await page.goto(`${url}/page`)
+  await page.evaluate(
+    `ids = ${JSON.stringify(ids)}; document.querySelector('main').innerHTML = ${JSON.stringify(html)}`,
+  )
+  await page.addScriptTag({ content: await pageScript(PAGE), type: 'module' })
+  await page.getByText('true').nth(49).waitFor()
+  assert.deepEqual(
+    await page.locator('p').allTextContents(),
+    ids.map((id, n) => `${id} ${2 * n} true`),
+  )
+  await page.getByText('a7 14').click()
+  await page.getByText('a7 214 true').waitFor()
+  assert.equal(streams.length, 1)
+
+  await runtime.actor(account, 'b').send({ type: 'ADD', n: 500 })
+  await page.evaluate("rendered.clear(); show(['b'])")
+  await page.getByText('b 1000 true').waitFor()
+  assert.deepEqual(
+    await page.evaluate('[...rendered]'),
+    ['b -1', 'b 1000'],
+    "a hook never shows its former actor's value",
+  )
+  await page.evaluate('show([])')
+  await until(() => streams.every(stream => stream.destroyed) || undefined)
+
+  assert.deepEqual(await page.evaluate('sendFile()'), [true, 'a.txt', 'hello', 'hello', 5])
+  assert.deepEqual(faults, [])
+})
