@@ -1,6 +1,8 @@
 /** The shop's web API. */
 import { Hono } from 'hono'
+import { HTTPException } from 'hono/http-exception'
 import { type Client, PerdureError } from 'perdure'
+import { keyOf, signIn } from './customers.ts'
 import { order } from './order.ts'
 import { shipment } from './shipment.ts'
 
@@ -11,25 +13,24 @@ const STATUS: Record<string, 400 | 404 | 409> = {
   IdConflict: 409,
 }
 
-export function shopApp(runtime: Pick<Client, 'actor'>): Hono {
+export function shopApp(runtime: Pick<Client, 'actor' | 'fetch'>): Hono {
   const app = new Hono()
+  app.use('/', signIn)
+  app.all('/perdure/*', c => runtime.fetch(c.req.raw))
 
-  // The customer's page chooses the key, so a second click places no second order.
-  app.put('/orders/:key', async c => {
-    const key = c.req.param('key')
+  // The customer's page chooses the id, so a second click places no second order.
+  app.put('/orders/:id', async c => {
+    const key = keyOf(c)
     const handle = runtime.actor(order, key)
     const { created } = await handle.start({ ...(await c.req.json()), key })
     const { value, context } = await handle.waitFor(({ value }) => value !== 'reserving')
-    return c.json({ state: value, dueCents: context.dueCents }, created ? 201 : 200)
+    return c.json({ key, state: value, dueCents: context.dueCents }, created ? 201 : 200)
   })
 
-  app.get('/orders/:key', async c => {
-    const snapshot = await runtime.actor(order, c.req.param('key')).getSnapshot()
-    return snapshot ? c.json({ state: snapshot.value, ...snapshot.context }) : c.notFound()
-  })
+  app.get('/orders/:id', async c => c.json(await runtime.actor(order, keyOf(c)).select('status')))
 
-  app.delete('/orders/:key', async c => {
-    const { handled, snapshot } = await runtime.actor(order, c.req.param('key')).ask({ type: 'CANCEL' })
+  app.delete('/orders/:id', async c => {
+    const { handled, snapshot } = await runtime.actor(order, keyOf(c)).ask({ type: 'CANCEL' })
     return c.json({ state: snapshot.value }, handled ? 200 : 409)
   })
 
@@ -51,6 +52,7 @@ export function shopApp(runtime: Pick<Client, 'actor'>): Hono {
   })
 
   return app.onError((error, c) => {
+    if (error instanceof HTTPException) return c.json({ error: error.message }, error.status)
     if (error instanceof SyntaxError) return c.json({ error: 'the body is not JSON' }, 400)
     if (!(error instanceof PerdureError)) throw error
     return c.json({ error: error.message }, STATUS[error.code] ?? (error.retryable ? 503 : 500))

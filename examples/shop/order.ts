@@ -76,6 +76,10 @@ export const order = defineActor({
   previous: [orderV1],
   input: Purchase.extend({ key: z.string() }),
   events: { PAYMENT: z.object({ cents: z.number().int().positive() }) },
+  // All that a customer sees.
+  selectors: {
+    status: ({ value, context: { dueCents, tracking } }) => ({ state: value, dueCents, tracking }),
+  },
   cancelEvent: { type: 'CANCEL' }, // so that `perdure cancel` releases the stock too
 })
 

@@ -23,7 +23,11 @@ async function openShop(t: TestContext) {
   t.after(() => runtime.stop())
   const app = shopApp(runtime)
   const request = async (method: string, path: string, body?: object) => {
-    const response = await app.request(path, { method, body: JSON.stringify(body) })
+    const response = await app.request(path, {
+      method,
+      headers: { cookie: 'customer=ann' },
+      body: JSON.stringify(body),
+    })
     await runtime.advance(0)
     return { status: response.status, ...(await response.json()) }
   }
@@ -32,27 +36,28 @@ async function openShop(t: TestContext) {
 
 test('a webhook that comes twice pays once, also after a crash', async t => {
   const { runtime, request } = await openShop(t)
-  await request('PUT', '/orders/o-1', TEAPOT)
-  const payment = { id: 'payment-1', orderKey: 'o-1', cents: 4500 }
+  const { key: orderKey } = await request('PUT', '/orders/o-1', TEAPOT)
+  const payment = { id: 'payment-1', orderKey, cents: 4500 }
   await request('POST', '/webhooks/payment', payment)
   await runtime.crash()
   assert.deepEqual(await request('POST', '/webhooks/payment', payment), { status: 200, duplicate: true })
   assert.equal((await request('POST', '/webhooks/payment', { ...payment, id: 'payment-2' })).status, 409)
   assert.equal((await request('DELETE', '/orders/o-1')).status, 409)
-  await request('POST', '/webhooks/delivery', { id: 'scan-1', orderKey: 'o-1' })
+  await request('POST', '/webhooks/delivery', { id: 'scan-1', orderKey })
   const { state, tracking } = await request('GET', '/orders/o-1')
   assert.deepEqual([state, tracking], ['delivered', 'TRACK-1'])
 })
 
 test('the last teapot is sold once, and offered again if it is not paid in 30 minutes', async t => {
   const { stock, runtime, request } = await openShop(t)
-  assert.equal((await request('PUT', '/orders/o-1', TEAPOT)).state, 'unpaid')
+  const { key: orderKey, state } = await request('PUT', '/orders/o-1', TEAPOT)
+  assert.equal(state, 'unpaid')
   assert.equal((await request('PUT', '/orders/o-2', TEAPOT)).state, 'soldOut')
   await runtime.advance('30m')
   assert.equal((await request('GET', '/orders/o-1')).state, 'cancelled')
   assert.equal(stock.available('teapot'), 1)
   assert.equal(
-    (await request('POST', '/webhooks/payment', { id: 'late', orderKey: 'o-1', cents: 4500 })).status,
+    (await request('POST', '/webhooks/payment', { id: 'late', orderKey, cents: 4500 })).status,
     409,
   )
 })

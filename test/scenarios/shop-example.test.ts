@@ -5,7 +5,9 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { ChildProgram } from '../support/child-program.js'
+import { launchBrowser } from '../support/console/tab.js'
 import { temporaryDirectory } from '../support/journal-files.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 const ROOT = new URL('../../../', import.meta.url)
@@ -37,9 +39,94 @@ test('the shop delivers an order, goes on after a kill, and stops in order', asy
     const lines: string[] = []
     shop.output.on('line', line => lines.push(line))
     await until(() => lines.find(line => line.startsWith('The shop is open')))
-    assert.match(lines.join('\n'), new RegExp(`"duplicate":true.*"state":"delivered".*"key":"${key}"`, 's'))
+    assert.match(
+      lines.join('\n'),
+      new RegExp(`"duplicate":true.*GET /orders/${key} .*"state":"delivered"`, 's'),
+    )
     await shop.end(signal)
     assert.equal(await shop.ended(), end)
   }
   remove()
+})
+
+test("in Chromium the page follows an order through a kill and a lost network, and gets nothing of another's", async t => {
+  const { path, remove } = temporaryDirectory()
+  const shops: ChildProgram[] = []
+  const openShop = (PORT: string) => {
+    const shop = new ChildProgram(new URL('examples/shop/main.ts', ROOT), [], {
+      env: { SHOP_PATH: path, PORT },
+    })
+    shops.push(shop)
+    const lines: string[] = []
+    shop.output.on('line', line => lines.push(line))
+    return until(() => /is open at (\S+)/.exec(lines.join('\n'))?.[1])
+  }
+  t.after(() => Promise.all(shops.map(shop => shop.end())).then(remove))
+  await using browser = await launchBrowser()
+  const url = await openShop('0')
+  const [ann, bob] = [await browser.newPage(), await browser.newPage()]
+  const faults: Error[] = []
+  for (const page of [ann, bob])
+    page.on('pageerror', error => faults.push(error)).setDefaultTimeout(TIMEOUT_MS)
+  const shows = (state: string) => ann.getByText(`Your order is ${state}`, { exact: true }).waitFor()
+  const click = (name: string) => ann.getByRole('button', { name }).click()
+
+  await ann.goto(url)
+  await click('Buy tea')
+  await shows('unpaid')
+  const orderKey = String(new URL(ann.url()).searchParams.get('order'))
+  await shops[0]!.end('SIGKILL')
+  await shows('unpaid (offline)')
+  await openShop(new URL(url).port)
+  await click('Pay')
+  await shows('shipping')
+
+  await ann.context().setOffline(true)
+  await shows('shipping (offline)')
+  const scan = { method: 'POST', body: JSON.stringify({ id: 'scan', orderKey }) }
+  await until(async () => (await fetch(`${url}/webhooks/delivery`, scan)).ok || undefined)
+  await ann.context().setOffline(false)
+  await shows('delivered')
+
+  await bob.goto(ann.url())
+  await bob.getByText('which this caller lacks').waitFor()
+  const routes: string[] = Object(await (await fetch(`${url}/perdure/actors/none`)).json()).error.details
+    .known
+  const served = (page: typeof ann) =>
+    page.evaluate(
+      async ({ routes, key }) => {
+        const found: Record<string, string> = {}
+        const body = JSON.stringify({ watches: [{ type: 'order', key }] })
+        for (const route of routes) {
+          const [method, path] = route.split(' ') as [string, string]
+          const target = path.replace(':key', key).replace(':selector', 'status').replace(/:\w+/g, 'order')
+          const response = await fetch(`/perdure${target}`, {
+            method,
+            ...(method !== 'GET' && { body, headers: { 'content-type': 'application/json' } }),
+          })
+          const text = await response.text()
+          if (!/"code":"Forbidden"|"healthy"|"ready"/.test(text) || text.includes('High Street'))
+            found[route] = text
+        }
+        return found
+      },
+      { routes, key: orderKey },
+    )
+  assert.deepEqual(await served(bob), {})
+  assert.equal(await bob.evaluate(async key => (await fetch(`/orders/${key}`)).status, orderKey), 404)
+  const own = await served(ann)
+  assert.deepEqual(
+    Object.keys(own),
+    ['GET', 'POST'].map(method => `${method} /actors/:type/:key/select/:selector`),
+  )
+  for (const text of Object.values(own))
+    assert.deepEqual(Object.keys(JSON.parse(text).value), ['state', 'dueCents', 'tracking'])
+
+  await click('Buy tea')
+  await shows('unpaid')
+  await ann.context().setOffline(true)
+  await click('Cancel')
+  await ann.context().setOffline(false)
+  await shows('cancelled')
+  assert.deepEqual(faults, [])
 })
