@@ -21,6 +21,7 @@ export interface ActorDefinition<
   Named = Record<never, never>,
   Found = Record<never, never>,
   ParsedInput = unknown,
+  // Given as `Name | (string & {})`, so that definitions with different names remain assignable to each other.
   Type extends string = string,
 > extends Definition,
     Searchable<Found> {
@@ -32,9 +33,6 @@ export interface ActorDefinition<
   /** Only a type: the value of `type`, by which `perdure/client` finds the definition. */
   readonly '~type'?: Type
 }
-
-/** Keeps the name for the compiler, while definitions with different names remain assignable to each other. */
-export type TypeName<Type extends string> = Type | (string & {})
 
 /** The `id` of a machine from `setup`, which is its default `type`. */
 export type MachineId<Machine extends AnyStateMachine> =

@@ -35,13 +35,7 @@ import type { ActorLogic } from '../../actors/model/logic.js'
 import { type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
-import type {
-  ActorDefinition,
-  AnyDefinition,
-  MachineId,
-  Selectors,
-  TypeName,
-} from '../common/definition-types.js'
+import type { ActorDefinition, AnyDefinition, MachineId, Selectors } from '../common/definition-types.js'
 import type {
   AnySchema,
   AnySchemas,
@@ -271,7 +265,7 @@ export function defineActor<
   Named,
   Found,
   SchemaType<InputSchema, 'output', unknown>,
-  TypeName<Type>
+  Type | (string & {})
 >
 export function defineActor<
   Context extends StoreContext,
@@ -315,7 +309,7 @@ export function defineActor<
   Named,
   Found,
   SchemaType<InputSchema, 'output', unknown>,
-  TypeName<Type>
+  Type | (string & {})
 >
 export function defineActor<
   Context extends StoreContext,
@@ -345,7 +339,7 @@ export function defineActor<
   Named,
   Found,
   unknown,
-  TypeName<Type>
+  Type | (string & {})
 >
 export function defineActor(given: object): unknown {
   ACTOR_OPTIONS.assertForSetup(given)

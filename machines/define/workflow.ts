@@ -7,7 +7,7 @@ import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import { behavior } from '../../actors/model/definition.js'
 import type { ActorLogic, CancelEvent, ChildSource, Parser, Source } from '../../actors/model/logic.js'
 import { OptionNames, suggestion } from '../../actors/options/option-names.js'
-import type { ActorDefinition, AnyDefinition, TypeName } from '../common/definition-types.js'
+import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
 import type {
   AnySchema,
   AnySchemas,
@@ -218,7 +218,7 @@ export function workflow<
   Named,
   Found,
   SchemaType<InputSchema, 'output', unknown>,
-  TypeName<Type>
+  Type | (string & {})
 > {
   return workflowDefinition(options as UncheckedOptions) as never
 }
