@@ -180,7 +180,9 @@ export function shownError(thrown: unknown, input: Fields): unknown {
     return asPublicError(thrown) ? errorWith('Unavailable', address) : thrown
   const { code, message, retryable, actorId, details = {} } = thrown
   const { type } = Object(input.event)
-  const isAboutEvent = details.expected === `'${type}' to match its schema` || details.what === 'the event'
+  // The second is the wording of a cluster's inbox.
+  const ofSchema: unknown[] = [`'${type}' to match its schema`, `'${type}' that matches its schema`]
+  const isAboutEvent = ofSchema.includes(details.expected) || details.what === 'the event'
   if (code === 'InvalidEvent' && actorId === address && isAboutEvent)
     return new PerdureError(code, message, { actorId })
   const { rejected, held, outcome } = details
