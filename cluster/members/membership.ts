@@ -200,6 +200,10 @@ export class Membership {
     return this.pause
   }
 
+  get hasLeft(): boolean {
+    return this.#state === 'left'
+  }
+
   /** Whether this member's lease certainly holds now. */
   isValid(): boolean {
     return this.#state !== 'left' && !this.#about.skewed && this.#heartbeat.sessionName !== undefined

@@ -57,6 +57,8 @@ export class Outages {
 
   close(): void {
     for (const stop of this.#stops) stop()
+    // A retry that nobody awaits any more would wait for a closed connection.
+    this.#givingUp.abort()
   }
 
   #check(): void {

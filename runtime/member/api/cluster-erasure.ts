@@ -286,6 +286,7 @@ export class ClusterErasure {
     const { clock, limits } = this.#deps
     const deadline = clock.elapsed() + limits.askTimeoutMs
     while (!(await isMet())) {
+      if (this.#deps.membership.hasLeft) throw new UnavailableError('the member has stopped')
       if (clock.elapsed() > deadline)
         throw new UnavailableError(`timed out after ${limits.askTimeoutMs} ms waiting for ${what}`)
       await this.#pause(POLL_MS)
