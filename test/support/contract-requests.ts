@@ -157,7 +157,7 @@ export function sampleInput(name: VerbName, key: string, letter: string): Record
     ...Object.fromEntries(required),
     ...('rerun' in input.properties && { rerun: true }),
     ...(name === 'problemMembers' && { id: causeOf('deadLetter', address, 'NOTE', new Error()).id }),
-    ...(name === 'poll' && { timeoutMs: 0 }),
+    ...((name === 'poll' || name === 'pause') && { timeoutMs: 0 }),
     ...(stream !== undefined && { after: name === 'eventLog' ? '0.0' : 0 }),
   }
 }

@@ -44,6 +44,7 @@ test('no verb shows a redacted field, in JSON or MessagePack, except to workers'
       const text = await textOf(response, isPacked)
       if (verbOf(name).role === 'view') assert.equal(response.status, 200, `${name}: ${text}`)
       if (text.includes(SECRET)) found.push(name)
+      if (name === 'pause') await runtime.resume()
     }
     return found
   }
