@@ -38,6 +38,8 @@ export interface CompactionDeps {
   materialize(): void
   /** Replaces the journal's file by the one in that directory, as `replaceByCopy` does. */
   replace(directory: string, replaced: number[]): void
+  /** Opens new connections, which have the locks that the host may have dropped. */
+  reopen(): void
   /** What else has the file open, and must be stopped while that is replaced. */
   replication(): { restartAround(work: () => Promise<void>): Promise<void> } | undefined
   onFailed(error: unknown): void
@@ -199,6 +201,7 @@ export class Compaction {
       async () => {},
       () => {
         if (writing.run({ kind: 'vacuum', upTo }) === 0) throw inUse(files.journal)
+        if (this.#deps.replication() !== undefined) this.#deps.reopen()
       },
     )
   }

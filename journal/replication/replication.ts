@@ -23,6 +23,8 @@ export interface ReplicationDeps {
   readonly writing: JournalWriter
   /** The journal's connection for reads. */
   db(): Connection
+  /** The host may have dropped the journal's locks. A new Litestream would then truncate the log's index, which kills this process. */
+  lockAgain(): void
   onError(reason: string): void
 }
 
@@ -125,7 +127,8 @@ export class Replication {
     this.#deps.onError(message)
     if (this.#isEnded) return
     const ms = Math.min(RETRY_MS_MAX, this.#deps.limits.replicaSyncMs * 2 ** this.#failures++)
-    const restart = () => this.restartAround(async () => {}).catch((error: Error) => this.#retryLater(error))
+    const restart = () =>
+      this.restartAround(async () => this.#deps.lockAgain()).catch((error: Error) => this.#retryLater(error))
     this.#timer = setTimeout(restart, ms)
   }
 

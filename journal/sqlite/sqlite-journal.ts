@@ -169,6 +169,10 @@ export class SqliteJournal implements Journal {
         hasErasure: () => this.hasErasure,
         materialize: () => this.materialize(),
         replace: (directory, replaced) => this.#replaceFile(directory, replaced),
+        reopen: () => {
+          this.flush()
+          this.#reopen(() => {})
+        },
         replication: () => this.#replication,
         onFailed: error => onDamage({ what: 'compaction', reason: (error as Error).message }),
       })
@@ -448,12 +452,15 @@ export class SqliteJournal implements Journal {
     this.#reopen(db => translating(files.journal, () => replaceByCopy(db, directory, replaced)))
   }
 
-  /** New connections take the locks again. Those of a thread, a compaction or replication would keep them from that. */
+  #onLogRestored(): void {
+    this.#opened.onDamage({ what: 'write-ahead-log', reason: LOG_DELETED })
+    if (this.#replication === undefined) this.#lockAgain()
+  }
+
+  /** New connections take the locks again. Those of a thread, a compaction or a running replication would keep them from that. */
   #lockAgain(): void {
-    const { files, onDamage } = this.#opened
-    onDamage({ what: 'write-ahead-log', reason: LOG_DELETED })
     if (!this.#isOpen || this.#failure !== undefined || this.#compaction?.isRunning === true) return
-    if (readingThreads(files.directory).length > 0 || this.#replication !== undefined) return
+    if (readingThreads(this.#opened.files.directory).length > 0) return
     try {
       this.flush()
       if (this.#copy?.lag.isNone !== false) this.#reopen(() => {})
@@ -515,7 +522,8 @@ export class SqliteJournal implements Journal {
   replicate(options: LitestreamOptions, onError: (reason: string) => void): Replication {
     const { files, limits } = this.#opened
     const db = () => this.#readers.db
-    this.#replication = new Replication(options, { ...files, limits, writing: this.#writer(), db, onError })
+    const deps = { ...files, limits, writing: this.#writer(), db, onError }
+    this.#replication = new Replication(options, { ...deps, lockAgain: () => this.#lockAgain() })
     return this.#replication
   }
 
@@ -574,7 +582,7 @@ export class SqliteJournal implements Journal {
         return this.#opened.onDamage(report.damage)
       case 'log-restored':
         // Not at once: the writer may be in the middle of a call.
-        return void Promise.resolve().then(() => this.#lockAgain())
+        return void Promise.resolve().then(() => this.#onLogRestored())
       case 'failed':
         this.#failure ??= report.error
         this.#compaction?.fail(report.error)

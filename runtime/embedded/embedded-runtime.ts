@@ -233,6 +233,8 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       isGone: at => formerOwners?.isGone(at) ?? true,
       onFailed: error => {
         this.#followers.end(new UnavailableError('the runtime failed'))
+        // Another runtime may have the directory, and a replica must have one writer.
+        void this.#endReplication()
         onFailed?.(error)
       },
     })
@@ -323,17 +325,20 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   async #close(stopHost: () => Promise<void>): Promise<void> {
     for (const endpoint of this.#endpoints) endpoint.retire()
     await stopHost()
-    if (this.replication !== undefined)
-      await this.replication
-        .end()
-        .catch(error =>
-          this.#options.logger.error({ error: toErrorValue(error) }, 'Litestream did not stop cleanly'),
-        )
+    if (this.replication !== undefined) await this.#endReplication()
     try {
       this.#shard.journal.close()
     } finally {
       this.#followers.end(new UnavailableError('the runtime has stopped'))
       await Promise.all(this.#endpoints.map(endpoint => endpoint.close()))
+    }
+  }
+
+  async #endReplication(): Promise<void> {
+    try {
+      await this.replication?.end()
+    } catch (error) {
+      this.#options.logger.error({ error: toErrorValue(error) }, 'Litestream did not stop cleanly')
     }
   }
 

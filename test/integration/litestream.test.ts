@@ -10,6 +10,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
@@ -172,6 +173,35 @@ test('Litestream is started again when it dies, a stop uploads all, and an earli
     }
     assert.equal(existsSync(fixture.path('no')), false)
   })
+})
+
+test('Litestream starts again only on a journal that is locked, although the host has read its files', async t => {
+  const { fixture, options, pid, download } = await setUp(t)
+  const runtime = await fixture.start('data', options)
+  const index = fixture.path('data/journal.db-shm')
+  const restarts = { killed: () => process.kill(pid(), 'SIGKILL'), compacted: () => runtime.compact() }
+  for (const [name, restart] of Object.entries(restarts)) {
+    const before = pid()
+    readFileSync(index)
+    await restart()
+    await until(() => (pid() > 0 && pid() !== before) || undefined)
+    // A connection that finds byte 128 unlocked truncates the index.
+    const lock = new RegExp(` ${process.pid} \\S+:${statSync(index).ino} \\d+ 128$`, 'm')
+    if (process.platform === 'linux')
+      await until(() => lock.test(readFileSync('/proc/locks', 'utf8')) || undefined)
+    await note(runtime, 'ann', name)
+  }
+  await fixture.stopAll()
+  await report('restore', await download(), fixture.path('restored'))
+  assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'compacted')
+})
+
+test('a runtime that has lost its directory ends its Litestream', async t => {
+  const { fixture, options, pid } = await setUp(t)
+  const runtime = await fixture.start('data', options)
+  rmSync(fixture.path('data/holder.json'))
+  await assert.rejects(note(runtime, 'ann', 'refused'))
+  await until(async () => isGone(await stateOf(pid())) || undefined)
 })
 
 test('a start with which Litestream cannot work is refused', async t => {
