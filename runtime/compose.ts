@@ -199,7 +199,9 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
     ...options.inspect,
     redact: [...(options.inspect.redact ?? []), ...redact],
   }
-  const runtime = await inEmptyContext(() => startRuntime({ ...options, inspect }))
+  // The process may change its working directory later.
+  const path = resolve(options.path ?? DEFAULT_PATH)
+  const runtime = await inEmptyContext(() => startRuntime({ ...options, path, inspect }))
   // Programs without the hook read through their handler what they hide from the inspector.
   const all = inspect?.redact ?? redact
   return Object.assign(runtime, {

@@ -560,7 +560,9 @@ export class SetupError extends Error {
     cause?: unknown,
   ) {
     super(message, cause === undefined ? undefined : { cause })
-    this.name = new.target.name
+    // An assignment would throw if `Error.prototype` is frozen, which this error reports.
+    const name = { value: new.target.name, writable: true, enumerable: true, configurable: true }
+    Object.defineProperty(this, 'name', name)
     this.code = code
     this.details = details
   }

@@ -21,6 +21,11 @@ export function assertSupportedPlatform(logger: HostLogger): void {
       `a runtime replaces some built-in functions during a step, but this process has frozen ${frozen}: ` +
         'start it without --frozen-intrinsics or the code that freezes them, or run the runtime in another process and connect to it',
     )
+  if (Object.isFrozen(Error.prototype))
+    throw new SetupError(
+      'Unsupported',
+      'errors cannot be given their names, because this process has frozen Error.prototype: remove the code that freezes it',
+    )
   const prototypes = frozenAmong({ Date: Date.prototype, Map: Map.prototype, Set: Set.prototype })
   if (prototypes !== '')
     logger.warn(
