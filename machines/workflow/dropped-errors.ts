@@ -7,7 +7,7 @@ import type { Branch } from './branch.js'
 import { sourceOfGenerator } from './generator-source.js'
 import type { Recorder } from './recorder.js'
 import { WorkflowMistake } from './steps.js'
-import { isInHandler } from './try-statements.js'
+import { contains } from './try-statements.js'
 import { type Frame, framesOf, type Resumption } from './unwinding.js'
 
 const UNSEEN_ERROR =
@@ -20,7 +20,7 @@ export function logReplaced(
   result: Resumption | undefined,
   message = UNSEEN_ERROR,
 ): void {
-  if (result === 'stop' || result?.ok !== false) return
+  if (recorder.isReplay || result === 'stop' || result?.ok !== false) return
   recorder.log({ level: 'warn', fields: { error: toErrorValue(result.error) }, message })
 }
 
@@ -44,7 +44,7 @@ export function logInterrupted(
   frames: () => readonly Frame[],
 ): void {
   try {
-    if (recorder.isReplay || !frames().some(waitsInHandler)) return
+    if (recorder.isReplay || !frames().some(mayHoldError)) return
   } catch (error) {
     // Code that cannot be inspected may still stop or restart.
     if (error instanceof WorkflowMistake) return
@@ -60,20 +60,31 @@ export function logInterrupted(
     )
 }
 
-/** For the branches that a restart drops. Its caller has chosen to leave its own blocks. */
-export function logAbandoned(recorder: Recorder, branches: readonly Branch[], caller: Branch): void {
-  // Looking into an iterator that is no generator runs the `finally` blocks around it.
-  recorder.admitEffect = () => false
-  for (const branch of branches) {
-    logRejections(recorder, branch, 'stop')
-    if (!branch.isPlain && branch !== (caller.codeBranch ?? caller))
-      logInterrupted(recorder, branch, () => framesOf(branch.steps))
-  }
-  recorder.admitEffect = undefined
+/** For a branch that a restart drops, other than its caller, which has chosen to leave its own blocks. */
+export function logAbandoned(recorder: Recorder, branch: Branch): void {
+  logInterrupted(recorder, branch, () => framesWithoutEffects(recorder, branch))
 }
 
-function waitsInHandler({ generator, site }: Frame): boolean {
+/** Looking into an iterator that is no generator runs the `finally` blocks around it, up to their first step. */
+function framesWithoutEffects(recorder: Recorder, { steps }: Branch): readonly Frame[] {
+  const { logs } = recorder
+  recorder.logs = []
+  recorder.admitEffect = () => false
+  try {
+    return framesOf(steps)
+  } finally {
+    recorder.admitEffect = undefined
+    recorder.logs = logs
+  }
+}
+
+/** A `catch` block without `throw` has dealt with its error, as one does that waits before a retry. */
+function mayHoldError({ generator, site }: Frame): boolean {
   if (site === undefined) return false
   const source = sourceOfGenerator(generator, site)
-  return source !== undefined && isInHandler(source.statements, source.offsetOf(site))
+  if (source === undefined) return false
+  const offset = source.offsetOf(site)
+  return source.statements.some(
+    one => contains(one.finally, offset) || (one.catch?.hasThrow && contains(one.catch, offset)),
+  )
 }

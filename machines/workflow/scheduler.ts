@@ -4,7 +4,7 @@
  * Deterministic: branches take turns in the order in which they became ready, until all of them wait.
  */
 
-import { toTracedError } from '../../actors/codec/codec.js'
+import { normalize, toTracedError } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import { resumeBody } from '../common/deterministic-window.js'
@@ -63,6 +63,15 @@ const RAN_TO_END =
 interface Restart {
   readonly input: unknown
   readonly caller: Branch
+}
+
+/** The next run refuses any other input. */
+function copyIfStorable(input: unknown): unknown {
+  try {
+    return normalize(input)
+  } catch {
+    return input
+  }
 }
 
 export class Scheduler {
@@ -248,9 +257,15 @@ export class Scheduler {
   }
 
   #unwind(branch: Branch, failure: Settled | undefined): Progress {
+    const { state } = branch
+    const caller = this.#deferred?.caller
+    // A clean-up that has failed, or has called `continueAsNew`, leaves its block by itself.
+    const isInterrupted =
+      state.is === 'finishing' ? state.stop.awaited === undefined : branch !== (caller?.codeBranch ?? caller)
     const unwinding = this.unwinding(branch.steps, failure)
     branch.state = { is: 'unwinding', unwinding }
-    logInterrupted(this.recorder, branch, () => unwinding.frames)
+    if (isInterrupted || branch.lastFailure !== undefined)
+      logInterrupted(this.recorder, branch, () => unwinding.frames)
     return unwinding.start(replaced => logReplaced(this.recorder, replaced))
   }
 
@@ -435,8 +450,12 @@ export class Scheduler {
   }
 
   #restart(next: Restart, abandoned: readonly Branch[]): void {
-    this.#next = next
-    logAbandoned(this.recorder, abandoned, next.caller)
+    const own = next.caller.codeBranch ?? next.caller
+    const others = abandoned.filter(branch => !branch.isPlain && branch !== own)
+    // Looking into other branches can run code that would change the input.
+    this.#next = others.length === 0 ? next : { ...next, input: copyIfStorable(next.input) }
+    for (const branch of abandoned) logRejections(this.recorder, branch, 'stop')
+    for (const branch of others) logAbandoned(this.recorder, branch)
   }
 
   /**

@@ -9,7 +9,7 @@ export interface Block {
 
 export interface TryStatement {
   readonly try: Block
-  catch?: Block
+  catch?: Block & { readonly hasThrow: boolean }
   finally?: Block & { readonly hasReturn: boolean; readonly hasThrow: boolean }
 }
 
@@ -69,7 +69,7 @@ export function tryStatementsIn(text: string): readonly TryStatement[] {
         statement = bracket.statement
         // After the parameter, the block follows as if the keyword came just before it.
         if (value === ')') previous = 'catch'
-        else statement.catch = block
+        else statement.catch = { ...block, hasThrow: throwAt > block.start }
       }
     }
   }

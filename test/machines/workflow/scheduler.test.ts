@@ -408,3 +408,60 @@ test('an error in an allSettled is logged if only stopped code gets it, with the
   run.cancel()
   assert.deepEqual(loggedErrors(run.finish('refund')), ['logged'])
 })
+
+test('a stop does not warn of a catch block that waits before a retry', () => {
+  const run = stepped(function* (steps) {
+    try {
+      yield* yield* failedTask(steps)
+    } catch {
+      yield* steps.sleep('1h')
+    }
+  })
+  run.finish('win')
+  assert.deepEqual(loggedErrors(run.cancel()), [])
+})
+
+test('a clean-up that fails or continues as new is not reported as interrupted', () => {
+  const withCleanUp = (cleanUp: (steps: Steps) => Step<unknown>) => {
+    const run = stepped(function* (steps) {
+      try {
+        yield* steps.shield(steps.refund())
+      } finally {
+        yield* cleanUp(steps)
+      }
+    })
+    run.cancel()
+    run.finish('refund')
+    return loggedErrors(run.finish('renew'))
+  }
+  assert.deepEqual(
+    withCleanUp(steps => failingAfter(steps.renew, 'thrown')),
+    [],
+  )
+  assert.deepEqual(withCleanUp(renewal), [])
+})
+
+test('a finally block around a hand-written iterator has no effect on a restart', () => {
+  const definition = workflow({
+    type: 'w',
+    types: { events: {} as { type: 'RENEW' } },
+    *run({ begin, continueAsNew, log, receive, sleep }, carried: unknown) {
+      if (Array.isArray(carried)) return carried
+      const held = ['lock']
+      yield* begin(function* () {
+        yield* receive('RENEW')
+        yield* continueAsNew(held)
+      })
+      const step = sleep('1d')
+      try {
+        yield* { [Symbol.iterator]: () => ({ next: () => step.next() }) }
+      } finally {
+        log.info({}, `released ${held.pop()}`)
+      }
+      return []
+    },
+  })
+  const run = new SteppedWorkflow(definition, 6)
+  assert.deepEqual(loggedErrors(run.send('RENEW')), [])
+  assert.deepEqual(run.snapshot.output, ['lock'])
+})
