@@ -269,7 +269,7 @@ class AnswerReader {
   async *#metadata(id: string): AsyncGenerator<UIMessageChunk> {
     const data = this.#snapshot.context as AgentData
     const answer = findAnswer(data, id)
-    if (answer === undefined) return
+    if (answer === undefined || this.#options.messageMetadata === undefined) return
     const { pieces } = await readBack(this.#chat, data, page => page.first <= answer.question + 1)
     const parts = pieces.flatMap(one => (one.id === id ? one.parts : []))
     const messageMetadata = metadataOf(parts, this.#options)

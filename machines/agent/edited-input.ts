@@ -1,4 +1,5 @@
 /** The activity `edit`: checks the input that an approver has given to a call, as that of the model was checked. */
+import { isDeepStrictEqual } from 'node:util'
 import type { ModelMessage } from 'ai'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import { contentProblem } from './inputs.js'
@@ -22,11 +23,23 @@ export async function checkEdit(given: Settings, call: ActivityCall): Promise<Ch
     const step = piecesOf(history.data.messages.slice(-1)).at(-1)
     const problem =
       contentProblem('with this input the step', [step, stored], settings) ??
+      (await conversionProblem(settings, toolName, input)) ??
       (await denialOf(settings, { toolCallId, toolName, input }, messages))
     return problem === undefined ? stored : { problem }
   } catch (error) {
     return { problem: errorText(error) }
   }
+}
+
+/** An approver sees a parsed input. A schema that turns euros into cents would convert the edited cents again. */
+async function conversionProblem(
+  settings: Settings,
+  toolName: string,
+  input: unknown,
+): Promise<string | undefined> {
+  const again = await parsedInput(settings, toolName, asJson(input)).catch(() => input)
+  if (isDeepStrictEqual(asJson(again), asJson(input))) return undefined
+  return `the schema of '${toolName}' would convert these values again: deny the call, and give the right input as the reason`
 }
 
 /** What `toolApproval` denies, no person can approve. */

@@ -272,13 +272,10 @@ export class ModelCall {
       const stored = isToolUIPart(one) ? inputs.get(one.toolCallId) : undefined
       return stored?.schemaInput === undefined ? one : { ...one, ...stored }
     })
-    return withAnswers(
-      this.settings,
-      this.#steps,
-      step,
-      { ...recorded, parts },
-      this.#history.data.isConversation,
-    )
+    const storable = { ...recorded, parts }
+    // In a conversation the page may run such a tool, and the next message ends the wait.
+    if (this.#history.data.isConversation) return storable
+    return withAnswers(this.settings, this.#steps, step, storable)
   }
 
   protected compacted(prompt: Prompt): Compacted | null | undefined {

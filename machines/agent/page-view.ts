@@ -1,4 +1,4 @@
-/** What a browser gets of stored messages: without what only the agent needs, and with the model and usage of each answer. */
+/** What a browser gets of stored messages: without what only the agent needs, and on request with the model and usage of each answer. */
 import { isDataUIPart, isToolUIPart, type UIMessage } from 'ai'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { type Part, recordOf, type StoredToolPart, withUpdate } from './messages.js'
@@ -11,7 +11,7 @@ export interface ChatViewOptions {
    * since a provider's message may contain secrets; of a tool, as in the SDK, the text that the model got.
    */
   readonly onError?: (error: ErrorValue) => string
-  /** What the browser gets as the `metadata` of an answer; undefined for none. Default: its model and usage. */
+  /** Makes the `metadata` of an answer from its model and usage. Default: none, as in the SDK. */
   readonly messageMetadata?: (metadata: AnswerMetadata) => unknown
 }
 
@@ -41,13 +41,10 @@ export function redacted(part: Part, { onError }: ChatViewOptions): Part {
 }
 
 /** Undefined for a message without a recorded model call. */
-export function metadataOf(
-  parts: readonly Part[],
-  { messageMetadata = all => all }: ChatViewOptions,
-): unknown {
+export function metadataOf(parts: readonly Part[], { messageMetadata }: ChatViewOptions): unknown {
   const records = parts.flatMap(part => recordOf([part]) ?? [])
   const last = records.at(-1)
   if (last === undefined) return undefined
   const usage = records.reduce((sum, one) => addUsage(sum, one.usage), noUsage())
-  return messageMetadata({ model: last.model.modelId, provider: last.model.provider, usage })
+  return messageMetadata?.({ model: last.model.modelId, provider: last.model.provider, usage })
 }

@@ -88,12 +88,13 @@ function inheritedOptions(call: ActivityCall, actor = actorOf(call)): unknown {
   const known = [answer, lastAnswer].filter(one => one !== undefined)
   const calling = known.find(one => one.id === id)
   if (calling === undefined && known.some(one => one.options !== undefined))
-    throw new InvalidArgumentError({
-      parameter: 'options',
-      value: undefined,
-      message: `${caller.agent} no longer has those of the answer that called this agent`,
-    })
+    return withoutOptions(call, `${caller.agent} no longer has those of the answer that called it`)
   return calling?.options === undefined ? inheritedOptions(call, caller.agent) : calling.options
+}
+
+/** A sub-agent may have options of another kind than its caller, or need none. */
+function withoutOptions({ log }: ActivityCall, reason: string): undefined {
+  log.warn({ reason }, 'a sub-agent runs without the call options of its caller')
 }
 
 async function run(
@@ -103,14 +104,15 @@ async function run(
   callOptions: unknown,
 ): Promise<PreparedCall> {
   const checked = await checkedOptions(given, callOptions)
-  if (!checked.success)
+  if (!checked.success && history.answer.options !== undefined)
     throw new InvalidArgumentError({ parameter: 'options', value: undefined, message: checked.error.message })
+  const value = checked.success ? checked.value : withoutOptions(call, 'its callOptionsSchema refuses them')
   const initial = history.initialMessages
   const [question] = history.entries.find(one => one.number === history.answer.question)?.parts ?? []
   const prompt = !history.data.isConversation && question?.type === 'text' ? question.text : initial
   const count = initial.length
   const passed = { ...callSettings(given), stopWhen: given.stopWhen ?? DEFAULT_STOP }
-  const options = { ...passed, ...scopeOf(call, history), prompt, options: checked.value }
+  const options = { ...passed, ...scopeOf(call, history), prompt, options: value }
   const result: Partial<typeof options> & { messages?: ModelMessage[] } =
     ((await given.prepareCall!(options as never)) as object | undefined) ?? options
   const refusal = result.model

@@ -2,7 +2,7 @@
  * Evaluates `stopWhen`. A condition either is a limit, such as a number of steps, or waits for something that the model does. Conditions are
  * opaque functions, so the two are told apart by asking again without what the model did.
  */
-import { isStepCount, type StopCondition, type ToolSet } from 'ai'
+import { isStepCount, isToolUIPart, type StopCondition, type ToolSet } from 'ai'
 import { type Part, recordOf, toolPart, withUpdate } from './messages.js'
 import type { Settings } from './settings.js'
 import type { ModelResult, RecordedStep } from './state.js'
@@ -14,7 +14,7 @@ export async function isStopped({ stopWhen = DEFAULT_STOP }: Settings, steps: Sd
   return (await Promise.all([stopWhen].flat().map(isMet => isMet({ steps })))).some(Boolean)
 }
 
-/** Whether a condition is met with these parts of the step after `earlier`, and not with an empty step. */
+/** Whether a condition is met with these parts of the step after `earlier`, but neither with an empty step nor with as many other calls. */
 export async function isStoppedBy(
   { stopWhen = [] }: Settings,
   earlier: readonly SdkStep[],
@@ -36,8 +36,11 @@ export async function isStoppedBy(
       return false
     }
   }
-  for (const condition of [stopWhen].flat())
-    if ((await isMet(condition, parts)) && !(await isMet(condition, []))) return true
+  const otherCalls = parts
+    .filter(isToolUIPart)
+    .map(one => ({ ...one, type: 'tool-?', input: {}, output: {} }) as Part)
+  for (const one of [stopWhen].flat())
+    if ((await isMet(one, parts)) && !(await isMet(one, [])) && !(await isMet(one, otherCalls))) return true
   return false
 }
 
@@ -50,23 +53,29 @@ export async function withAnswers(
   earlier: readonly SdkStep[],
   step: SdkStep,
   recorded: RecordedStep,
-  isConversation: boolean,
 ): Promise<RecordedStep> {
-  const { tools, toolChoice, stopWhen = DEFAULT_STOP } = settings
-  // In a conversation such a tool may be one that the page runs.
-  const hasNoOtherEnd = !isConversation && toolChoice === 'required' && stopWhen === DEFAULT_STOP
+  const { tools } = settings
   const answerCalls: string[] = []
   let { parts, calls, record } = recorded
   for (const { toolCallId, toolName, runner, state } of calls) {
     if (runner !== 'event' || state !== 'ready' || tools?.[toolName]?.outputSchema !== undefined) continue
     const call = [toolPart(parts, toolCallId) ?? []].flat()
-    if (!hasNoOtherEnd && !(await isStoppedBy(settings, earlier, step, call))) continue
+    if (!isOnlyEnd(settings, toolName) && !(await isStoppedBy(settings, earlier, step, call))) continue
     answerCalls.push(toolCallId)
     parts = withUpdate(parts, { toolCallId, state: 'output-available', output: null })
   }
   if (answerCalls.length === 0) return recorded
   calls = calls.filter(one => !answerCalls.includes(one.toolCallId))
   return { ...recorded, parts, calls, record: record && { ...record, answerCalls } }
+}
+
+/** Whether the model must always call a tool, and no other one could be meant to end the loop. */
+function isOnlyEnd(settings: Settings, toolName: string): boolean {
+  const { tools = {}, actors = {}, toolChoice, prepareStep, stopWhen = DEFAULT_STOP } = settings
+  if (toolChoice !== 'required' || stopWhen !== DEFAULT_STOP || prepareStep !== undefined) return false
+  return Object.entries(tools).every(
+    ([name, { execute, outputSchema }]) => name === toolName || execute || outputSchema || name in actors,
+  )
 }
 
 /** Undefined if the step, which has these parts, has called no answer tool. */

@@ -86,7 +86,7 @@ export interface WaitingCall<Name extends string = string> {
   error?: string
 }
 
-/** The `metadata` of an assistant's message. */
+/** What `messageMetadata` gets for an assistant's message. */
 export interface AnswerMetadata {
   /** The id of the model that wrote its last step. */
   model: string

@@ -173,11 +173,18 @@ export class OwnerRevisions {
   async restorePoint(request: Input<'restorePoint'>): Promise<RestorePoint> {
     const point = await this.#pointAt(request)
     const { address, version, state } = point
-    const { journal, bindings } = this.#service
+    const { journal, bindings, limits, logger } = this.#service
+    // One step sends all copies, and what the fork runs again.
+    const bytesMax = 0.75 * Math.min(limits.stepSendsBytesMax, limits.pendingBytesMax / 2)
+    let bytes = 0
     const archive = bindings.find(typeOf(address), version, [], address).behavior.archive?.(state, id => {
       const child = journal.read(childAddress(address, id))
-      return child && joined(child.record.state)
+      const stored = child && joined(child.record.state)
+      bytes += stored?.length ?? 0
+      return bytes > bytesMax ? undefined : stored
     })
+    if (bytes > bytesMax)
+      logger?.warn({ actor: address, bytesMax }, 'a fork gets only the newest messages of this actor')
     return { ...point, ...defined({ archive }) }
   }
 

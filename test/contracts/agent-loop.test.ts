@@ -489,6 +489,7 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
       mayApprove: true,
       options,
       ...errorOptions(conversation),
+      messageMetadata: all => all,
     })
     streams.push(response.clone().text())
     return response
@@ -526,7 +527,9 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
   assertSameAnswers(page.messages, expected.answers, conversation.stream)
   assert.deepEqual(
     comparable(page.messages),
-    comparable(await chatMessages(fixture.actor, errorOptions(conversation))),
+    comparable(
+      await chatMessages(fixture.actor, { ...errorOptions(conversation), messageMetadata: all => all }),
+    ),
   )
   if (!hasFaults) assert.doesNotMatch((await Promise.all(streams)).join(), /"reset-step"/)
 }

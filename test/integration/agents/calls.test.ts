@@ -1,7 +1,7 @@
 /** How tool calls begin and end: edited and parsed inputs, answer tools, and the options and results of sub-agents. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createGateway, hasToolCall, isStepCount, tool } from 'ai'
+import { createGateway, hasToolCall, isStepCount, type StopCondition, type ToolSet, tool } from 'ai'
 import { z } from 'zod'
 import { callsTools, says, startModelServer, status } from '../../../examples/agents/model-server.js'
 import {
@@ -117,30 +117,65 @@ for (const [how, ending] of Object.entries<TestSettings>({
     assert.deepEqual([toolCalls?.map(one => [one.toolName, one.input]), paid], [[DONE], [5]])
   })
 
-test('a conversation continues after an answer tool; other tools wait for their output, also in the last step', async () => {
-  await using fixture = await agentFixture(
-    [callsTools(DONE), callsTools(['delegate', { prompt: '' }], ['ask', {}])],
-    () => ({
-      tools: { done, delegate, ask: tool({ inputSchema: z.object({}), outputSchema: z.string() }) },
-      stopWhen: [isStepCount(1), hasToolCall('done'), hasToolCall('ask')],
-    }),
-  )
-  await fixture.say('One')
-  assert.deepEqual(
-    (await fixture.say('Two', '#waiting')).waiting.map(one => one.toolName),
-    ['delegate', 'ask'],
-  )
+const ask = tool({ inputSchema: z.object({}) })
+const afterOneCall: StopCondition<ToolSet> = ({ steps }) => steps.flatMap(one => one.toolCalls).length >= 1
+
+test('in a conversation, a tool that stopWhen names gets its output', async () => {
+  await using fixture = await agentFixture([callsTools(['ask', {}]), says('Fine')], () => ({
+    tools: { ask },
+    stopWhen: hasToolCall('ask'),
+  }))
+  const { toolCallId } = (await fixture.say('One', '#waiting')).waiting[0]!
+  await fixture.actor.ask({ type: 'TOOL_OUTPUT', toolCallId, output: 'blue' }, { until: 'idle' })
+  await fixture.say('Two')
+  assert.equal(fixture.server.prompts[1]?.[2]?.content, 'blue')
 })
 
-test('a sub-agent below a workflow gets the call options, and one whose schema refuses them does not run', async () => {
+for (const [when, settings] of Object.entries<TestSettings>({
+  'at a limit of steps or calls': { stopWhen: [isStepCount(1), afterOneCall] },
+  'if another may be the answer tool': { toolChoice: 'required', tools: { ask, done } },
+  'if prepareStep may allow a text': { toolChoice: 'required', prepareStep: () => ({}) },
+  'if it declares one': {
+    stopWhen: hasToolCall('ask'),
+    tools: { ask: tool({ inputSchema: z.object({}), outputSchema: z.string() }) },
+  },
+}))
+  test(`a tool without execute waits for its output ${when}`, async () => {
+    await using fixture = await agentFixture([callsTools(['ask', {}])], () => ({
+      tools: { ask },
+      ...settings,
+    }))
+    await fixture.actor.start({ prompt: 'Go' })
+    assert.equal((await fixture.actor.waitFor('#waiting')).context.waiting[0]?.for, 'output')
+  })
+
+test('an approved input is not converted twice', async () => {
+  const paid: number[] = []
+  const refund = tool({
+    inputSchema: z.object({ amount: z.number().transform(euros => euros * 100) }),
+    execute: ({ amount }) => paid.push(amount),
+  })
+  await using fixture = await agentFixture([REFUND, says('Paid')], () => ({
+    tools: { refund },
+    toolApproval: { refund: 'user-approval' },
+  }))
+  const [call] = (await fixture.say('Go', '#waiting')).waiting
+  const approval = { ...call!, type: 'TOOL_APPROVAL', approved: true } as const
+  await fixture.actor.send({ ...approval, input: { amount: 2_000 } })
+  await fixture.actor.waitFor(({ context }) => /convert/.test(context.waiting[0]?.error ?? ''))
+  await fixture.actor.ask(approval, { until: 'idle' })
+  assert.deepEqual(paid, [8_000])
+})
+
+test('a sub-agent below a workflow gets the call options, and one whose schema refuses them gets none', async () => {
   await using fixture = await agentFixture(
-    [DELEGATE, says('Found'), says('Done'), DELEGATE, says('Sorry')],
+    [DELEGATE, says('Found'), says('Done'), DELEGATE, says('Found'), says('Done')],
     model => {
       const finder = agent({
         type: 'finder',
         model,
         callOptionsSchema: z.object({ tenant: z.string() }),
-        prepareCall: ({ options, ...settings }) => ({ ...settings, instructions: options?.tenant }),
+        prepareCall: ({ options, ...settings }) => ({ ...settings, instructions: options?.tenant ?? 'none' }),
       })
       const office = workflow({
         type: 'office',
@@ -158,17 +193,24 @@ test('a sub-agent below a workflow gets the call options, and one whose schema r
       { until: 'idle' },
     )
   assert.equal(fixture.server.prompts[1]?.[0]?.content, 'acme')
-  assert.match(fixture.server.prompts[4]!.at(-1)!.content!, /options.*expected string/s)
+  assert.equal(fixture.server.prompts[4]?.[0]?.content, 'none')
 })
 
 for (const [stopWhen, state] of [
-  [isStepCount(1), 'output-error'],
+  [[isStepCount(1), afterOneCall], 'output-error'],
   [hasToolCall('refund'), 'output-available'],
 ] as const)
   test(`stopWhen ends a sub-agent ${state === 'output-error' ? 'at a limit: an error' : 'at its goal: a result'}`, async () => {
     await using fixture = await agentFixture([DELEGATE, REFUND, says('Done')], model => ({
       tools: { delegate },
-      actors: { delegate: agent({ type: 'cashier', model, tools: refunds().settings.tools, stopWhen }) },
+      actors: {
+        delegate: agent({
+          type: 'cashier',
+          model,
+          tools: refunds().settings.tools,
+          stopWhen: [stopWhen].flat(),
+        }),
+      },
     }))
     assert.equal(Object((await fixture.say('Go')).messages[1]?.parts[1]).state, state)
   })

@@ -481,6 +481,10 @@ test("onError and messageMetadata decide what every route shows of a tool's erro
     assert.doesNotMatch(body, /hunter2/)
   }
   assert.equal(chat.sent().at(-1), 'Error: hunter2')
-  const { model, provider } = Object((await chatMessages(chat.actor))[1]?.metadata)
+  for (const url of [URL, `${URL}?messages`])
+    assert.doesNotMatch(await (await chatResponse(chat.actor, new Request(url))).text(), /scripted|Tokens/)
+  const { model, provider } = Object(
+    (await chatMessages(chat.actor, { messageMetadata: all => all }))[1]?.metadata,
+  )
   assert.deepEqual([model, provider], ['scripted', 'scripted.chat'])
 })

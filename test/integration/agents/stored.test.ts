@@ -171,6 +171,28 @@ test('a model call that a fork runs again gets the older messages, though their 
   assert.deepEqual(runtime.shard.journal.list({ limit: 100 }), [])
 })
 
+test('a fork of more messages than one step can send gets the newest, with a warning', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using server = await startModelServer(Array(9).fill(says('x'.repeat(250_000))))
+  const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
+  const logs: string[] = []
+  const log = (_: object, message: string) => void logs.push(message)
+  await using runtime = await createRuntime({
+    actors: [definition],
+    path,
+    logger: { warn: log, error: log },
+    limits: { stepSendsBytesMax: 1 << 20 },
+  })
+  const [chat, fork] = [runtime.actor(definition, 'c'), runtime.actor(definition, 'fork')]
+  for (const message of '1234567') await chat.ask({ type: 'MESSAGE', message }, { until: 'idle' })
+  await chat.fork('fork')
+  assert.deepEqual((await chatMessages(fork)).slice(-6), await chatMessages(chat, { last: 6 }))
+  assert.match(logs.join(), /only the newest messages/)
+  const { snapshot } = await fork.ask({ type: 'MESSAGE', message: '8' }, { until: 'idle' })
+  assert.equal(snapshot.context.error, undefined)
+})
+
 test('a conversation keeps its messages through an upgrade, and a reset rolls it back', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)

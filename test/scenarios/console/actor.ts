@@ -77,6 +77,14 @@ async function approveRefund(t: TestContext, fixture: Fixture): Promise<void> {
   await row(tab, /Activity .*refund\s*, Done/).waitFor()
   const { usage } = (await agent.waitFor('idle')).context
   await tab.page.getByText(`Total${usage.totalTokens}`).waitFor()
+
+  await agent.send({ type: 'MESSAGE', message: 'Secret' })
+  await tab.click('Edit input')
+  await tab.click('Send')
+  await tab.shows('replace each [redacted]')
+  await tab.fill(/^input/, '{ "id": "o-2", "amount": 20 }')
+  await tab.click('Send')
+  assert.match(JSON.stringify((await agent.waitFor('idle')).context.messages), /refunded 20/)
 }
 
 async function sendEvent(t: TestContext, fixture: Fixture): Promise<void> {

@@ -17,7 +17,7 @@ const REVIEWED_ABOVE = 500
 export const refundScript: Script = ({ messages }) =>
   messages.at(-1)?.role === 'tool'
     ? says('I have refunded 80 for order o-1.')
-    : callsTools(['refund', { id: 'o-1', amount: 80 }])
+    : callsTools(['refund', { id: messages.at(-1)?.content === 'Secret' ? '[redacted]' : 'o-1', amount: 80 }])
 
 const newsletter = workflow({
   type: 'newsletter',

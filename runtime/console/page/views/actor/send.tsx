@@ -49,6 +49,10 @@ export interface Draft {
   readonly fields?: object
 }
 
+function hasRedacted(fields: unknown = {}): boolean {
+  return JSON.stringify(fields).includes('"[redacted]"')
+}
+
 interface SendProps {
   readonly actor: ActorView
   readonly definition: DefinitionView | undefined
@@ -64,6 +68,8 @@ export function SendDialog({ actor, definition, draft, onClose }: SendProps) {
   const submit = async (fields: unknown) => {
     if (fields !== undefined && (typeof fields !== 'object' || fields === null || Array.isArray(fields)))
       throw new Error('the fields of an event must be a JSON object, such as { "amount": 5 }')
+    if (hasRedacted(draft.fields) && hasRedacted(fields))
+      throw new Error('replace each [redacted] with its value, or that text would be sent in its place')
     await send({ ...fields, type })
     toast(`${type} was sent.`)
     onClose()
