@@ -16,12 +16,13 @@ import { within } from '../../actors/ports/timers.js'
 import { refusedBy } from '../engine/commit/unapplied.js'
 import { BlobUpload } from '../engine/inbox/blobs.js'
 import { awaitHeldSchemas } from '../engine/step/parse-command.js'
+import { rememberedCommand } from '../engine/step/recent-commands.js'
 import { admitPayload } from '../handle/admission.js'
 import { checkCommand } from '../member/shards/inbox.js'
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { decodeCommand } from './encoding.js'
-import type { OutboxRow, OutboxStore } from './store.js'
+import type { DeliveredRow, OutboxRow, OutboxStore } from './store.js'
 
 const PAGE_ROWS = 256
 /** How often a wait for commits checks that the shard still runs. */
@@ -147,18 +148,27 @@ export class ShardDelivery {
     return ready
   }
 
-  /** Resolves with the ids of the rows whose outcome is durable: all, unless the shard ends. */
-  async #commit(group: readonly CheckedRow[]): Promise<string[]> {
-    const { host } = this.#deps.shard
-    const durable: string[] = []
+  /** Resolves with the rows whose outcome is durable: all, unless the shard ends. */
+  async #commit(group: readonly CheckedRow[]): Promise<DeliveredRow[]> {
+    const { host, journal } = this.#deps.shard
+    const durable: DeliveredRow[] = []
     if (host.refusal !== undefined) return durable
     const commitOne = async (one: CheckedRow) => {
-      const isStored = one.row.isRepeat && this.#unapplied?.keys.has(keyOf(one.command))
-      if (isStored || (await this.#submit(one)) || host.refusal === undefined) durable.push(one.row.id)
+      const { row, command } = one
+      const isStored = row.isRepeat && this.#unapplied?.keys.has(keyOf(command))
+      // Its actor has no id to recognize it by, and it must not start or cancel a later run.
+      if (isStored || (row.hadNoEffect && journal.read(row.address))) return void durable.push(row)
+      const isAccepted = await this.#submit(one)
+      if (isAccepted || host.refusal === undefined)
+        durable.push({ id: row.id, hadNoEffect: isAccepted && this.#leftNoId(command) })
     }
     const all = Promise.all(group.map(commitOne))
     while (!host.isOver) if (await within(this.#deps.service.clock, CHECK_MS, () => all)) break
     return durable
+  }
+
+  #leftNoId({ kind, target, commandId }: Command): boolean {
+    return kind !== 'message' && rememberedCommand(this.#deps.service, target, commandId) === undefined
   }
 
   /** Resolves with false if it was refused, or the shard has ended. */

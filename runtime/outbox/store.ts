@@ -26,9 +26,13 @@ export interface OutboxRow extends EncodedCommand {
   readonly ageMs: number
   /** Whether a relay has fetched it before, so that it may have been delivered. */
   readonly isRepeat: boolean
+  /** Whether it was delivered, and changed nothing: a start of a running actor, or a cancellation of an ended one. */
+  readonly hadNoEffect: boolean
   /** False once it was postponed and that time has passed. */
   readonly mayWait: boolean
 }
+
+export type DeliveredRow = Pick<OutboxRow, 'id' | 'hadNoEffect'>
 
 export interface RowQuery {
   readonly relay: string
@@ -40,7 +44,7 @@ export interface OutboxStore {
   readonly pollMs: number
   /** The oldest undelivered rows of these shards, in order. Leaves out the actors that this relay has postponed. */
   fetch(query: RowQuery): Promise<{ readonly rows: readonly OutboxRow[]; readonly isAll: boolean }>
-  markDelivered(ids: readonly string[]): Promise<void>
+  markDelivered(rows: readonly DeliveredRow[]): Promise<void>
   /** The time counts from a row's first postponement. */
   postpone(ids: readonly string[], relay: string, ms: number): Promise<void>
   delete(ids: readonly string[]): Promise<void>

@@ -5,7 +5,14 @@ import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import { within } from '../../actors/ports/timers.js'
 import { shardOf } from '../../cluster/connection/names.js'
-import type { EncodedCommand, OutboxRow, OutboxStatus, OutboxStore, RowQuery } from '../outbox/store.js'
+import type {
+  DeliveredRow,
+  EncodedCommand,
+  OutboxRow,
+  OutboxStatus,
+  OutboxStore,
+  RowQuery,
+} from '../outbox/store.js'
 import { SystemClock } from '../util/system-clock.js'
 
 /** A pool or client of `pg`, or anything else that runs a statement with parameters as they do. */
@@ -21,6 +28,8 @@ const FETCHED_BYTES_MAX = 8 * 1024 * 1024
 const DELETED_ROWS_MAX = 2_000
 const QUERY_MS_MAX = 30_000
 const HASH_VALUES = 2 ** 32
+/** A setting that lists the reserved ids. The end of the transaction undoes it, and so does a rollback to a savepoint. */
+const RESERVED = "'perdure.reserved_rows'"
 const MS = "interval '1 millisecond'"
 
 /** The statements that create the table of an outbox and its indexes, for a migration. They may be run again. */
@@ -39,6 +48,7 @@ export function outboxSchema(table: string = DEFAULT_TABLE): string {
   attempts integer NOT NULL DEFAULT 0,
   postponed_by text,
   postponed_until timestamptz,
+  had_no_effect boolean NOT NULL DEFAULT false,
   delivered_at timestamptz
 ) WITH (autovacuum_vacuum_scale_factor = 0.01);
 ${index}_pending ON ${name} (id) WHERE delivered_at IS NULL;
@@ -110,21 +120,23 @@ export class OutboxTable implements OutboxStore {
   }
 
   /**
-   * For a command that is not ready at the call. It takes its place in the order now, and is written only if the client is still in the same
-   * transaction: after a rollback, it would be committed by itself.
+   * For a command that is not ready at the call. It takes its place in the order now, and is written only if that
+   * reservation still holds: otherwise it would outlive a rollback.
    */
   async insertLater(client: Queryable, row: NewRow, encoding: Promise<EncodedCommand>): Promise<void> {
-    const reserve =
-      "SELECT nextval(pg_get_serial_sequence($1, 'id'))::text AS id, txid_current()::text AS xid"
+    const ids = `current_setting(${RESERVED}, true)`
+    const reserve = `SELECT id::text, length(set_config(${RESERVED}, concat(${ids}, '(', id, ')'), true))
+      FROM nextval(pg_get_serial_sequence($1, 'id')) AS id`
     const [encoded, reserved] = await Promise.all([encoding, client.query(reserve, [this.#name])])
-    const { id, xid } = reserved.rows[0] as { id: string; xid: string }
+    const { id } = reserved.rows[0] as { id: string }
     const { rows } = await client.query(
-      `INSERT INTO ${this.#name} (${NEW_COLUMNS}, id) SELECT $1, $2, $3, $4, $5, $6, $7 WHERE txid_current() = $8 RETURNING 1`,
-      [...valuesOf(row, encoded), id, xid],
+      `INSERT INTO ${this.#name} (${NEW_COLUMNS}, id) SELECT $1, $2, $3, $4, $5, $6, $7 WHERE strpos(${ids}, $8) > 0
+       RETURNING length(set_config(${RESERVED}, replace(${ids}, $8, ''), true))`,
+      [...valuesOf(row, encoded), id, `(${id})`],
     )
     if (rows.length > 0) return
     const reason =
-      'nothing was written to the outbox, since its transaction is not open: await the call between BEGIN and COMMIT'
+      'nothing was written to the outbox, since its transaction is not open or was rolled back: await the call between BEGIN and COMMIT'
     throw new UnavailableError(reason, row.address, false)
   }
 
@@ -142,7 +154,7 @@ export class OutboxTable implements OutboxStore {
          WHERE id = ANY (ARRAY(SELECT id FROM sized WHERE bytes_before < ${FETCHED_BYTES_MAX})) RETURNING *
        )
        SELECT id::text, address, (address_hash % $1)::int AS shard, version, command, blobs, bytes, ${msSince('created_at')} AS "ageMs",
-         attempts > 1 AS "isRepeat", coalesce(postponed_until > now(), true) AS "mayWait"
+         attempts > 1 AS "isRepeat", had_no_effect AS "hadNoEffect", coalesce(postponed_until > now(), true) AS "mayWait"
        FROM fetched ORDER BY fetched.id`,
       [shardCount, shards, relay],
     )
@@ -150,10 +162,11 @@ export class OutboxTable implements OutboxStore {
     return { rows, isAll: rows.length < FETCHED_ROWS_MAX && bytes < FETCHED_BYTES_MAX }
   }
 
-  markDelivered(ids: readonly string[]): Promise<void> {
+  markDelivered(rows: readonly DeliveredRow[]): Promise<void> {
     return this.#change(
-      `UPDATE ${this.#name} SET delivered_at = now(), postponed_by = NULL, postponed_until = NULL`,
-      ids,
+      `UPDATE ${this.#name} SET delivered_at = now(), postponed_by = NULL, postponed_until = NULL, had_no_effect = id = ANY ($2)`,
+      rows.map(({ id }) => id),
+      rows.filter(row => row.hadNoEffect).map(({ id }) => id),
     )
   }
 

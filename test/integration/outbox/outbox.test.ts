@@ -51,6 +51,16 @@ const note = workflow({
   },
 })
 
+const visit = workflow({
+  type: 'visit',
+  version: '1',
+  reopen: 'ended',
+  events: { END: z.object({}) },
+  *run({ receive }) {
+    yield* receive('END')
+  },
+})
+
 async function fixture(t: TestContext, options: PostgresOutboxOptions = {}) {
   const { pool } = postgres
   const table = `outbox_${++tables}`
@@ -80,7 +90,7 @@ for (const mode of ['embedded', 'cluster'])
   test(mode, async t => {
     const { outbox, start, write, delivered, addresses, pool, table } = await fixture(t)
     const cluster = mode === 'cluster' ? { servers: (await serverFor(t)).url, shards: 3 } : undefined
-    await using runtime = await start({ cluster })
+    await using runtime = await start({ cluster, actors: [list, visit] })
 
     await t.test('values arrive as they were written, and in the order of the calls', async () => {
       const value = { at: new Date(5), big: 2n ** 70n, map: new Map([[1, "'; --\0"]]) }
@@ -126,6 +136,26 @@ for (const mode of ['embedded', 'cluster'])
         for await (const { id, event } of runtime.deadLetters.list())
           if (event === 'ADD') await runtime.deadLetters.retry(id)
         assert.deepEqual(await itemsOf(runtime, 'early'), [2, 1])
+      },
+    )
+
+    await t.test(
+      'a start or cancellation that had no effect has none when it is delivered again',
+      async () => {
+        await write(async tx => {
+          const [ended, reopened] = [tx.actor(visit, 'ended'), tx.actor(visit, 'reopened')]
+          for (const one of [ended, ended, reopened]) await one.start(undefined)
+          for (const one of [ended, reopened]) await one.send({ type: 'END' })
+          await reopened.cancel('too late')
+          await reopened.start(undefined)
+        })
+        await delivered()
+        // All others are needed after a restore.
+        assert.equal((await pool.query(`SELECT FROM ${table} WHERE had_no_effect`)).rowCount, 2)
+        await outbox.redeliver({ since: new Date(0) })
+        await delivered()
+        const statusOf = async (key: string) => (await runtime.actor(visit, key).getSnapshot())?.status
+        assert.deepEqual([await statusOf('ended'), await statusOf('reopened')], ['done', 'active'])
       },
     )
 
@@ -175,10 +205,12 @@ suite('writing', () => {
 
   test('a call that is still being validated at the rollback writes nothing', async t => {
     const { write, addresses } = await fixture(t)
-    await write(async (tx, client) => {
-      const late = tx.actor(note, 'n').start('text')
-      await Promise.all([assert.rejects(late, /transaction is not open/), client.query('ROLLBACK')])
-    })
+    for (const rollback of ['ROLLBACK', 'ROLLBACK TO part'])
+      await write(async (tx, client) => {
+        await client.query('SAVEPOINT part')
+        const late = tx.actor(note, 'n').start('text')
+        await Promise.all([assert.rejects(late, /transaction is not open/), client.query(rollback)])
+      })
     assert.deepEqual(await addresses(), [])
   })
 
