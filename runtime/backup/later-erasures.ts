@@ -11,6 +11,7 @@ import type { Command } from '../../actors/model/command.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { shardOf } from '../../cluster/index.js'
 import { type Holder, JournalSource, openJournal } from '../../journal/index.js'
+import { refusalOfErased } from '../engine/commit/unapplied.js'
 import { offlineFeatures } from '../features/built-in.js'
 import { GROUP_TYPE, publisherOf } from '../features/consumer-groups/group-actor.js'
 import { commitErasures } from '../shard/offline-operations.js'
@@ -69,7 +70,10 @@ export class LaterErasures {
   }
 
   *keptCommands(commands: Iterable<SavedCommand>): Generator<SavedCommand> {
-    for (const saved of commands) if (!this.#isOfErased(saved.command)) yield saved
+    for (const saved of commands) {
+      const command = this.#isOfErased(saved.command) ? refusalOfErased(saved.command) : saved.command
+      if (command !== undefined && !this.#isErased(command.target)) yield { ...saved, command }
+    }
   }
 
   /** @param commands all that the backup holds beside its journals. */

@@ -17,6 +17,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { auditRecordOf, erasureRecord } from '../engine/commit/audit-records.js'
 import { durableState, indexOf, OpenCommit } from '../engine/commit/open-commit.js'
+import { refusalOfErased } from '../engine/commit/unapplied.js'
 import { erasingCommit } from '../engine/maintenance/retention.js'
 import type { ShardFeatures } from '../engine/ports/shard-options.js'
 import { lossesAfter } from '../engine/recovery/lost-attempts.js'
@@ -92,7 +93,11 @@ export async function commitErasures(
 ): Promise<void> {
   const { journal } = deps
   const erased = new Set(roots)
-  const pending = journal.pending().filter(({ target }) => !erased.has(rootOf(target)))
+  const isKept = ({ target }: Command) => !erased.has(rootOf(target))
+  const pending = journal
+    .pending()
+    .flatMap(command => (isKept(command) ? command : (refusalOfErased(command) ?? [])))
+    .filter(isKept)
   const operations = roots.map(
     (target): Command => ({
       kind: 'operator',
@@ -107,7 +112,7 @@ export async function commitErasures(
     if (application.kind !== 'applied') continue
     for (const sent of application.sends)
       if (rootOf(sent.target) === rootOf(command.target)) operations.push(sent)
-      else if (!erased.has(rootOf(sent.target))) pending.push(sent)
+      else if (isKept(sent)) pending.push(sent)
   }
   const { bases, ...ofGroups } = eraseEventsOffline(roots, deps)
   await commitOffline({ ...ofGroups, pending, audit, removals: { roots, bases, isErasure: true } }, deps)

@@ -85,9 +85,20 @@ export function refuse(
 
 /** To the actor that waits for the command, if there is one. */
 function sendResult(open: OpenCommit, command: Command, why: 'refused' | 'repeated', outcome: Outcome): void {
+  const result = resultFor(command, why, outcome)
+  if (result !== undefined) open.send(result)
+}
+
+/** For a command that is erased with its target: the error for the actor that waits for it, if there is one. */
+export function refusalOfErased(command: Command): Command | undefined {
+  const error = toErrorValue(new NotStartedError(command.target))
+  return resultFor(command, 'refused', { status: 'error', error, retry: false })
+}
+
+function resultFor(command: Command, why: 'refused' | 'repeated', outcome: Outcome): Command | undefined {
   const token = waitingToken(command)
-  if (token !== undefined)
-    open.send({
+  return (
+    token && {
       kind: 'result',
       commandId: `${command.commandId}.${why}`,
       sender: command.target,
@@ -96,7 +107,8 @@ function sendResult(open: OpenCommit, command: Command, why: 'refused' | 'repeat
       ...carried(command.trace),
       token,
       outcome,
-    })
+    }
+  )
 }
 
 export function addDeadLetter(open: OpenCommit, command: Command, error: ErrorValue): void {

@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict'
 import { existsSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import type { Runtime } from '../../../runtime/index.js'
+import { setup } from 'xstate'
+import { asks, defineActor, type Runtime } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { all, BackupFixture, report, textsIn, vault } from '../../support/bank.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { person } from '../../support/note-taker.js'
 import { filesWith } from '../../support/stored-text.js'
+import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const ageOf = async (runtime: Runtime) =>
@@ -104,4 +106,47 @@ test('a stopped directory of an earlier release keeps its hidden fields, and a w
   }
   await report('restore', backup, path)
   assert.match((await perdure(path, 'export', 'person/bob')).stdout, /\[redacted\]/)
+})
+
+const desk = defineActor({
+  type: 'desk',
+  version: '1',
+  selectors: { isOpen: () => true },
+  machine: setup({}).createMachine({ on: { KNOCK: { actions: [] } } }),
+})
+
+/** Asks until it gets an error, so at any moment its ask or the reply is in transit. */
+const visitor = defineActor({
+  type: 'visitor',
+  version: '1',
+  machine: setup({ actors: { knock: asks(desk, 'isOpen', { timeoutMs: NEVER_MS }) } }).createMachine({
+    initial: 'asking',
+    states: {
+      asking: {
+        invoke: {
+          src: 'knock',
+          input: { key: 'd', event: { type: 'KNOCK' } },
+          onDone: { target: 'asking', reenter: true },
+          onError: 'left',
+        },
+      },
+      left: { type: 'final' },
+    },
+  }),
+})
+
+test('asks that are in transit to an erased actor fail', async t => {
+  const fixture = await BackupFixture.open(t, [desk, visitor])
+  const [backup, list] = [fixture.path('backup'), fixture.path('erasures')]
+  const first = await fixture.start('first', { limits: { commitCommandsMax: 8 } })
+  const keys = [...'abcdefghijk']
+  await first.actor(desk, 'd').start(undefined)
+  await Promise.all(keys.map(key => first.actor(visitor, key).start(undefined)))
+  assert.equal(await first.count(visitor, { status: 'active' }), keys.length)
+  await fixture.stopAll()
+  await report('backup', backup, '--path', fixture.path('first'))
+  writeFileSync(list, 'desk/d')
+  await report('restore', backup, fixture.path('restored'), '--erasures', list)
+  const restored = await fixture.start('restored')
+  await until(async () => (await restored.count(visitor, { status: 'done' })) === keys.length || undefined)
 })
