@@ -381,7 +381,7 @@ export async function createEmbeddedRuntime(
     const onError = (reason: string) =>
       logger.error({ reason }, 'Litestream has failed: the replica may be out of date')
     runtime.replication = options.litestream && journal?.replicate(options.litestream, onError)
-    await runtime.replication?.begin(journal?.position === 0)
+    await runtime.replication?.begin(runtime.shard.journal)
     await continueRestore(path, runtime)
     storeRedactedFields(runtime.shard.journal, path, embedded.about?.redact)
   } catch (error) {

@@ -45,6 +45,8 @@ export const internalLimits = {
   walPauseBytesMax: 1024 * 1024,
   /** Time between two syncs of Litestream. */
   replicaSyncMs: 1_000,
+  /** Time between two checks that its replica has all files. */
+  replicaCheckMs: 300_000,
   /** Commits after which the high-water mark is synced. */
   markSyncCommitsMax: 256,
   /** Expired actors of one type that a commit removes. */

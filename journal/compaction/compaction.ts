@@ -209,7 +209,12 @@ export class Compaction {
   /** Replication continues during the first `prepare`, which is the long one. */
   async #exclusively(prepare: () => Promise<void>, finish: () => void): Promise<void> {
     const replication = this.#deps.replication()
-    if (replication === undefined) return this.#afterReaders(prepare, finish)
+    if (replication === undefined)
+      return this.#afterReaders(prepare, () => {
+        finish()
+        // Left by a Litestream that was killed, or that runs by itself and is stopped now. They may hold erased data.
+        rmSync(this.#deps.files.litestreamPages, { recursive: true, force: true })
+      })
     await prepare()
     await Promise.allSettled(readingThreads(this.#deps.files.directory))
     await replication.restartAround(() => this.#afterReaders(prepare, finish))

@@ -13,6 +13,8 @@ export interface JournalFiles {
   readonly holder: string
   /** Commands that a restore has left for the next runtime to apply. Usually absent. */
   readonly commands: string
+  /** Litestream's copies of recently changed pages, which `litestream reset` removes. */
+  readonly litestreamPages: string
   /** The option `redact`, as releases before format 6 kept it. */
   readonly legacyRedact: string
 }
@@ -26,6 +28,7 @@ export function journalFiles(directory: string): JournalFiles {
     election: join(directory, 'election.db'),
     holder: join(directory, 'holder.json'),
     commands: join(directory, 'restored-commands'),
+    litestreamPages: join(directory, '.journal.db-litestream', 'ltx'),
     legacyRedact: join(directory, 'redact.json'),
   }
 }

@@ -7,10 +7,11 @@ import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
-import { basename, dirname, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
+import { fileBytes } from '../files/database.js'
 
 export interface LitestreamOptions {
   /** A URL such as `s3://bucket/orders`, or the settings of a `replica` in Litestream's configuration. */
@@ -36,15 +37,15 @@ const SNAPSHOT_LEVEL = 9
 /** Its input ends when this process dies. Otherwise two Litestreams would write to one replica after a restart. */
 const WATCHDOG = 'read _; kill -9 "$0"; rm -rf "$1"'
 
+const newFolder = () => mkdtempSync(join(tmpdir(), 'perdure-litestream-'))
+
 export class Litestream {
   /** Whether it is reading the journal for a snapshot. */
   isSnapshotting = false
   readonly #deps: LitestreamDeps
   readonly #journal: string
   /** Holds the configuration and the socket, whose path must be short. */
-  readonly #folder = mkdtempSync(join(tmpdir(), 'perdure-litestream-'))
-  readonly #config = join(this.#folder, 'config.yml')
-  readonly #socket = join(this.#folder, 'socket')
+  #folder = newFolder()
   #running: { readonly child: ChildProcess; readonly ended: Promise<unknown> } | undefined
 
   constructor(deps: LitestreamDeps) {
@@ -52,18 +53,26 @@ export class Litestream {
     this.#journal = resolve(deps.journal)
   }
 
-  /** Whether the replica has data although Litestream has never run in this directory. */
-  async hasForeignReplica(): Promise<boolean> {
-    if (existsSync(join(dirname(this.#journal), `.${basename(this.#journal)}-litestream`))) return false
-    // The first line is the heading.
-    return /^\d/m.test(await this.#run('ltx', '-level', 'all'))
+  /** Whether the replica's files cover all transactions from the first to its newest, as a restore requires. */
+  async replicaState(): Promise<'empty' | 'incomplete' | 'complete'> {
+    const rows = (await this.#run('ltx', '-level', 'all')).matchAll(/^\d+\s+(\w{16})\s+(\w{16})/gm)
+    const files = [...rows].map(([, first, last]) => ({
+      first: Number(`0x${first}`),
+      last: Number(`0x${last}`),
+    }))
+    let reached = 0
+    for (const { first, last } of files.sort((a, b) => a.first - b.first)) {
+      if (first > reached + 1) return 'incomplete'
+      reached = Math.max(reached, last)
+    }
+    return reached === 0 ? 'empty' : 'complete'
   }
 
   /** Its next sync copies the whole journal, provided that the write-ahead log has been emptied since it last ran. */
   async start(): Promise<void> {
     await this.#run('reset')
     // Detached, so that Ctrl-C does not end it before the last commit.
-    const child = spawn(this.#program, ['replicate', '-config', this.#config], { detached: true })
+    const child = spawn(this.#program, ['replicate', ...this.#configure()], { detached: true })
     await once(child, 'spawn')
     const watchdog = spawn('/bin/sh', ['-c', WATCHDOG, String(child.pid), this.#folder], { detached: true })
     child.once('exit', () => watchdog.kill('SIGKILL'))
@@ -119,6 +128,10 @@ export class Litestream {
     rmSync(this.#folder, { recursive: true, force: true })
   }
 
+  get #socket(): string {
+    return join(this.#folder, 'socket')
+  }
+
   get #program(): string {
     return this.#deps.program ?? 'litestream'
   }
@@ -130,8 +143,17 @@ export class Litestream {
     if (/level=(WARN|ERROR)|^panic/.test(line)) this.#deps.onError(line)
   }
 
-  /** Each time, since the system may clean its temporary directory. JSON is valid YAML. */
-  #writeConfig(): void {
+  /** Returns the flags for the configuration, which is written again if the system has cleaned its temporary directory. */
+  #configure(): string[] {
+    if (!existsSync(this.#folder)) this.#folder = newFolder()
+    const file = join(this.#folder, 'config.yml')
+    // JSON is valid YAML.
+    if (fileBytes(file) === 0) writeFileSync(file, JSON.stringify(this.#settings()))
+    // A `$` in a path or a password is no variable.
+    return ['-no-expand-env', '-config', file]
+  }
+
+  #settings(): object {
     const { replica, config, walPages } = this.#deps
     const db = {
       path: this.#journal,
@@ -143,12 +165,11 @@ export class Litestream {
       'busy-timeout': '5s',
     }
     const own = { dbs: [db], socket: { enabled: true, path: this.#socket }, logging: { level: 'debug' } }
-    writeFileSync(this.#config, JSON.stringify({ 'sync-interval': '100ms', ...config, ...own }))
+    return { 'sync-interval': '100ms', ...config, ...own }
   }
 
   async #run(...words: string[]): Promise<string> {
-    this.#writeConfig()
-    const args = [...words, '-config', this.#config, this.#journal]
+    const args = [...words, ...this.#configure(), this.#journal]
     const options = { timeout: COMMAND_MS_MAX, maxBuffer: 64 * 1024 * 1024 }
     try {
       return (await promisify(execFile)(this.#program, args, options)).stdout

@@ -8,6 +8,7 @@
  * Invariants: while Litestream runs, the log is pinned or the writer waits. Before it starts, the log is emptied.
  */
 import { SetupError } from '../../actors/errors/errors.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import { type Connection, connect } from '../files/database.js'
 import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { WriterGate } from '../sqlite/writer/writer-gate.js'
@@ -16,6 +17,10 @@ import { Litestream, type LitestreamOptions } from './litestream.js'
 /** Longest time for which commits wait for a WAL checkpoint. */
 const GATE_MS_MAX = 1_000
 const RETRY_MS_MAX = 60_000
+const LAG_MS_MAX = 60_000
+/** Marks a journal that has been replicated. Backups and restores carry fingerprints along. */
+const MARK = ['$replica', 'begun'] as const
+const INCOMPLETE = 'files of the replica are missing, so it cannot be restored until the next snapshot'
 
 export interface ReplicationDeps {
   readonly journal: string
@@ -29,8 +34,6 @@ export interface ReplicationDeps {
 }
 
 export class Replication {
-  /** When the replica was last up to date, in ms since 1970; undefined before the first upload. */
-  uploadedAt: number | undefined
   readonly #deps: ReplicationDeps
   readonly #litestream: Litestream
   readonly #walPages: number
@@ -40,28 +43,56 @@ export class Replication {
   /** Counts stops, so that a sync which was overtaken by one does nothing more. */
   #stops = 0
   #failures = 0
+  readonly #begunAt = Date.now()
+  #uploadedAt: number | undefined
+  #lastError: { readonly at: number; readonly reason: string } | undefined
+  #isIncomplete = false
+  #checkTimer: NodeJS.Timeout | undefined
   #isEnded = false
   /** Starts and stops follow each other. */
   #changes: Promise<unknown> = Promise.resolve()
 
   constructor(options: LitestreamOptions, deps: ReplicationDeps) {
-    const { journal, limits, onError } = deps
+    const { journal, limits } = deps
+    const onError = (reason: string) => this.#report(reason)
     this.#deps = deps
     this.#walPages = Math.ceil(limits.walBytesMax / Number(deps.db().value('PRAGMA page_size')))
     this.#litestream = new Litestream({ ...options, journal, walPages: this.#walPages, onError })
   }
 
-  /** @throws SetupError `JournalMissing` if an empty journal would replace the replica; `InvalidDefinition` if Litestream cannot start. */
-  begin(isEmpty: boolean): Promise<void> {
+  /** When the replica was last up to date, in ms since 1970; undefined while it is not known to be restorable. */
+  get uploadedAt(): number | undefined {
+    return this.#isIncomplete ? undefined : this.#uploadedAt
+  }
+
+  /** Why recent commits may not be in the replica, if so. */
+  get problem(): string | undefined {
+    if (this.#isIncomplete) return INCOMPLETE
+    const since = this.#uploadedAt ?? this.#begunAt
+    if (this.#lastError !== undefined && this.#lastError.at >= since) return this.#lastError.reason
+    return Date.now() - since > LAG_MS_MAX
+      ? `no upload has ended since ${new Date(since).toISOString()}`
+      : undefined
+  }
+
+  /** @throws SetupError `JournalMissing` if the journal would replace another's replica; `InvalidDefinition` if Litestream cannot start. */
+  begin(journal: Pick<Journal, 'fingerprint' | 'findFingerprint'>): Promise<void> {
     const { journal: file } = this.#deps
+    const refuse = ({ message }: Error): never => {
+      throw new SetupError('InvalidDefinition', `cannot run Litestream: ${message}`)
+    }
     return this.#inTurn(async () => {
-      try {
-        if (!isEmpty || !(await this.#litestream.hasForeignReplica())) return await this.#start()
-      } catch (error) {
-        throw new SetupError('InvalidDefinition', `cannot run Litestream: ${(error as Error).message}`)
+      if (journal.findFingerprint(...MARK) === undefined) {
+        if ((await this.#litestream.replicaState().catch(refuse)) !== 'empty')
+          throw new SetupError(
+            'JournalMissing',
+            `no runtime has replicated ${file}, but its replica is not empty: restore that with 'litestream restore' and 'perdure restore', or name another replica`,
+            { file },
+          )
+        journal.fingerprint(...MARK, 'yes')
       }
-      const advice = "restore that with 'litestream restore' and 'perdure restore', or name another replica"
-      throw new SetupError('JournalMissing', `${file} is empty, but its replica is not: ${advice}`, { file })
+      await this.#start().catch(refuse)
+      this.#checkLater()
     })
   }
 
@@ -92,6 +123,7 @@ export class Replication {
   /** Uploads the last commits. Call it before the journal is closed. */
   end(): Promise<void> {
     this.#isEnded = true
+    clearTimeout(this.#checkTimer)
     return this.#inTurn(async () => {
       await this.#stop()
       this.#litestream.close()
@@ -123,8 +155,33 @@ export class Replication {
     this.#unpin()
   }
 
+  #report(reason: string): void {
+    this.#lastError = { at: Date.now(), reason }
+    this.#deps.onError(reason)
+  }
+
+  #checkLater(): void {
+    if (this.#isEnded) return
+    this.#checkTimer = setTimeout(async () => {
+      await this.#check().catch(({ message }: Error) => this.#isEnded || this.#report(message))
+      this.#checkLater()
+    }, this.#deps.limits.replicaCheckMs)
+  }
+
+  /** Litestream reports neither that it hangs, nor that files of its replica were deleted. At a start it replaces a missing snapshot. */
+  async #check(): Promise<void> {
+    const wasIncomplete = this.#isIncomplete
+    if (this.#uploadedAt !== undefined)
+      this.#isIncomplete = (await this.#litestream.replicaState()) !== 'complete'
+    const { problem } = this
+    if (this.#isEnded || problem === undefined) return
+    this.#deps.onError(problem)
+    // Only once, since the snapshot may take longer than the time between two checks.
+    if (this.#isIncomplete && !wasIncomplete) await this.restartAround(async () => {})
+  }
+
   #retryLater({ message }: Error): void {
-    this.#deps.onError(message)
+    this.#report(message)
     if (this.#isEnded) return
     const ms = Math.min(RETRY_MS_MAX, this.#deps.limits.replicaSyncMs * 2 ** this.#failures++)
     const restart = () =>
@@ -151,7 +208,7 @@ export class Replication {
     // A checkpoint copies up to the pin. So this sync does most of the copying, while commits continue.
     if (!litestream.isSnapshotting) this.#movePin()
     await litestream.sync()
-    this.uploadedAt = (await litestream.uploadedAt()) ?? this.uploadedAt
+    this.#uploadedAt = (await litestream.uploadedAt()) ?? this.#uploadedAt
     this.#failures = 0
     if (!isCurrent() || !this.#isLogLong()) return
     const gate = new WriterGate()

@@ -20,7 +20,7 @@ import { actorView, letterView, typeView } from '../views/views.js'
 import { assertKnown, operationVerbs, root, sendingVerbs, workerVerbs } from './changing-verbs.js'
 import { journalVerbs } from './journal-verbs.js'
 import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
-import { FILES_NOT_CHECKED, findingsOf, pauseFindings } from './system/findings.js'
+import { FILES_NOT_CHECKED, findingsOf, pauseFindings, replicaFindings } from './system/findings.js'
 import { storedSystem } from './system/shard-system.js'
 
 export interface LiveDeps extends PauseDeps {
@@ -33,6 +33,7 @@ export interface LiveDeps extends PauseDeps {
   readonly owners?: Pick<Api, 'prepareResume' | 'audit'>
   /** Why the runtime accepts no commands, if so. */
   readonly storageProblem?: () => string | undefined
+  readonly replication?: () => { readonly problem: string | undefined } | undefined
 }
 
 /** What `describe` says about the process. */
@@ -140,6 +141,7 @@ function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'st
           ? { about: 'runtime', verdict: 'good', found: 'accepts commands' }
           : { about: 'runtime', verdict: 'bad', found: problem, advice },
         ...pauseFindings(deps.pause?.current),
+        ...replicaFindings(deps.replication?.()),
         ...(await findingsOf(api())),
         FILES_NOT_CHECKED,
       ]

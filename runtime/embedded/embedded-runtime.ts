@@ -148,6 +148,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       startedAt: this.#startedAt,
       pause: this.#pause,
       relay: this.#options.relay,
+      replication: () => this.replication,
       storageProblem: () => this.#storage.problem,
       shard: () => this.#shard,
     })

@@ -14,6 +14,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { dirname } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { openDatabase } from '../../journal/files/database.js'
@@ -36,7 +37,7 @@ async function setUp(t: TestContext) {
   const fixture = await BackupFixture.open(t, [person])
   const real = findLitestream() ?? assert.fail('Litestream is not installed: run test/install-programs.mjs')
   const [program, pidFile] = [fixture.path('litestream'), fixture.path('pid')]
-  const script = `#!/bin/sh\n[ "$1" = replicate ] && echo $$ > '${pidFile}'\nexec '${real}' "$@"\n`
+  const script = `#!/bin/sh\n[ "$1" = replicate ] && echo "$4" > '${pidFile}.config' && echo $$ > '${pidFile}.new' && mv '${pidFile}.new' '${pidFile}'\nexec '${real}' "$@"\n`
   writeFileSync(program, script, { mode: 0o700 })
   const replica = `file://${fixture.path('replica')}`
   const download = async (...flags: string[]) => {
@@ -97,6 +98,12 @@ test('after a kill and the loss of the directory, the replica has all that was a
       await synced()
       await child.end()
       await until(async () => isGone(await stateOf(pid())) || undefined)
+      const pages = `${path}/.journal.db-litestream/ltx`
+      assert.ok(existsSync(pages))
+      const survivor = await fixture.start('data')
+      await survivor.actor(person, 'a').erase()
+      await fixture.stopAll()
+      assert.ok(!existsSync(pages), "an erasure leaves none of Litestream's copies of pages")
       rmSync(path, { recursive: true })
 
       await report('restore', await download(), path)
@@ -137,6 +144,8 @@ test('Litestream is started again when it dies, a stop uploads all, and an earli
   )
   assert.deepEqual(fixture.errors, [])
   const first = pid()
+  // As a cleaner of the temporary directory does.
+  rmSync(dirname(readFileSync(fixture.path('pid.config'), 'utf8')), { recursive: true })
   process.kill(first, 'SIGKILL')
   await note(runtime, 'ann', 'late')
   await until(() => pid() !== first || undefined)
@@ -151,9 +160,13 @@ test('Litestream is started again when it dies, a stop uploads all, and an earli
     assert.equal((await contextOf(await fixture.start(text), 'ann'))?.text, text)
   }
 
-  await t.test('an empty journal does not replace the replica', async () => {
-    for (const _ of [1, 2])
-      await assert.rejects(fixture.start('empty', options), {
+  await t.test('neither an empty journal nor another one replaces the replica', async () => {
+    // What `rm -r data/*` leaves.
+    mkdirSync(fixture.path('empty/.journal.db-litestream'), { recursive: true })
+    await note(await fixture.start('other'), 'bob', 'other')
+    await fixture.stopAll()
+    for (const name of ['empty', 'empty', 'other'])
+      await assert.rejects(fixture.start(name, options), {
         code: 'JournalMissing',
         message: /its replica is not/,
       })
@@ -230,6 +243,7 @@ test('replication outlasts a takeover and an outage of the replica, and its jour
   await note(third, 'ann', 'third')
   await until(() => fixture.errors.find(error => /Litestream has failed.*not a directory/.test(error)))
   assert.match(await third.metrics(), /{kind="litestream"} \+Inf/)
+  assert.match((await perdure(fixture.path('data'), 'doctor')).stdout, /bad +replica /)
   // In one step, since Litestream creates a replica that is missing.
   symlinkSync(away, fixture.path('link'))
   renameSync(fixture.path('link'), replica)
@@ -243,4 +257,29 @@ test('replication outlasts a takeover and an outage of the replica, and its jour
     assert.equal((await contextOf(member, 'ann'))?.text, name)
   }
   await fixture.stopAll()
+})
+
+test('a replica that is deleted is noticed and written again', async t => {
+  const { fixture, options, download } = await setUp(t)
+  const runtime = await fixture.start('$data', {
+    ...options,
+    limits: { ...LIMITS, replicaCheckMs: 500 } as typeof LIMITS,
+  })
+  const uploaded = () =>
+    until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
+  await note(runtime, 'ann', 'before')
+  await uploaded()
+  await until(() => readdirSync(fixture.path('replica/ltx/9')).find(name => name.endsWith('.ltx')))
+  // Repeated, since Litestream uploads its local files again if the deletion has failed one of its writes.
+  let deletions = 0
+  await until(() => {
+    if (fixture.errors.some(error => error.includes('files of the replica are missing'))) return true
+    renameSync(fixture.path('replica'), fixture.path(`deleted-${deletions++}`))
+    return undefined
+  })
+  await note(runtime, 'bob', 'after')
+  await uploaded()
+  await fixture.stopAll()
+  await report('restore', await download(), fixture.path('restored'))
+  assert.equal(await (await fixture.start('restored')).count(person), 2)
 })

@@ -33,6 +33,7 @@ export type JournalLimits = Pick<
   | 'blobUnusedMs'
   | 'auditRetainMs'
   | 'replicaSyncMs'
+  | 'replicaCheckMs'
 >
 
 export type Report =

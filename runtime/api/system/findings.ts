@@ -84,6 +84,18 @@ export function pauseFindings(pause: Pause | undefined): Finding[] {
   return [{ about: 'paused', verdict: STORED_NAME.warning, found: formatPause(pause), advice }]
 }
 
+export const REPLICA = 'replica'
+
+export function replicaFindings(
+  replication: { readonly problem: string | undefined } | undefined,
+): Finding[] {
+  if (replication === undefined) return []
+  const { problem } = replication
+  if (problem === undefined) return [{ about: REPLICA, verdict: 'good', found: 'Litestream is running' }]
+  const advice = "a lost disk would lose commits: check the log, and run 'perdure backup' meanwhile"
+  return [{ about: REPLICA, verdict: 'bad', found: problem, advice }]
+}
+
 export function formatPause({ since, by, reason }: Pause): string {
   return `since ${new Date(since).toISOString()}${by ? `, by ${by}` : ''}${reason ? `: ${reason}` : ''}`
 }

@@ -21,6 +21,7 @@ import {
   NAMED_MAX,
   named,
   pauseFindings,
+  REPLICA,
   versionFindings,
 } from '../../api/system/findings.js'
 import { storedSystem } from '../../api/system/shard-system.js'
@@ -67,11 +68,22 @@ export async function directoryFindings(path: string, actors: string | undefined
   return [
     finding,
     ...pauseFindings(readPause(path)),
+    ...(isEmbedded && running !== undefined ? await liveReplicaFindings(path) : []),
     ...(isOfMember ? memberFindings(path) : []),
     diskFinding(path, checks),
     ...checks.flatMap(({ findings }) => findings),
     ...(isEmbedded && checks[0]?.integrity !== undefined ? await groupFindings(path) : []),
   ]
+}
+
+async function liveReplicaFindings(path: string): Promise<Finding[]> {
+  try {
+    const live = await findRuntime(path, new SystemClock())
+    const findings = (await live?.doctor().finally(() => live.close())) ?? []
+    return findings.filter(({ about }) => about === REPLICA)
+  } catch (error) {
+    return [{ about: REPLICA, verdict: 'note', found: `not checked: ${toErrorValue(error).message}` }]
+  }
 }
 
 async function groupFindings(path: string): Promise<Finding[]> {
