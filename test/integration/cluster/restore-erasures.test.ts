@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { setup } from 'xstate'
+import { openJournal } from '../../../journal/index.js'
 import { asks, defineActor, type Runtime } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { all, BackupFixture, report, textsIn, vault } from '../../support/bank.js'
@@ -138,12 +139,20 @@ const visitor = defineActor({
 test('asks that are in transit to an erased actor fail', async t => {
   const fixture = await BackupFixture.open(t, [desk, visitor])
   const [backup, list] = [fixture.path('backup'), fixture.path('erasures')]
-  const first = await fixture.start('first', { limits: { commitCommandsMax: 8 } })
+  const start = () => fixture.start('first', { limits: { commitCommandsMax: 7 } })
+  const first = await start()
   const keys = [...'abcdefghijk']
   await first.actor(desk, 'd').start(undefined)
   await Promise.all(keys.map(key => first.actor(visitor, key).start(undefined)))
   assert.equal(await first.count(visitor, { status: 'active' }), keys.length)
-  await fixture.stopAll()
+  await until(async () => {
+    await fixture.stopAll()
+    const journal = openJournal({ path: fixture.path('first'), readOnly: true })
+    const ask = journal.pending().find(({ kind }) => kind === 'message')
+    journal.close()
+    if (ask === undefined) await (await start()).actor(desk, 'd').send({ type: 'KNOCK' })
+    return ask
+  })
   await report('backup', backup, '--path', fixture.path('first'))
   writeFileSync(list, 'desk/d')
   await report('restore', backup, fixture.path('restored'), '--erasures', list)
