@@ -459,11 +459,11 @@ async function relayFor(
 
 export function clusterBackup(
   cluster: ClusterOptions,
-  { clock, limits }: Pick<EmbeddedOptions, 'clock' | 'limits'>,
+  { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
 ): LocalClient['backupCluster'] {
   return async (to, signal) => {
     const { backupFromClient } = await import('./backup/client-backup.js')
-    return backupFromClient(to, { cluster, clock, limits, holder: thisProcess(), signal })
+    return backupFromClient(to, { cluster, clock, limits, logger, holder: thisProcess(), signal })
   }
 }
 

@@ -114,6 +114,12 @@ export class BlobBucket implements BlobStore {
       await this.#notes.update<number>(QUOTA_KEY, known => (known === bytes ? undefined : bytes))
   }
 
+  /** Sets it only if there is none, as after the loss of its bucket. */
+  async restoreQuota(bytes: number | undefined): Promise<void> {
+    if (bytes !== undefined)
+      await this.#notes.update<number>(QUOTA_KEY, known => (known === undefined ? bytes : undefined))
+  }
+
   /** The sequence of the last message in each inbox of a shard, up to which a collection waits; 0 if there is none. */
   inboxEnds(shard: number): Promise<Record<InboxPosition['inbox'], number>> {
     const {

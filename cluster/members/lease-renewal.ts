@@ -94,7 +94,8 @@ export class LeaseRenewal {
     if (found === null || record === undefined || this.#isMine(record)) return false
     const { steadyNs } = instant()
     this.#rival ??= { revision: found.revision, seenNs: steadyNs }
-    if (found.revision <= this.#rival.revision)
+    // A replica that lags may show heartbeats of the process before this one.
+    if (found.revision <= Math.max(this.#rival.revision, this.#revision))
       return Number(steadyNs - this.#rival.seenNs) / 1e6 < BEATS_PER_LEASE * this.#deps.replyTimeoutMs
     this.#isReplaced = true
     this.#deps.onReplaced?.(record)

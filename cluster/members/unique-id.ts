@@ -17,7 +17,10 @@ interface UniqueIdDeps {
   readonly limits: Limits
 }
 
-/** The lease may be that of a killed process, so this waits to see whether it is renewed. @throws SetupError `ClusterRefused` */
+/**
+ * The lease may be that of a killed process, so this waits to see whether it is renewed. A member that is leaving gets time for that.
+ * @throws SetupError `ClusterRefused`
+ */
 export async function assertIdUnused(
   { id, directory }: Pick<MemberInfo, 'id' | 'directory'>,
   deps: UniqueIdDeps,
@@ -30,11 +33,15 @@ export async function assertIdUnused(
   }
   const first = await read()
   if (first === undefined || (first.directory === directory && (await isDisconnected(id, deps)))) return
-  for (const end = clock.elapsed() + limits.leaseMs; clock.elapsed() < end; ) {
+  const leftBy = clock.elapsed() + limits.leaveMsMax + limits.stopMsMax
+  let renewal = { clock: first.clock, seenMs: clock.elapsed() }
+  while (clock.elapsed() < renewal.seenMs + limits.leaseMs) {
     await sleep(clock, limits.clusterRetryMs)
     const holder = await read()
     if (holder === undefined) return
-    if (holder.clock !== first.clock) throw idInUse(holder)
+    if (holder.clock === renewal.clock) continue
+    renewal = { clock: holder.clock, seenMs: clock.elapsed() }
+    if (!holder.draining || renewal.seenMs > leftBy) throw idInUse(holder)
   }
 }
 

@@ -69,7 +69,7 @@ export class StreamSession {
   /** Whether anything came from the server since the last check. */
   #hasReceived = true
   #silentIntervals = 0
-  #hadHeartbeat = false
+  #hasWorked = false
 
   /**
    * Nothing is delivered before `ask`.
@@ -195,6 +195,7 @@ export class StreamSession {
     const { delivery, sequence, waiting } = numbersOf(message.reply ?? '')
     if (delivery !== this.#delivered + 1)
       return this.#lose(`expected delivery ${this.#delivered + 1}, found ${delivery}`)
+    this.#noteWorking()
     this.#delivered = delivery
     this.#due--
     this.#deps.onMessage(message, sequence, waiting)
@@ -207,7 +208,7 @@ export class StreamSession {
     const code = headers?.code
     const description = headers?.description ?? ''
     if (code === HEARTBEAT) {
-      this.#hadHeartbeat = true
+      this.#noteWorking()
       const last = Number(headers?.get('Nats-Last-Consumer') || this.#delivered)
       if (last !== this.#delivered) this.#lose(`expected delivery ${this.#delivered} last, found ${last}`)
       return
@@ -223,10 +224,18 @@ export class StreamSession {
     this.#deps.onIdle()
   }
 
+  get #work(): string {
+    return `the consumer of '${this.#deps.filter}'`
+  }
+
+  #noteWorking(): void {
+    if (!this.#hasWorked) this.#deps.stalls?.ended(this.#work)
+    this.#hasWorked = true
+  }
+
   #lose(why: string): void {
     if (this.#isOver) return
-    const { stalls, filter } = this.#deps
-    if (this.#delivered === 0 && !this.#hadHeartbeat) stalls?.failed(`the consumer of '${filter}'`, why)
+    if (!this.#hasWorked) this.#deps.stalls?.failed(this.#work, why)
     const others = this.#group.unwatchful()
     for (const session of [this, ...others]) session.abandon(why)
   }

@@ -1,5 +1,6 @@
 /** `backup` of a cluster's clients and members. It has a connection of its own, so that it delays no command. */
 
+import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { type ClusterOptions, readTables } from '../../cluster/index.js'
@@ -8,18 +9,27 @@ import type { Backup } from '../client/operations.js'
 import { copiesOf } from '../member/api/member-replies.js'
 import { openCluster } from '../transports/cluster/connect-cluster.js'
 import { mintCommandId } from '../util/command-id.js'
+import type { HostLogger } from '../util/default-logger.js'
 import { backupCluster } from './cluster-backup.js'
 
 interface ClientBackupDeps {
   readonly cluster: ClusterOptions
   readonly clock: Clock
   readonly limits: Limits
+  readonly logger: HostLogger
   readonly holder: Omit<Holder, 'since'>
   readonly signal: AbortSignal
 }
 
 /** @throws as `backupCluster` */
-export async function backupFromClient(to: string, deps: ClientBackupDeps): Promise<Backup> {
+export function backupFromClient(to: string, deps: ClientBackupDeps): Promise<Backup> {
+  return connectAndBackUp(to, deps).catch((error: unknown) => {
+    if (!deps.signal.aborted) deps.logger.warn({ to, error: toErrorValue(error) }, 'a backup has failed')
+    throw error
+  })
+}
+
+async function connectAndBackUp(to: string, deps: ClientBackupDeps): Promise<Backup> {
   const { clock, holder } = deps
   const access = await openCluster({ ...deps, mintId: mintCommandId })
   const copies = async () => {

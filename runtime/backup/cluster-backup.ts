@@ -45,7 +45,7 @@ import {
 import { MARKER_TYPE } from '../member/api/cluster-erasure.js'
 import { fetchJournal } from '../member/api/journal-transfer.js'
 import type { LocalShard } from '../member/api/member-views.js'
-import { noteClusterBackup, sharedRedactedFields } from '../member/backup-notes.js'
+import { noteBackupFailure, noteClusterBackup, sharedRedactedFields } from '../member/backup-notes.js'
 import { ColdStart } from '../member/repair/cold-start.js'
 import { assertNext } from '../member/shards/replicated-log.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
@@ -99,9 +99,9 @@ interface CopyState {
 /** @throws SetupError for the directory; UnavailableError; LogMismatchError; the signal's reason. Nothing remains then. */
 export async function backupCluster(to: string, deps: BackupDeps): Promise<ClusterBackupReport> {
   const outages = new Outages(deps)
+  const notes = new ClusterNotes(deps.connection, deps.layout.names)
   try {
     const report = await atomicDirectory(to, directory => new ClusterBackup(directory, deps, outages).run())
-    const notes = new ClusterNotes(deps.connection, deps.layout.names)
     const warnings = await outages
       .retry(() => noteClusterBackup(notes, report.at))
       .then(
@@ -111,6 +111,11 @@ export async function backupCluster(to: string, deps: BackupDeps): Promise<Clust
         ],
       )
     return { ...report, warnings: [...report.warnings, ...warnings] }
+  } catch (error) {
+    const failure = { at: deps.clock.now(), reason: toErrorValue(error).message }
+    if (!deps.signal.aborted && deps.connection.isConnected)
+      await noteBackupFailure(notes, failure).catch(() => {})
+    throw error
   } finally {
     outages.close()
   }

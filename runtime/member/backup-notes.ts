@@ -4,6 +4,18 @@ import type { ClusterNotes } from '../../cluster/index.js'
 const REDACT = 'redact'
 const LAST_BACKUP = 'last-backup'
 
+interface BackupFailure {
+  readonly at: number
+  readonly reason: string
+}
+
+interface LastBackup {
+  /** Of the last complete one. */
+  readonly at?: number
+  /** Of a later one. */
+  readonly failure?: BackupFailure
+}
+
 /** The member that starts last decides. */
 export async function shareRedactedFields(notes: ClusterNotes, names: readonly string[] = []): Promise<void> {
   await notes.update<readonly string[]>(REDACT, known =>
@@ -20,5 +32,13 @@ export async function noteClusterBackup(notes: ClusterNotes, at: number): Promis
 }
 
 export async function lastClusterBackupAt(notes: ClusterNotes): Promise<number | undefined> {
-  return (await notes.get<{ readonly at: number }>(LAST_BACKUP))?.at
+  return (await notes.get<LastBackup>(LAST_BACKUP))?.at
+}
+
+export async function noteBackupFailure(notes: ClusterNotes, failure: BackupFailure): Promise<void> {
+  await notes.update<LastBackup>(LAST_BACKUP, known => ({ ...known, failure }))
+}
+
+export async function lastBackupFailure(notes: ClusterNotes): Promise<BackupFailure | undefined> {
+  return (await notes.get<LastBackup>(LAST_BACKUP))?.failure
 }

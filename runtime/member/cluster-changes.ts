@@ -1,4 +1,4 @@
-/** Follows what an operator changes in NATS under a running member: the replicas of the log, or the whole cluster by a restore. */
+/** Follows what an operator changes in NATS under a running member: the replicas of the log, a bucket, or the whole cluster by a restore. */
 
 import { toErrorValue } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
@@ -20,6 +20,7 @@ interface ChangesDeps extends Pick<AdmittedDirectory, 'layout' | 'directory'> {
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
+  readonly cluster: { readonly blobQuotaBytes?: number }
 }
 
 /** @returns a function that stops it. */
@@ -43,7 +44,9 @@ export function followClusterChanges(
       return onReplaced(
         new SetupError(
           'StreamMismatch',
-          `cluster '${layout.names.name}' was restored or created anew at ${log.created}: start this member again with an empty directory`,
+          `cluster '${layout.names.name}' was restored or created anew at ${log.created}. After a restore, start this member ` +
+            "with a new directory. If NATS has lost its data instead, keep this directory, which may hold its actors' only copy: " +
+            'a start on it says how to recover them',
           { stream: layout.names.journalStream, field: 'cluster' },
         ),
       )
@@ -51,6 +54,7 @@ export function followClusterChanges(
     layout.durability.replicas = replicas
     // Not awaited by the next comparison, which may be urgent.
     if (replicas > 1) void blobs.raiseReplicas(replicas).catch(warn)
+    void blobs.restoreQuota(deps.cluster.blobQuotaBytes).catch(() => {})
   })
   // Servers that do not respond are reported by the work that needs them.
   const check = () => compare().catch(() => {})

@@ -11,6 +11,7 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import {
   type AccountUse,
   accountUse,
+  ClusterNotes,
   type ClusterOptions,
   type ClusterTables,
   connectCluster,
@@ -24,6 +25,7 @@ import {
 } from '../../../cluster/index.js'
 import { pauseFindings } from '../../api/system/findings.js'
 import { copiesOf, type MemberCopies } from '../api/member-replies.js'
+import { lastBackupFailure } from '../backup-notes.js'
 import { blobFindings } from './blob-findings.js'
 import { type CheckedCluster, checkpointFindings, copyFindings } from './copy-findings.js'
 import { FILL_CRITICAL, FILL_WARNING, spaceFinding } from './space-finding.js'
@@ -59,10 +61,20 @@ export async function clusterFindings(
     ...clockFindings(tables),
     ...memberFindings(tables, memberCopies),
     ...operatorFindings(tables),
+    ...(await backupFindings(cluster)),
     ...heldFindings(memberCopies),
     ...(await journalFindings(cluster, tables, memberCopies)),
     ...(await checkpointFindings(cluster, memberCopies, tables.members)),
     ...(await copyFindings(cluster, memberCopies)),
+  ]
+}
+
+async function backupFindings({ connection, layout }: CheckedCluster): Promise<Finding[]> {
+  const failure = await lastBackupFailure(new ClusterNotes(connection, layout.names))
+  if (failure === undefined) return []
+  const found = `the last one failed at ${new Date(failure.at).toISOString()}: ${failure.reason}`
+  return [
+    { about: 'backup', verdict: STORED_NAME.warning, found, advice: 'remove that cause, and repeat it' },
   ]
 }
 

@@ -354,9 +354,7 @@ export class MemberShard {
     { log, inboxes, bindings, epoch, at }: Omit<Owned, 'shard' | 'copied' | 'stopListening'>,
     { wasKilled, isInOrder }: LastRelease,
   ): void {
-    const { clock, limits, logger, streams, detachedAttempts } = this.#deps
-    const { poisonLock, suspectsLock, commitScheduler, isHere, onAttempt, observer, verify, format } =
-      this.#deps
+    const { clock, limits, logger, streams, detachedAttempts, format } = this.#deps
     const send = (from: MemberSession) => (command: Command) =>
       detachedAttempts.send(from.life, command, late => streams.send(late))
     const followers = new Followers(
@@ -367,6 +365,7 @@ export class MemberShard {
     const copied = new ReplicatedLog(this.number, log, journal, this.#deps)
     const blobs = new ShardBlobs({ shard: this.number, collector: this.#deps.blobCollector, journal, format })
     const host = new ShardHost({
+      ...this.#memberOptions(),
       features: {
         ...shardFeatures,
         firstUnread: () => this.#deps.groupHolds.firstUnread(this.number, journal),
@@ -382,25 +381,11 @@ export class MemberShard {
       followers,
       wasKilled,
       format,
-      storeId: this.#deps.storeId,
-      poisonLock,
-      suspectsLock,
-      commitScheduler,
       wasStoppedCleanly: isInOrder,
       member: at?.member,
       isGone: where => this.#deps.isGone(where),
       ...(at === undefined ? {} : { onLate: send(at), onGone: send(at) }),
-      isHere,
       isStillOwned: () => this.#deps.owns(epoch),
-      onAttempt,
-      observer,
-      verify,
-      hooks: this.#deps.hooks,
-      relay: this.#deps.relay,
-      queues: this.#deps.queues,
-      queueNetwork: this.#deps.queueNetwork,
-      deploy: this.#deps.deploy,
-      pause: this.#deps.pause,
       hosts: () => this.#deps.hosts?.() ?? 1,
       onFailed: error => {
         followers.end(new UnavailableError('another member owns the shard now'))
@@ -423,6 +408,14 @@ export class MemberShard {
       tracing: undefined,
     })
     host.start()
+  }
+
+  /** The options of a host that are the same in every epoch. */
+  #memberOptions(): Partial<ConstructorParameters<typeof ShardHost>[0]> {
+    const { storeId, poisonLock, suspectsLock, commitScheduler, isHere, onAttempt, observer } = this.#deps
+    const { verify, hooks, relay, queues, queueNetwork, deploy, pause } = this.#deps
+    const shared = { storeId, poisonLock, suspectsLock, commitScheduler, deploy, pause }
+    return { ...shared, isHere, onAttempt, observer, verify, hooks, relay, queues, queueNetwork }
   }
 
   /** Notifies running attempts that the member is stopping. */

@@ -27,9 +27,12 @@ test('the quota refuses uploads but no commit or erasure, and lowering it loses 
     message: /blobQuotaBytes of 100000/,
   })
   await cluster.finds(/^bad quota of blobs/)
+  const { streams } = (await cluster.access()).connection.jsm
+  const { purged } = await streams.purge('KV_perdure_shards', { filter: '$KV.perdure_shards.blob-quota' })
+  assert.equal(purged, 1)
+  await cluster.finds(/^bad quota of blobs/)
   assert.equal((await item?.arrayBuffer())?.byteLength, 200_000)
   await client.actor(shelf, 'first').erase()
-  const { streams } = (await cluster.access()).connection.jsm
   await until(async () => (await streams.info(STORE)).state.bytes === 0 || undefined)
   const uploads = await Promise.allSettled([...'abcdef'].map(key => put(client, key, 60_000)))
   assert.equal(uploads.filter(({ status }) => status === 'fulfilled').length, 1)

@@ -143,6 +143,28 @@ test('a renewal counts from before its write was sent, and is refused once other
   ])
 })
 
+test("a member does not yield to its predecessor's heartbeats from a replica that lags", async t => {
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const kv = await openBucket(await connectionTo(t, fixture.server.url), 'perdure_members', 1)
+  const about = { id: 'a', since: 1, program: 'p', host: 'h', versions: {}, weight: 1 }
+  const renewalOf = (pid: number) =>
+    new LeaseRenewal(
+      { kv, cell: new LeaseCell(), replyTimeoutMs: TIMEOUT_MS, onSession() {}, onLost() {} },
+      { ...about, pid, draining: false, skewed: false },
+    )
+  const [killed, restarted] = [renewalOf(1), renewalOf(2)]
+  const heartbeat = () => killed.beat().then(() => kv.get('a'))
+  const stale = [await heartbeat(), await heartbeat()]
+  await restarted.beat()
+  await kv.purge('a')
+  assert.equal(await restarted.beat(), false)
+  for (const entry of stale) {
+    t.mock.method(kv, 'get', async () => entry, { times: 1 })
+    assert.equal(await restarted.beat(), false)
+  }
+  assert.equal(await restarted.beat(), true)
+})
+
 test('a member whose watch is cut off declares no member dead, and still renews its own lease', async t => {
   const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const a = await fixture.join('a')

@@ -3,14 +3,16 @@ import assert from 'node:assert/strict'
 import { existsSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { limitsWith } from '../../../actors/limits/limits.js'
+import { connectCluster } from '../../../cluster/index.js'
 import { backupCluster } from '../../../runtime/backup/cluster-backup.js'
 import { thisProcess } from '../../../runtime/compose.js'
 import { type Client, defineActor, ref, workflow } from '../../../runtime/index.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
-import { nkeyUser } from '../../support/nats/credentials.js'
+import { nkeyUser, operatorUser } from '../../support/nats/credentials.js'
 import { OperatedCluster, probed } from '../../support/operated-cluster.js'
-import { NEVER_MS, testLimits } from '../../support/timeouts.js'
+import { NEVER_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const page = defineActor({
@@ -88,6 +90,21 @@ test('refused credentials are reported, and their file is read again', async t =
   await probed(member, 'readyz', /^200/)
 })
 
+test('a .creds file is read again, also after it was empty', async t => {
+  const [first, second] = [operatorUser(), operatorUser()]
+  const cluster = await OperatedCluster.open(t, actors, { config: first.config })
+  const credentialsFile = cluster.path('user.creds')
+  writeFileSync(credentialsFile, first.creds)
+  const options = { servers: cluster.server.url, credentialsFile }
+  const connection = await connectCluster(options, 'test', limitsWith(testLimits))
+  t.after(() => connection.nc.close())
+  writeFileSync(credentialsFile, '')
+  await cluster.replaceServer({ config: second.config })
+  assert.match(await until(() => connection.problem), /refuses the credentials/)
+  writeFileSync(credentialsFile, second.creds)
+  await until(() => (connection.isConnected && connection.problem === undefined) || undefined)
+})
+
 test('under a lowered max_payload large commits are written and earlier ones read; one too low is reported', async t => {
   const cluster = await OperatedCluster.open(t, actors, { maxPayloadBytes: 8 * 1024 ** 2 })
   const member = await cluster.member('a')
@@ -116,6 +133,37 @@ test("a member with a running one's id is refused; one that was replaced while i
   assert.match((await until(() => cluster.failures[0])).message, /has the id 'web'/)
   await probed(first, 'healthz', /^503.*has the id/)
   assert.equal(await add(second), 2)
+})
+
+test('a member waits for one with its id that is leaving, but not for ever', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const leaving = (await cluster.member('a', { member: 'web' }, SHORT_LEASE)) as ClusterMember
+  await add(leaving)
+  await leaving.drain()
+  const start = (limits: object) => cluster.member('b', { member: 'web' }, limits)
+  await assert.rejects(start({ leaseMs: NEVER_MS, stopMsMax: 1 }), /has the id 'web'/)
+  const { nc } = (await cluster.access()).connection
+  const leave = async () => {
+    for await (const _ of nc.subscribe('$KV.perdure_members.web', { max: 3 }));
+    await leaving.stop()
+  }
+  const [next] = await Promise.all([start({ stopMsMax: TIMEOUT_MS }), leave()])
+  assert.equal(await add(next), 2)
+})
+
+test('a member whose cluster was lost and created anew stops, and its directory brings the actors back', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const link = await cluster.link()
+  await add(await cluster.member('a', { servers: link.url }))
+  await link.refuse()
+  await cluster.replaceServer({ storeDir: cluster.path('wiped') })
+  await (await cluster.member('empty')).stop()
+  await link.heal()
+  assert.match((await until(() => cluster.failures[0])).message, /keep this directory/)
+  await assert.rejects(cluster.member('a'), /--accept-log-loss/)
+  await cluster.replaceServer({ storeDir: cluster.path('wiped again') })
+  const recovered = await cluster.member('a', { acceptLogLoss: true }, { logRemadeWaitMs: 1 })
+  assert.equal(await add(recovered), 2)
 })
 
 test('after a restore with more shards a client goes on, and a former member stops', async t => {
@@ -164,6 +212,35 @@ test('a shard whose commits keep failing says why in the log, a probe, the docto
   await streams.update('PERDURE_JOURNAL', { subjects: ['perdure.j.>'] })
   assert.equal(await added, 1)
   await probed(member, 'readyz', /^200/)
+})
+
+test('a shard that cannot read its commands says why, until it can', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const member = await cluster.member('a', {}, { stalledMs: 1_000 })
+  await add(member)
+  const { consumers } = (await cluster.access()).connection.jsm
+  const stream = 'PERDURE_COMMANDS'
+  const deleteConsumers = async () => {
+    for await (const { name } of consumers.list(stream)) await consumers.delete(stream, name)
+  }
+  await until(async () => {
+    await deleteConsumers()
+    return /the consumer of .* keeps failing/.test(cluster.log) || undefined
+  })
+  assert.equal(await add(member), 2)
+  await probed(member, 'readyz', /^200/)
+})
+
+test('a backup that fails says why in the log, and in the doctor until one succeeds', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const member = await cluster.member('a')
+  await add(member)
+  writeFileSync(cluster.path('blocked.unfinished'), '')
+  await assert.rejects(member.backup(cluster.path('blocked')), /already exists/)
+  assert.match(cluster.log, /a backup has failed.*already exists/)
+  await cluster.finds(/^poor backup: the last one failed .*already exists/)
+  await member.backup(cluster.path('backup'))
+  assert.doesNotMatch(JSON.stringify(await (member as ClusterMember).api.doctor()), /last one failed/)
 })
 
 test('a backup outlasts a silence or a lost connection, and gives up after a long outage', async t => {
