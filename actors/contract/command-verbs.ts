@@ -3,6 +3,7 @@
 import { InvalidEventError } from '../errors/errors.js'
 import { CALLER_REASON_CHARS_MAX, type Caller } from '../model/caller.js'
 import type { Command } from '../model/command.js'
+import { isIfActive } from '../model/command.js'
 import type { Api, Input } from './contract.js'
 import type { AskReply, ReceiptReply } from './views.js'
 
@@ -46,7 +47,8 @@ export function callVerb(
   if (command.kind === 'start') return api.start({ ...envelope, timeoutMs, until, input: command.input })
   if (command.kind === 'message') {
     const { event, start, delayMs, isCall } = command
-    return api.ask({ ...envelope, timeoutMs, until, event, start, delayMs, isCall, holdIfFailed })
+    const ifActive = isIfActive(command) || undefined
+    return api.ask({ ...envelope, timeoutMs, until, event, start, delayMs, isCall, ifActive, holdIfFailed })
   }
   const end = endRequestIn(command)
   if (end !== undefined) return api[end.type]({ ...envelope, reason: end.reason })

@@ -117,6 +117,7 @@ const message = {
     boolean,
     'If the actor has failed, it keeps the event and gets it when it is retried or reset. `handled` is false then.',
   ),
+  ifActive: described(boolean, 'Refuses the event unless the actor is running, so that it starts none.'),
   isCall: described(
     boolean,
     'Sends it as `call` does, without waiting for the reply. A `call` with the same id gets that.',
@@ -317,7 +318,10 @@ export const contract = {
   call: {
     summary: "Sends an event to a workflow; responds with the workflow's reply.",
     role: 'act',
-    input: object({ address, event: Event }, { ...command, start: message.start, timeoutMs: wait.timeoutMs }),
+    input: object(
+      { address, event: Event },
+      { ...command, start: message.start, ifActive: message.ifActive, timeoutMs: wait.timeoutMs },
+    ),
     response: CallReply,
     http: post(`${ACTOR}/call`, { ...EVENT, ...withChild }),
     isCommand: true,

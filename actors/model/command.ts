@@ -82,6 +82,14 @@ export interface MessageCommand extends ParsedEnvelope {
   readonly isCall?: true
 }
 
+/** The condition of an event that is sent with `ifActive`. */
+export const IF_ACTIVE: ListFilter = { status: 'active' }
+
+/** The condition of a batch also has a type. */
+export function isIfActive({ onlyIf }: Command): boolean {
+  return onlyIf?.status === 'active' && Object.keys(onlyIf).length === 1
+}
+
 /** The result of something the actor has invoked: an attempt of an activity, an ask, a child. */
 export interface ResultCommand extends Envelope {
   readonly kind: 'result'

@@ -8,7 +8,7 @@ import { endRequestIn } from '../../actors/contract/command-verbs.js'
 import { InvalidEventError, InvalidKeyError } from '../../actors/errors/errors.js'
 import { type Address, encodeToken, rootOf } from '../../actors/model/address.js'
 import { callerHeader } from '../../actors/model/caller.js'
-import type { Command } from '../../actors/model/command.js'
+import { type Command, isIfActive } from '../../actors/model/command.js'
 import { splitTrace } from '../../actors/model/trace-context.js'
 import { type Names, shardOf } from '../connection/names.js'
 import { fieldsIn, HEADER, type HeaderFields, headerText, MSGPACK_TYPE } from './header.js'
@@ -61,6 +61,7 @@ export function encodeCommand(
   if (until !== undefined) headers.push([HEADER.until, headerText(until)])
   if (command.callerVersion !== undefined) headers.push([HEADER.version, headerText(command.callerVersion)])
   if (command.caller !== undefined) headers.push([HEADER.caller, callerHeader(command.caller)])
+  if (isIfActive(command)) headers.push([HEADER.ifActive, '1'])
   if (isCompact === true) headers.push([HEADER.bare, '1'])
   if (holdIfFailed === true && command.kind === 'message') headers.push([HEADER.hold, '1'])
   if (command.kind === 'message' && command.delayMs !== undefined)

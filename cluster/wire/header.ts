@@ -26,6 +26,8 @@ export const HEADER = {
   bare: 'Perdure-Bare',
   /** With a reply subject: an actor that has failed keeps the event, as it does without one. */
   hold: 'Perdure-Hold',
+  /** An event is refused unless its actor is running. */
+  ifActive: 'Perdure-If-Active',
   /** Milliseconds. */
   delay: 'Perdure-Delay',
   /** Input to create the actor with, if it does not exist: JSON text, or MessagePack as base64url. */

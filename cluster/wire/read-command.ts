@@ -20,7 +20,7 @@ import {
 } from '../../actors/model/address.js'
 import { callerIn } from '../../actors/model/caller.js'
 import type { ActorEvent, Command, Operation } from '../../actors/model/command.js'
-import { COMMAND_ID_CHARS_MAX } from '../../actors/model/command.js'
+import { COMMAND_ID_CHARS_MAX, IF_ACTIVE } from '../../actors/model/command.js'
 import { joinTrace } from '../../actors/model/trace-context.js'
 import { toMs } from '../../actors/options/duration.js'
 import { type HeaderFields, intendedHeader, JSON_TYPE, MSGPACK_TYPE, readBody, textOf } from './header.js'
@@ -84,7 +84,10 @@ export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand
   const refusal = firstRefusal(target, id, replyTo, until) ?? headersRefusal(address, message)
   const command = refusal ?? commandOf(message.body, fields, { commandId, target: address }, deps)
   if (!isRefusal(command))
-    return { command: traced(versioned(attributed(command, fields), fields), fields), ...replyOptions }
+    return {
+      command: traced(versioned(attributed(conditional(command, fields), fields), fields), fields),
+      ...replyOptions,
+    }
   const placeholder: Command = {
     kind: 'message',
     commandId,
@@ -104,6 +107,10 @@ function firstRefusal(...parts: readonly unknown[]): PerdureError | undefined {
 
 function versioned(command: Command, { version }: HeaderFields): Command {
   return version === undefined ? command : { callerVersion: textOf(version) ?? version, ...command }
+}
+
+function conditional(command: Command, { ifActive }: HeaderFields): Command {
+  return ifActive === undefined || command.kind !== 'message' ? command : { onlyIf: IF_ACTIVE, ...command }
 }
 
 function attributed(command: Command, fields: HeaderFields): Command {

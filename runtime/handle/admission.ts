@@ -18,6 +18,7 @@ import type { Caller } from '../../actors/model/caller.js'
 import {
   type ActorEvent,
   COMMAND_ID_CHARS_MAX,
+  IF_ACTIVE,
   type MessageCommand,
   type Operation,
   type OperatorCommand,
@@ -56,6 +57,7 @@ export interface MessageOptions extends CommandOptions {
   readonly start?: { readonly input: unknown }
   readonly delayMs?: Duration
   readonly isCall?: boolean
+  readonly ifActive?: boolean
 }
 
 /** Whether the command was applied before. Then no schema refuses it, though one may have changed or depend on the time. */
@@ -84,15 +86,25 @@ export function messageCommand(
 ): MessageCommand | Promise<MessageCommand> {
   const { address, behavior, service } = to
   const { limits } = service
-  const { start, trace, isCall, caller } = options
+  const { start, trace, isCall, ifActive, caller } = options
   const id = commandIdOf(to, options.id)
   const delayMs = options.delayMs === undefined ? undefined : admitDelay(address, options.delayMs)
   const isRepeat = repeatCheck(to, options.id)
   return mapMaybePromise(admitEvent(address, event, behavior, limits, service.logger, isRepeat), event =>
     start === undefined
-      ? toMessageCommand({ address, id, event, delayMs, trace, isCall, caller })
+      ? toMessageCommand({ address, id, event, delayMs, trace, isCall, ifActive, caller })
       : mapMaybePromise(admitInput(address, start.input, behavior, limits, service.logger, isRepeat), input =>
-          toMessageCommand({ address, id, event, delayMs, trace, isCall, caller, start: { input } }),
+          toMessageCommand({
+            address,
+            id,
+            event,
+            delayMs,
+            trace,
+            isCall,
+            ifActive,
+            caller,
+            start: { input },
+          }),
         ),
   )
 }
@@ -290,7 +302,7 @@ export function toStartCommand(request: Identified<'start'>): StartCommand {
 }
 
 export function toMessageCommand(request: Identified<'send'>): MessageCommand {
-  const { address, id, event, delayMs, trace, start, isCall, caller } = request
+  const { address, id, event, delayMs, trace, start, isCall, ifActive, caller } = request
   return {
     kind: 'message',
     commandId: id,
@@ -300,6 +312,7 @@ export function toMessageCommand(request: Identified<'send'>): MessageCommand {
     ...(trace !== undefined && { trace }),
     ...(start && { start: { input: start.input } }),
     ...(isCall === true && { isCall }),
+    ...(ifActive === true && { onlyIf: IF_ACTIVE }),
     ...(caller && { caller }),
   }
 }

@@ -5,7 +5,10 @@ import type { AddressInfo } from 'node:net'
 import type { TestContext } from 'node:test'
 import { pino } from 'pino'
 import { z } from 'zod'
+import type { LocalClient } from '../../runtime/client/local-client.js'
 import { connect, createRuntime, type RuntimeOptions, workflow } from '../../runtime/index.js'
+import { fetchHandler } from '../../runtime/transports/http/fetch.js'
+import { type HandlerDeps, httpHandler } from '../../runtime/transports/http/handler.js'
 import { createClient, type Live, type WebClientOptions } from '../../runtime/web/index.js'
 import { temporaryDirectory } from './journal-files.js'
 import { TIMEOUT_MS, testLimits } from './timeouts.js'
@@ -28,6 +31,7 @@ export const account = workflow({
   replies: { ADD: z.number() },
   context: { total: 0, notes: 0, secret: SECRET, files: [] as Blob[] },
   create: () => [] as Blob[],
+  reopen: 'ended',
   accepts: { REFUSED: (_, { secret }) => secret },
   selectors: {
     view: ({ context }) => ({ total: context.total, since: new Date(5), file: context.files[0] }),
@@ -57,17 +61,21 @@ export async function webFixture(
   t: TestContext,
   options: Pick<RuntimeOptions, 'authorize' | 'redact'> = {},
   isRemote = false,
+  cluster?: { servers: string; name: string },
 ) {
   const { path, remove } = temporaryDirectory()
   const settings = {
     actors: [account],
-    path,
-    limits: testLimits,
+    limits: cluster ? { ...testLimits, leaseMs: 20_000, leaveMsMax: 100 } : testLimits,
     logger: pino({ level: 'silent' }),
     ...options,
   }
-  const runtime = await createRuntime(settings)
-  const served = isRemote ? await connect(settings) : runtime
+  const runtime = await createRuntime({
+    ...settings,
+    path,
+    ...(cluster && { cluster: { ...cluster, shards: 1 } }),
+  })
+  const served = isRemote ? await connect({ ...settings, ...(cluster ?? { path }) }) : runtime
   const streams: ServerResponse[] = []
   const server = createServer((request, response) => {
     if (request.url === '/page')
@@ -84,7 +92,18 @@ export async function webFixture(
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   const clientWith = (own: Partial<WebClientOptions> = {}) =>
     createClient<[typeof account]>({ url, timeoutMs: TIMEOUT_MS, ...own })
-  return { runtime, server, url, streams, clientWith, client: clientWith() }
+  return { runtime, served, server, url, streams, clientWith, client: clientWith() }
+}
+
+/** A client of another handler on the same runtime, with some of its dependencies replaced. */
+export function clientOn(served: object, replace: (deps: HandlerDeps) => Partial<HandlerDeps>) {
+  const { api, handlerDeps } = served as LocalClient
+  const handler = fetchHandler(httpHandler(api, { ...handlerDeps, ...replace(handlerDeps) }))
+  return createClient<[typeof account]>({
+    url: 'http://localhost',
+    timeoutMs: TIMEOUT_MS,
+    fetch: (url, init) => handler(new Request(url, init)),
+  })
 }
 
 /** Collects what a watch reports until the test ends. */

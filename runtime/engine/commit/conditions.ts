@@ -4,7 +4,7 @@ import { NotStartedError, PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
-import type { Command } from '../../../actors/model/command.js'
+import { type Command, isIfActive } from '../../../actors/model/command.js'
 import { listedActor, matches } from '../../../journal/index.js'
 import { runDeterministically } from '../../../machines/index.js'
 import { type ActorInstance, copiedSnapshot } from '../step/actor-instance.js'
@@ -20,8 +20,9 @@ export const conditions: Extension = {
     const unknown =
       delivery?.until === undefined ? undefined : unknownState(open, command.target, delivery.until)
     const refusal = unknown ?? (command.onlyIf && unmetCondition(open, command, command.onlyIf))
-    // A command whose condition does not hold needs no dead letter.
-    if (refusal !== undefined) refuse(open, command, delivery, refusal, unknown !== undefined)
+    // A batch skips such an actor, but an event that was held may have been acknowledged.
+    const needsLetter = unknown !== undefined || isIfActive(command)
+    if (refusal !== undefined) refuse(open, command, delivery, refusal, needsLetter)
     return refusal !== undefined
   },
 }
@@ -30,6 +31,10 @@ export class ConditionNotMetError extends PerdureError {
   constructor(actorId: string) {
     super('NotHandled', `${actorId} no longer matches the query`, { actorId })
   }
+}
+
+export function hasEnded(actorId: Address): PerdureError {
+  return new PerdureError('NotHandled', `${actorId} has ended`, { actorId })
 }
 
 /**
@@ -51,7 +56,8 @@ function unmetCondition(
       onlyIf.where === undefined
         ? listed
         : { ...listed, attributes: attributesOf(actor, open.options.limits) }
-    return matches(onlyIf, current) ? undefined : new ConditionNotMetError(target)
+    if (matches(onlyIf, current)) return undefined
+    return isIfActive(command) ? hasEnded(target) : new ConditionNotMetError(target)
   } catch (error) {
     return refusedBy(error, target).error
   }

@@ -12,6 +12,7 @@ import type { ActorView, AskReply, ReceiptReply } from '../../../actors/contract
 import { NoStateError, TimeoutError, TooLargeError } from '../../../actors/errors/errors.js'
 import { asPublicError, errorBody, internalError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { isIfActive } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { defined } from '../../../actors/util/defined.js'
@@ -142,7 +143,16 @@ export class WireService implements RequestHandler {
       tries++
       if (command.kind === 'message' && command.isCall === true) {
         const { target: address, event, start, trace } = command
-        return this.#deps.api.call({ address, id, event, start, trace, timeoutMs: waiting.timeoutMs })
+        const ifActive = isIfActive(command) || undefined
+        return this.#deps.api.call({
+          address,
+          id,
+          event,
+          start,
+          trace,
+          ifActive,
+          timeoutMs: waiting.timeoutMs,
+        })
       }
       return callVerb(this.#deps.api, { ...command, commandId: id }, waiting)
     })

@@ -17,6 +17,7 @@ import { AccessError, asPublicError } from '../../../actors/errors/wire-error.js
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import { originOf } from '../../../actors/model/command-id.js'
 import { defined } from '../../../actors/util/defined.js'
+import { hasEnded } from '../../engine/commit/conditions.js'
 import { blobsIn } from '../../engine/inbox/blobs.js'
 import { admitCommandId } from '../../handle/admission.js'
 import { callByName } from '../../views/forwarding-api.js'
@@ -114,16 +115,16 @@ export async function callGranted(
     return { granted: true, value: await hidden(async () => callByName(api, verb, input)) }
   const address = input.address as Address
   const id = input.id === undefined ? undefined : scopedId(grant, admitCommandId(address, input.id as string))
-  // With `create` or `reopen`, an event would start the actor.
+  // With `create` or `reopen`, an event would start the actor. `ifActive` prevents that within the step, but older runtimes ignore it.
   const actor = await hidden(() => api.get({ address }))
   if (actor === undefined) throw errorWith('NotFound', address)
   if (
     actor.status !== 'active' &&
     (id === undefined || !(await hidden(() => api.remembers({ address, id }))))
   )
-    throw new PerdureError('NotHandled', `${address} has ended`, { actorId: address })
+    throw hasEnded(address)
   // Activities may trust the baggage of a trace.
-  const command = { ...input, id, trace: undefined }
+  const command = { ...input, id, trace: undefined, ifActive: true }
   const result = await hidden(async () => {
     await admit?.(command)
     return callByName(api, verb, command) as Promise<Fields>

@@ -1,0 +1,13 @@
+import { after, before, test } from 'node:test'
+import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { grantsContract } from '../../contracts/grants.contract.js'
+
+let server: NatsServer
+before(async () => {
+  server = await startNatsServer()
+})
+after(() => server.stop())
+
+for (const name of ['member', 'client'])
+  test(`a customer of a cluster's ${name}`, t =>
+    grantsContract(t, name === 'client', { servers: server.url, name }))
