@@ -7,7 +7,7 @@ import type { WireError } from '../../actors/errors/wire-error.js'
 import type { Duration } from '../../actors/options/duration.js'
 import { onAbort } from '../../actors/util/listeners.js'
 import { ESCAPED_PARAMETER, OCTET_STREAM, TAGGED_JSON } from '../transports/http/paths.js'
-import { type Deadline, onNetwork, pause, within } from './deadline.js'
+import { type Deadline, onNetwork, pause, unlessAborted, within } from './deadline.js'
 import type { WebClientOptions } from './types.js'
 import { type BlobJson, causeOf, type Fields, revived } from './values.js'
 
@@ -153,21 +153,13 @@ export class Connection {
     const heard = async <Result>(next: () => Result | Promise<Result>): Promise<Result> => {
       const timer = isUpload ? undefined : setTimeout(abort('the connection is silent'), SILENCE_MS_MAX)
       try {
-        return await next()
+        // The application's `headers` and `fetch` may ignore the signal.
+        return await unlessAborted(attempt.signal, next)
       } catch (error) {
         throw this.#lost(Object(error).cause?.message || Object(error).message || String(error))
       } finally {
         clearTimeout(timer)
       }
-    }
-    const headers = new Headers(typeof own === 'function' ? await heard(own) : own)
-    headers.set('accept', expected === TAGGED_JSON ? expected : `${expected}, ${TAGGED_JSON}`)
-    if (body !== undefined) headers.set('content-type', isUpload ? OCTET_STREAM : TAGGED_JSON)
-    const init = {
-      method: body === undefined ? 'GET' : isUpload ? 'PUT' : 'POST',
-      headers,
-      body,
-      signal: attempt.signal,
     }
     signal?.throwIfAborted()
     const stops = [
@@ -176,6 +168,15 @@ export class Connection {
     ]
     let isComplete = false
     try {
+      const headers = new Headers(typeof own === 'function' ? await heard(own) : own)
+      headers.set('accept', expected === TAGGED_JSON ? expected : `${expected}, ${TAGGED_JSON}`)
+      if (body !== undefined) headers.set('content-type', isUpload ? OCTET_STREAM : TAGGED_JSON)
+      const init = {
+        method: body === undefined ? 'GET' : isUpload ? 'PUT' : 'POST',
+        headers,
+        body,
+        signal: attempt.signal,
+      }
       const response = await heard(() => send(url.replace(/\/+$/, '') + path + searchOf(query), init))
       const { ok, status } = response
       const type = response.headers.get('content-type') ?? ''

@@ -38,14 +38,22 @@ export async function within<Result>(
   expireIn(ms)
   const stop = signal && onAbort(signal, () => ending.abort(signal.reason))
   try {
-    return await new Promise((resolve, reject) => {
-      onAbort(ending.signal, () => reject(ending.signal.reason))
-      work(deadline).then(resolve, reject)
-    })
+    return await unlessAborted(ending.signal, () => work(deadline))
   } finally {
     clearTimeout(timer)
     stop?.()
   }
+}
+
+export function unlessAborted<Result>(
+  signal: AbortSignal,
+  work: () => Result | Promise<Result>,
+): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted()
+    const stop = onAbort(signal, () => reject(signal.reason))
+    Promise.resolve(work()).then(resolve, reject).finally(stop)
+  })
 }
 
 /** Listens where a browser reports the state of its network. Returns a function that stops it. */

@@ -1,6 +1,6 @@
 /**
- * The watches of a client. They share one stream, which is opened again when they change or it is lost. A stream begins with the current
- * values, so there is no position to keep, and it may reach another server each time.
+ * The watches of a client. They share one stream, which is opened again when they change, it is lost or the server asks. A stream
+ * begins with the current values, so there is no position to keep, and it may reach another server each time.
  */
 
 import type { ActorView } from '../../actors/contract/views.js'
@@ -96,6 +96,7 @@ export class Watches {
       let error: PerdureError = new UnavailableError('the server has closed the connection')
       try {
         for await (const { json } of this.#connection.events({ path: WATCH_PATH, body }, signal)) {
+          if (json.renew) return this.#open(body, watches, refusals)
           const watch = watches[json.index as number]
           if (watch === undefined) continue
           this.#receive(watch, json)
@@ -103,8 +104,7 @@ export class Watches {
           else if (!Object(json.error).retryable && refused.add(watch).size === 1) void openLater()
         }
       } catch (thrown) {
-        error =
-          thrown instanceof PerdureError ? thrown : new UnavailableError(String(thrown), undefined, false)
+        error = errorOf(thrown)
       }
       if (signal.aborted) return
       for (const watch of watches) fail(watch, error)
@@ -117,10 +117,22 @@ export class Watches {
     if ('error' in json) return fail(watch, errorIn(this.#connection.revive(json)), json.live === true)
     const text = JSON.stringify([json.actor, json.value, json.granted])
     if (text === watch.text) return update(watch, { ...watch.live, isLive: true })
-    const { actor, value } = this.#connection.revive(json, watch.source)
-    watch.text = text
-    update(watch, { data: actor ? new Snapshot(actor as ActorView) : value, error: undefined, isLive: true })
+    try {
+      const { actor, value } = this.#connection.revive(json, watch.source)
+      watch.text = text
+      update(watch, {
+        data: actor ? new Snapshot(actor as ActorView) : value,
+        error: undefined,
+        isLive: true,
+      })
+    } catch (thrown) {
+      fail(watch, errorOf(thrown), true)
+    }
   }
+}
+
+function errorOf(thrown: unknown): PerdureError {
+  return thrown instanceof PerdureError ? thrown : new UnavailableError(String(thrown), undefined, false)
 }
 
 /** An outage leaves what is known. Any other error replaces it. */

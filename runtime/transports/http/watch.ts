@@ -32,6 +32,11 @@ import { type StreamDeps, stream } from './stream.js'
 /** Each may be a query of the application's database. */
 const AUTHORIZED_AT_ONCE = 8
 const RETRY_MS = 1_000
+/**
+ * Then the client must ask again, with its current credentials and through the application's middleware. That also brings what changes
+ * without a step: the removal of an actor, and a selector that reads the time.
+ */
+export const RENEW_MS = 60_000
 
 interface WatchDeps extends StreamDeps {
   readonly guard: Guard | undefined
@@ -108,9 +113,14 @@ class WatchStream {
     this.#deps = deps
   }
 
-  /** Ends when the client or the runtime is gone, or every watch has failed for good. */
+  /** Ends when the client or the runtime is gone, every watch has failed for good, or it must be renewed. */
   async *items(watches: readonly Watched[]): AsyncGenerator<object> {
     const stop = this.#deps.onEnd(() => this.end())
+    let isExpired = false
+    const cancel = this.#deps.clock.after(RENEW_MS, () => {
+      isExpired = true
+      this.end()
+    })
     const unauthorized = watches.values()
     this.#open = watches.length
     for (let lane = 0; lane < AUTHORIZED_AT_ONCE; lane++) void this.#authorize(unauthorized)
@@ -121,7 +131,9 @@ class WatchStream {
         else yield next.item
         next?.taken()
       }
+      if (isExpired) yield { renew: true }
     } finally {
+      cancel()
       stop()
       this.end()
     }

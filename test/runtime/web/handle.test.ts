@@ -109,3 +109,12 @@ test('events resume after the last one when their stream is cut', async () => {
   for await (const { event } of events) if (event.type === 'ADDED' && seen.push(event.n) === 3) break
   assert.deepEqual(seen, [1, 2, 3])
 })
+
+test('a refresh of the token that hangs holds up no later command', async t => {
+  const { clientWith } = await webFixture(t)
+  let refreshes = 0
+  const headers = () => (refreshes++ === 0 ? new Promise<never>(() => {}) : {})
+  const handle = clientWith({ headers }).actor('account', 'a')
+  await assert.rejects(handle.send({ type: 'ADD', n: 1 }, { timeoutMs: 1 }), { code: 'Timeout' })
+  assert.equal(await handle.call({ type: 'ADD', n: 2 }), 2)
+})

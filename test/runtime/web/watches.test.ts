@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RENEW_MS } from '../../../runtime/transports/http/watch.js'
+import { createClient } from '../../../runtime/web/index.js'
 import { until } from '../../support/until.js'
-import { account, watched, webFixture } from '../../support/web-fixture.js'
+import { account, clientOn, watched, webFixture } from '../../support/web-fixture.js'
 
 const TOTAL = { select: 'times', argument: 1n }
 
@@ -9,7 +11,7 @@ for (const isRemote of [false, true])
   test(`a watch on a ${isRemote ? 'client' : 'runtime'}`, async t => {
     let hidden = 'b'
     let caller: string | undefined = 'ann'
-    const { runtime, server, client, clientWith, streams } = await webFixture(
+    const { runtime, served, server, client, clientWith, streams } = await webFixture(
       t,
       { authorize: (_, { key }) => key !== hidden && caller, redact: ['secret'] },
       isRemote,
@@ -56,6 +58,43 @@ for (const isRemote of [false, true])
       assert.deepEqual(a.all, [await a.reaches(({ isLive }) => isLive)])
     })
 
+    await t.test(
+      'loses a revoked or erased actor when it is renewed, while the others stay live',
+      async t => {
+        const keys = ['kept', 'revoked', 'erased']
+        for (const key of keys) await runtime.actor(account, key).start([])
+        await runtime.actor(account, 'erased').terminate('closed')
+        let renew = () => {}
+        const renewing = clientOn(served, ({ clock }) => ({
+          clock: {
+            now: () => clock.now(),
+            elapsed: () => clock.elapsed(),
+            soon: task => clock.soon(task),
+            after(ms, task) {
+              if (ms === RENEW_MS) renew = task
+              return clock.after(ms, task)
+            },
+          },
+        }))
+        const watch = (key: string) => watched(t, renewing.actor('account', key), TOTAL)
+        const [kept, revoked, erased] = [watch('kept'), watch('revoked'), watch('erased')]
+        for (const { reaches } of [kept, revoked, erased]) await reaches(({ data }) => data === 0n)
+        hidden = 'revoked'
+        await runtime.actor(account, 'erased').erase()
+        renew()
+        await revoked.reaches(
+          ({ data, error }) => data === undefined && error?.details?.access === 'Forbidden',
+        )
+        await erased.reaches(({ data, error }) => data === undefined && error?.code === 'NotFound')
+        await runtime.actor(account, 'kept').send({ type: 'ADD', n: 1 })
+        await kept.reaches(({ data }) => data === 1n)
+        assert.deepEqual(
+          kept.all.map(({ isLive }) => isLive),
+          [true, true],
+        )
+      },
+    )
+
     await t.test('says why it has no first value', async t => {
       const away = clientWith({ fetch: () => Promise.reject(new Error('no route')) })
       assert.match(
@@ -70,3 +109,36 @@ for (const isRemote of [false, true])
 
     await until(() => streams.every(stream => stream.destroyed) || undefined)
   })
+
+/** A stream that has these values, and then neither ends nor reacts to an abort. */
+async function streamOf(...values: unknown[]): Promise<Response> {
+  const events = values.map((value, index) => `data: ${JSON.stringify({ index, value, live: true })}\n\n`)
+  const body = new ReadableStream({ start: stream => stream.enqueue(Buffer.from(events.join(''))) })
+  return new Response(body, { headers: { 'content-type': 'text/event-stream' } })
+}
+
+test('a value that the client cannot read fails only its own watch', async t => {
+  const client = createClient({ url: '/', fetch: () => streamOf({ $newer: '' }, 1) })
+  const [a, b] = [
+    watched(t, client.actor('account', 'a'), TOTAL),
+    watched(t, client.actor('account', 'b'), TOTAL),
+  ]
+  assert.match(String((await a.reaches(() => true)).error), /upgrade perdure\/client/)
+  assert.deepEqual(await b.reaches(() => true), { data: 1, error: undefined, isLive: true })
+})
+
+test('a silent connection is reported as offline, and replaced', async t => {
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  let requests = 0
+  const client = createClient({ url: '/', fetch: () => streamOf(++requests) })
+  const { all } = watched(t, client.actor('account', 'a'), TOTAL)
+  const after = async (seconds: number) => {
+    for (let second = 0; second < seconds; second++) {
+      t.mock.timers.tick(1_000)
+      await new Promise(resolve => setImmediate(resolve))
+    }
+    return all.map(({ data, isLive }) => `${data} ${isLive}`)
+  }
+  assert.deepEqual(await after(30), ['1 true'])
+  assert.deepEqual(await after(15), ['1 true', '1 false', '2 true'])
+})
