@@ -14,7 +14,7 @@ import type { ActorService, CommittedState, StateSource } from './service.js'
 interface Reader {
   /** If it returns a promise, the next state is not read until that resolves. */
   next(committed: CommittedState): Promise<void> | undefined
-  /** The runtime has ended, or the history could not be read. */
+  /** The runtime has ended, the history could not be read, or the actor was removed and another has its address. */
   failed(error: unknown): void
 }
 
@@ -27,6 +27,9 @@ export class StateFollower {
   /** `seq` of the last state delivered, and of the newest entry known to exist. */
   #cursor = 0
   #newest = 0
+  /** Where the listener would resume. The cursor also passes entries that yield no state. */
+  #delivered = 0
+  #hasReceived = false
   /** The state after the cursor, if the subscription brought it. */
   #buffered: CommittedState | undefined
   #isIdle = false
@@ -46,19 +49,40 @@ export class StateFollower {
   /** @param lastSeq the actor's last entry, if known: saves reading a history that has nothing new. */
   start(afterSeq: number, lastSeq?: number): void {
     this.#cursor = afterSeq
+    this.#delivered = afterSeq
     this.#newest = Math.max(this.#newest, lastSeq ?? 0)
     void this.#deliver(lastSeq === undefined)
   }
 
   stop(): void {
+    if (this.#isStopped) return
     this.#isStopped = true
     for (const stop of this.#stops) stop()
   }
 
   #receive(committed: CommittedState): void {
+    if (committed.seq === 1 && this.#delivered > 0) {
+      if (this.#hasReceived) return this.#replaced()
+      this.#checkReplaced().catch(error => this.#listener.failed(error))
+    }
+    this.#hasReceived = true
     this.#newest = Math.max(this.#newest, committed.seq)
     if (committed.seq === this.#cursor + 1) this.#buffered = committed
     if (this.#isIdle) void this.#deliver(false)
+  }
+
+  /** A first entry may also arrive after the history has shown it. */
+  async #checkReplaced(): Promise<void> {
+    const known = this.#delivered
+    const watch = this.#service.watch(this.#address, { next() {} })
+    const now = await watch.now().finally(watch.stop)
+    if (!this.#isStopped && (now?.seq ?? 0) < known) this.#replaced()
+  }
+
+  /** The next actor at an address counts its entries from the beginning. The error is the one that a reader gets when it resumes. */
+  #replaced(): void {
+    this.stop()
+    this.#listener.failed(new LaterEntryError(this.#address, this.#delivered, 1))
   }
 
   /** Runs synchronously as long as neither the history nor the listener has to be waited for. */
@@ -90,6 +114,7 @@ export class StateFollower {
 
   #next(committed: CommittedState): Promise<void> | undefined {
     this.#cursor = committed.seq
+    this.#delivered = committed.seq
     return this.#listener.next(committed)
   }
 }

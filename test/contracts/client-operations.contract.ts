@@ -5,7 +5,7 @@ import { suite, test } from 'node:test'
 import { activity, type Client, type DeadLetter, workflow } from '../../runtime/index.js'
 import { callsOf, payments } from '../support/payments.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
-import { until } from '../support/until.js'
+import { ended, until } from '../support/until.js'
 import { add, counter } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
@@ -100,6 +100,31 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
       assert.equal((await second.complete(new Blob(['signed']))).duplicate, true)
       assert.equal(await (await handle.output()).text(), 'signed')
       assert.throws(() => w.client.attempt('no token'), { code: 'InvalidEvent' })
+    })
+
+    test('after an erasure a subscription follows the next actor of the key, and `changes` fails', async () => {
+      await using w = await fixture([counter])
+      for (const key of ['running', 'ended']) {
+        const c = w.client.actor(counter, key)
+        for (const n of [1, 2, 3]) await c.send(add(n))
+        if (key === 'ended') await c.terminate('closed')
+        const seqs: number[] = []
+        const { unsubscribe } = c.subscribe(({ seq }) => seqs.push(seq))
+        let read = 0
+        const failed = assert.rejects(
+          async () => {
+            for await (const { seq } of c.changes({ afterSeq: 0 })) read = seq
+          },
+          { code: 'NotFound' },
+        )
+        await until(() => read >= (key === 'ended' ? 5 : 4) || undefined)
+        await c.erase()
+        await c.send(add(1))
+        await until(() => seqs.at(-1) === 2 || undefined)
+        assert.deepEqual(seqs.slice(-2), [1, 2])
+        await ended(failed)
+        unsubscribe()
+      }
     })
 
     test('ends a wait over HTTP with NotFound if its actor is erased, but not if it is terminated', async () => {
