@@ -78,6 +78,7 @@ export async function grantsContract(
       code: 'InvalidEvent',
       message: /n: .*number/,
     })
+    await assert.rejects(own.send({ ...ADD, text: 'x'.repeat(600_000) } as never), /bytes, at most/)
     await assert.rejects(own.select('broken'), { code: 'StepFailed' })
     await assert.rejects(own.send({ type: 'REFUSED' }), { code: 'NotHandled' })
     await assert.rejects(own.call({ type: 'REJECTED' }, { id: 'r' }), {

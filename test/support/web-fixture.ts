@@ -31,7 +31,6 @@ export const account = workflow({
   replies: { ADD: z.number() },
   context: { total: 0, notes: 0, secret: SECRET, files: [] as Blob[] },
   create: () => [] as Blob[],
-  reopen: 'ended',
   accepts: { REFUSED: (_, { secret }) => secret },
   selectors: {
     view: ({ context }) => ({ total: context.total, since: new Date(5), file: context.files[0] }),

@@ -115,7 +115,7 @@ export async function callGranted(
     return { granted: true, value: await hidden(async () => callByName(api, verb, input)) }
   const address = input.address as Address
   const id = input.id === undefined ? undefined : scopedId(grant, admitCommandId(address, input.id as string))
-  // With `create` or `reopen`, an event would start the actor. `ifActive` prevents that within the step, but older runtimes ignore it.
+  // With `create`, an event would start the actor. `ifActive` prevents that within the step, but older runtimes ignore it.
   const actor = await hidden(() => api.get({ address }))
   if (actor === undefined) throw errorWith('NotFound', address)
   if (
@@ -181,9 +181,10 @@ export function shownError(thrown: unknown, input: Fields): unknown {
     return asPublicError(thrown) ? errorWith('Unavailable', address) : thrown
   const { code, message, retryable, actorId, details = {} } = thrown
   const { type } = Object(input.event)
-  // The second is the wording of a cluster's inbox.
+  // In each list, those after the first are the wordings of a cluster.
   const ofSchema: unknown[] = [`'${type}' to match its schema`, `'${type}' that matches its schema`]
-  const isAboutEvent = ofSchema.includes(details.expected) || details.what === 'the event'
+  const ofSize: unknown[] = ['the event', 'the command', 'the body']
+  const isAboutEvent = ofSchema.includes(details.expected) || ofSize.includes(details.what)
   if (code === 'InvalidEvent' && actorId === address && isAboutEvent)
     return new PerdureError(code, message, { actorId })
   const { rejected, held, outcome } = details

@@ -174,7 +174,9 @@ class WatchStream {
         await this.#subscribe(watched)
       } catch (thrown) {
         const error = this.#wireError(watched, thrown)
-        await this.#send(watched, { error, live: false })
+        // This process may be closing for good, but the client's next request can reach another.
+        const retryable = error.retryable || error.code === 'Unavailable'
+        await this.#send(watched, { error: { ...error, retryable }, live: false })
         if (!error.retryable) return
         let cancel = () => {}
         await this.#until(done => {

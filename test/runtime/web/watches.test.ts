@@ -107,6 +107,15 @@ for (const isRemote of [false, true])
       )
     })
 
+    await t.test('keeps its value while its server shuts down', async t => {
+      const { all, reaches } = watched(t, clientWith().actor('account', 'a'), TOTAL)
+      await reaches(({ isLive }) => isLive)
+      await served.close()
+      const before = streams.length
+      await until(() => streams.length >= before + 2 || undefined)
+      assert.deepEqual(all.at(-1), { data: 7n, error: undefined, isLive: false })
+    })
+
     await until(() => streams.every(stream => stream.destroyed) || undefined)
   })
 
@@ -128,17 +137,17 @@ test('a value that the client cannot read fails only its own watch', async t => 
 })
 
 test('a silent connection is reported as offline, and replaced', async t => {
-  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const timers = t.mock.method(globalThis, 'setTimeout')
   let requests = 0
   const client = createClient({ url: '/', fetch: () => streamOf(++requests) })
-  const { all } = watched(t, client.actor('account', 'a'), TOTAL)
-  const after = async (seconds: number) => {
-    for (let second = 0; second < seconds; second++) {
-      t.mock.timers.tick(1_000)
-      await new Promise(resolve => setImmediate(resolve))
-    }
-    return all.map(({ data, isLive }) => `${data} ${isLive}`)
-  }
-  assert.deepEqual(await after(30), ['1 true'])
-  assert.deepEqual(await after(15), ['1 true', '1 false', '2 true'])
+  const { all, reaches } = watched(t, client.actor('account', 'a'), TOTAL)
+  await reaches(({ isLive }) => isLive)
+  const [expire] = timers.mock.calls.findLast(call => call.arguments[1] === 35_000)?.arguments ?? []
+  assert.ok(typeof expire === 'function')
+  Reflect.apply(expire, undefined, [])
+  await reaches(({ data }) => data === 2)
+  assert.deepEqual(
+    all.map(({ data, isLive }) => `${data} ${isLive}`),
+    ['1 true', '1 false', '2 true'],
+  )
 })
