@@ -71,7 +71,7 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
     'closed',
   )
   await assert.rejects(first.actor(list, 'l').send({ type: 'add', item: -1 }), { code: 'StepFailed' })
-  await first.actor(vault, 'v').send({ type: 'put', file: new Blob(['deed']) })
+  await first.actor(vault, 'v').send({ type: 'put', file: new Blob(['title deed']) })
   await first.consumerGroup('board', notice)
   await first.actor(notice, 'read').start('read')
   assert.deepEqual(await textsOf(first, 1), ['read'])
@@ -111,7 +111,7 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   const [letter] = await all(last.deadLetters.list())
   await last.deadLetters.drop(letter!.id)
   await last.actor(vault, 'v').erase()
-  for (const erased of ['deed', 'secret'])
+  for (const erased of ['title deed', 'secret'])
     assert.ok(
       !filesWith(fixture.path('last'), erased).includes(join(fixture.path('last'), 'journal.db')),
       erased,
