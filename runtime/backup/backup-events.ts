@@ -24,9 +24,9 @@ export function* clusterEvents(
 ): Generator<BackupEvent> {
   const cursors = journals.map((journal, shard) => {
     const rest = byPosition(journal, shard)
-    return { rest, next: rest.next().value, historyFrom: journal.historyFrom }
+    return { rest, next: rest.next().value, historyFrom: journal.historyFrom, position: 0, number: 0 }
   })
-  for (const { id, originalId = id, ...logged } of stream) {
+  for (const { id, originalId, ...logged } of stream) {
     const shard = shardOf(logged.address, journals.length)
     const cursor = required(cursors[shard], 'every shard has a journal')
     for (
@@ -40,11 +40,17 @@ export function* clusterEvents(
     const exact = upToMatch.pop()
     yield* upToMatch
     const entry = inShard(`${logged.position}.0`, shard)
+    // Where the backup lacks the history, an event's number in its entry is counted in the stream.
+    cursor.number = cursor.position === logged.position ? cursor.number + 1 : 1
+    cursor.position = logged.position
+    const counted = inShard(`${cursor.position}.${cursor.number}`, shard)
     yield {
       ...(exact ?? logged),
-      inLog: { id, originalId },
+      ...(logged.position < cursor.historyFrom && {
+        inJournal: { id: counted, originalId: originalId ?? counted },
+      }),
+      inLog: { id, originalId: originalId ?? id },
       entry,
-      isOfLostHistory: logged.position < cursor.historyFrom,
     }
   }
   for (const { next = [], rest } of cursors) {

@@ -58,7 +58,7 @@ export interface RestoreTarget {
     /** The offset before all events of its stream. */
     readonly streamStart: string
     /** Adds an event to the stream, and returns its offset; undefined if it is left out. */
-    publish(event: EventInLog): string | undefined
+    publish(event: EventInLog, isNeeded: boolean): string | undefined
   }
   /** Queues a message behind the pending ones of its target's shard. */
   send(fromShard: number, command: Command): void
@@ -121,6 +121,7 @@ export class Rebuild {
     this.#after = Math.max(...contents.journals.map(({ position }) => position))
     this.#offsets = new OffsetTranslation({
       isFromCluster: contents.journals.some(({ logPosition }) => logPosition !== undefined),
+      historyFrom: contents.journals.map(({ historyFrom }) => historyFrom),
       start: `${this.#after + 1}.0`,
       cluster: target.cluster && { ...target.cluster, shards: target.shards },
     })
@@ -241,13 +242,14 @@ export class Rebuild {
     const builder = this.#builderOf(address)
     const hasEntry = this.#lastEntry?.address === address && this.#lastEntry.seq === seq
     if (!hasEntry) this.#lastEntry = undefined
-    this.#offsets.move(event, shard, (fields, isNeeded) => {
+    this.#offsets.move(event, shard, (fields, neededIn) => {
       // A journal keeps the events of a removed actor only for a group that needs them.
       const journal =
-        hasEntry || isNeeded
+        hasEntry || neededIn.has('journal')
           ? inShard(builder.addEvent({ ...event, ...fields }, hasEntry), cluster && shard)
           : undefined
-      const stream = inLog && cluster?.publish({ ...event, ...inLog, position: builder.position })
+      const stream =
+        inLog && cluster?.publish({ ...event, ...inLog, position: builder.position }, neededIn.has('stream'))
       if ((journal ?? stream) !== undefined) this.#counts.events++
       return { journal, stream }
     })
@@ -360,7 +362,7 @@ export class Rebuild {
   async #finish(): Promise<void> {
     const { shards } = this.#target
     const { signal, holder, onProgress } = this.#deps
-    const moves = this.#offsets.commands(mintCommandId)
+    const moves = this.#offsets.commands(mintCommandId, this.#deps.clock.now())
     const totals: JournalTotals[] = []
     for (const [shard, builder] of this.#builders.entries()) {
       onProgress('checking the new journals', shard, shards)

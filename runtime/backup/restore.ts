@@ -95,8 +95,8 @@ async function fill(
     cluster: {
       incarnation: cluster.layout.incarnation,
       streamStart: cluster.streamStart,
-      publish(event) {
-        if (event.at < since) return void expired++
+      publish(event, isNeeded) {
+        if (!isNeeded && event.at < since) return void expired++
         published++
         return cluster.publish(event)
       },

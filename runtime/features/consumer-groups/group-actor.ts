@@ -28,7 +28,13 @@ import type {
   ShardOffsets,
   Sync,
 } from './group-state.js'
-import { hasOlderConsumer, refusalOfOlderConsumer, withConsumer, withDrainedStream } from './legacy.js'
+import {
+  hasOlderConsumer,
+  refusalOfOlderConsumer,
+  withConsumer,
+  withDrainedStream,
+  withStartInStream,
+} from './legacy.js'
 
 export const GROUP_TYPE = 'perdure:group'
 
@@ -70,12 +76,9 @@ export function groupActor(): AnyDefinition {
     store: {
       context: { ...EMPTY, generation: 0 } as GroupState,
       on: {
-        CREATE: (state, { source, offset, journals, mayUseShards }: Create) =>
-          state.source === undefined
-            ? { ...EMPTY, source, offset, generation: state.generation + 1, ...(mayUseShards && journals) }
-            : state,
+        CREATE: (state, event: Create & { at: number }) => create(state, event, event.at),
         SYNC: (state, sync: (Sync & { at: number }) | Move) =>
-          'moved' in sync ? applyMove(state, sync) : applySync(state, sync, sync.at),
+          'moved' in sync ? withLoss(applyMove(state, sync), sync) : applySync(state, sync, sync.at),
         REDELIVER: (state, event: Redeliver) => redeliver(state, event),
         REMOVE: ({ generation }) => ({ ...EMPTY, generation }),
       },
@@ -144,6 +147,16 @@ function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
     : older
 }
 
+function create(
+  state: GroupState,
+  { source, offset, journals, mayUseShards }: Create,
+  now: number,
+): GroupState {
+  if (state.source !== undefined) return state
+  const created = { ...EMPTY, source, offset, generation: state.generation + 1 }
+  return mayUseShards ? withStartInStream({ ...created, ...journals }, now) : created
+}
+
 function redeliver(state: GroupState, { generation, offset, actor, reason, copy }: Redeliver): GroupState {
   if (state.source === undefined || generation !== state.generation)
     throw new Error('the consumer group of this event was removed')
@@ -164,6 +177,7 @@ const SUSPECT_LOSSES = 2
 interface Move {
   readonly generation: number
   readonly restore?: string
+  readonly lostUntil?: number
   /** `pending` has one offset for each pending event. */
   readonly moved: {
     readonly offset: string
@@ -200,7 +214,7 @@ export function applySync(state: GroupState, sync: Sync, now: number): GroupStat
 }
 
 /** Every consumer reports a loss, until the group has read an event of the new log. */
-function withLoss(state: GroupState, { lostUntil: to }: Sync): GroupState {
+function withLoss(state: GroupState, { lostUntil: to }: Sync | Move): GroupState {
   const { missed = [], readAt: from } = state
   if (to === undefined || missed.some(period => period.to === to)) return state
   return { ...state, missed: [...missed, from === undefined ? { to } : { from, to }].slice(-MISSED_MAX) }

@@ -25,7 +25,7 @@ export interface GroupState {
   readonly isDraining?: true
   /** Actors whose events after `offset`, up to `last`, were passed over (group-offsets.ts). */
   readonly behind?: readonly (EventReference & { readonly last: string })[]
-  /** From format 6 on: when an older consumer last sent a `SYNC`, and when any reported events of the stream. */
+  /** From format 6 on: when an older consumer last sent a `SYNC`, and when the offset in the stream last moved. */
   readonly legacy?: { readonly syncedAt?: number; readonly readAt?: number }
   readonly pending: readonly PendingEvent[]
   readonly leases: readonly Lease[]

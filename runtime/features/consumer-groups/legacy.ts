@@ -7,7 +7,13 @@
  */
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
-import { isAfter, isOfStream, type LoggedEvent, shardIn } from '../../../actors/ports/event-log.js'
+import {
+  isAfter,
+  isOfStream,
+  type LoggedEvent,
+  shardIn,
+  startOfLog,
+} from '../../../actors/ports/event-log.js'
 import type { GroupState, Sync } from './group-state.js'
 
 /** For how long after its last `SYNC` an older consumer counts as being at work. */
@@ -15,6 +21,17 @@ const AT_WORK_MS = 60_000
 
 export function hasOlderConsumer({ legacy }: GroupState, now: number): boolean {
   return legacy === undefined || (legacy.syncedAt !== undefined && now < legacy.syncedAt + AT_WORK_MS)
+}
+
+/** Whether an older consumer was the last to work on a group of an embedded runtime. */
+export function belongsToOlderConsumer({ legacy, syncedAt, behind }: GroupState): boolean {
+  return syncedAt !== undefined && (legacy === undefined || legacy.syncedAt === syncedAt) && !behind?.length
+}
+
+/** A new group that begins at the end of the stream has passed all earlier events, so its cut must come after them. */
+export function withStartInStream(state: GroupState, now: number): GroupState {
+  const { offset } = state
+  return isOfStream(offset) && offset !== startOfLog(offset) ? { ...state, legacy: { readAt: now } } : state
 }
 
 /** Whether the group can store a cut, and has none. */

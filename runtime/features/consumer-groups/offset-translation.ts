@@ -13,12 +13,14 @@ import {
   inShard,
   isAfter,
   isRootOfType,
+  parseOffset,
   START_OFFSET,
   shardIn,
 } from '../../../actors/ports/event-log.js'
 import { actorHashOf, GROUP_TYPE, type GroupEvent, isWanted, restoredKeyOf } from './group-actor.js'
+import { acknowledgedOffsets } from './group-offsets.js'
 import type { GroupSource, GroupState } from './group-state.js'
-import { isAfterCut } from './legacy.js'
+import { belongsToOlderConsumer, isAfterCut } from './legacy.js'
 
 /** `id` gives an event's place in a former log, and `originalId` its idempotency keys. */
 interface Ids {
@@ -30,9 +32,8 @@ export interface OldEvent extends PublishedEvent {
   /** In the log of an embedded runtime or in a cluster's stream, and in the log of a shard. */
   readonly inLog?: Ids | undefined
   readonly inJournal?: Ids
-  /** For an event of the stream: as in `LoggedEvent`, and whether its shard's journal begins after it. */
+  /** For an event of the stream: as in `LoggedEvent`. */
   readonly entry?: string
-  readonly isOfLostHistory?: boolean
 }
 
 /** Where an event is now. Undefined where it was left out. */
@@ -43,6 +44,8 @@ interface NewOffsets {
 
 interface Logs {
   readonly isFromCluster: boolean
+  /** By former shard, the first position that the backup has. */
+  readonly historyFrom: readonly number[]
   /** The offset before the first event of each new journal. */
   readonly start: string
   /** Absent for an embedded runtime. */
@@ -55,7 +58,7 @@ interface Group {
   readonly key: string
   readonly state: GroupState
   readonly source: GroupSource
-  /** A group that reads a cluster's stream stays there, since its consumers may know no other log. */
+  /** A group reads the stream if its consumers may know no other log of a cluster. */
   readonly log: keyof NewOffsets
   /** By new log: the offset, and whether an unread event follows it. */
   readonly offsets: string[]
@@ -64,7 +67,10 @@ interface Group {
   readonly referenced: Map<string, string | undefined>
 }
 
-type Write = (fields: Pick<PublishedEvent, 'originalId' | 'groups'>, isNeededInJournal: boolean) => NewOffsets
+type Write = (
+  fields: Pick<PublishedEvent, 'originalId' | 'groups'>,
+  neededIn: ReadonlySet<keyof NewOffsets>,
+) => NewOffsets
 
 export class OffsetTranslation {
   readonly #logs: Logs
@@ -83,7 +89,8 @@ export class OffsetTranslation {
     const { source, shards, pending } = state
     if (source === undefined) return
     const { isFromCluster, start, cluster } = this.#logs
-    const staysInStream = cluster !== undefined && isFromCluster && shards === undefined
+    const staysInStream =
+      cluster !== undefined && (isFromCluster ? shards === undefined : belongsToOlderConsumer(state))
     const starts =
       cluster === undefined
         ? [start]
@@ -112,20 +119,20 @@ export class OffsetTranslation {
     const { inLog, inJournal } = event
     const originalId = (inLog ?? inJournal)?.originalId
     const marks: Record<string, { isRead?: boolean; id?: string }> = {}
-    let isNeeded = false
+    const neededIn = new Set<keyof NewOffsets>()
     for (const group of this.#groups.values()) {
       const { source, key, log, stopped } = group
       if (!isRootOfType(event.address, source.type) || !isWanted(source, event.event.type)) continue
       const unread = unreadAs(event, group)
       const needed = unread ?? referencedAs(event, group)
       if (unread !== undefined) stopped.add(log === 'stream' ? 0 : shard)
+      if (needed !== undefined) neededIn.add(log)
       if (log === 'stream') continue
-      isNeeded ||= needed !== undefined
       const id = needed && (event.groups?.[key]?.id ?? needed.originalId)
       if (id !== undefined && id !== originalId) marks[key] = { id }
       if (unread === undefined && stopped.has(shard)) marks[key] = { ...marks[key], isRead: true }
     }
-    const written = write({ originalId, groups: Object.keys(marks).length > 0 ? marks : undefined }, isNeeded)
+    const written = write({ originalId, groups: Object.keys(marks).length > 0 ? marks : undefined }, neededIn)
     for (const group of this.#groups.values()) {
       const [offset, index] = [written[group.log], group.log === 'stream' ? 0 : shard]
       if (offset === undefined) continue
@@ -136,7 +143,7 @@ export class OffsetTranslation {
   }
 
   /** After the last event: the commands that give each group its new offsets. */
-  commands(mintId: () => string): Command[] {
+  commands(mintId: () => string, now: number): Command[] {
     const { cluster } = this.#logs
     return [...this.#groups].map(([target, group]) => {
       const { state, offsets, log } = group
@@ -147,7 +154,13 @@ export class OffsetTranslation {
         cluster === undefined || log === 'stream'
           ? { offset: offsets[0] ?? START_OFFSET, pending }
           : { offset: START_OFFSET, pending, journals: { shards: offsets, incarnation: cluster.incarnation } }
-      const event: GroupEvent = { type: 'SYNC', generation: state.generation, restore: mintId(), moved }
+      const event: GroupEvent = {
+        type: 'SYNC',
+        generation: state.generation,
+        restore: mintId(),
+        moved,
+        ...(this.#lacksHistory(state) && { lostUntil: now }),
+      }
       return { kind: 'message', commandId: mintId(), target, event: { ...event } }
     })
   }
@@ -158,6 +171,13 @@ export class OffsetTranslation {
     const group = this.#groups.get(command.target)
     if (offset === undefined || group === undefined || command.kind !== 'message') return command
     return { ...command, event: { ...command.event, offset: this.#translate(offset, group) } }
+  }
+
+  /** The stream may have had only some of those events. */
+  #lacksHistory(state: GroupState): boolean {
+    return acknowledgedOffsets(state).some(
+      offset => Math.max(1, parseOffset(offset)[0]) < (this.#logs.historyFrom[shardIn(offset) ?? -1] ?? 0),
+    )
   }
 
   /** An event that had left the former log gets an offset before all others, where it is not found either. */
@@ -178,8 +198,7 @@ function unreadAs(event: OldEvent, { key, state }: Group): Ids | undefined {
   }
   if (state.shards === undefined || (state.isDraining && inLog !== undefined && !isAfterCut(state, event)))
     return ifUnread(inLog, state.offset)
-  if (inJournal !== undefined) return ifUnread(inJournal, state.shards[shardIn(inJournal.id) ?? 0])
-  return event.isOfLostHistory && isAfterCut(state, event) ? inLog : undefined
+  return inJournal && ifUnread(inJournal, state.shards[shardIn(inJournal.id) ?? 0])
 }
 
 function referencedAs({ inLog, inJournal }: OldEvent, { referenced }: Group): Ids | undefined {

@@ -50,7 +50,7 @@ export interface ShardEndpointsDeps extends CommitWatchDeps {
   readonly pause: LiveDeps['pause']
   readonly eraseCopies: LiveDeps['eraseCopies']
   readonly relay?: LiveDeps['relay']
-  readonly historyKeeper: { isFetching(shard: MemberShard): boolean }
+  readonly historyKeeper: { expectsHistory(shard: MemberShard): boolean }
   readonly membership: { readonly formatSince: number | undefined }
   /** Subject of requests to the owner of a shard. */
   verbsOf(shard: number): string
@@ -137,7 +137,7 @@ export class ShardEndpoints {
       shard: owned.number,
       service,
       client,
-      isFetching: () => historyKeeper.isFetching(owned),
+      expectsHistory: () => historyKeeper.expectsHistory(owned),
       formatSince: () => membership.formatSince,
     })
   }

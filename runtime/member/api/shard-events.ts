@@ -18,7 +18,7 @@ interface ShardEventsDeps {
   readonly service: ShardService
   readonly client: ClusterClient
   /** Whether the journal lacks history that may still come. */
-  isFetching(): boolean
+  expectsHistory(): boolean
   /** Since when the cluster writes its present format. */
   formatSince(): number | undefined
 }
@@ -26,19 +26,24 @@ interface ShardEventsDeps {
 export class ShardEvents {
   readonly #deps: ShardEventsDeps
   readonly #waits = new Set<AbortController>()
+  /** When the shard began here, or its history was last expected; by the steady clock. */
+  #expectedAt: number
 
   constructor(deps: ShardEventsDeps) {
     this.#deps = deps
+    this.#expectedAt = deps.service.clock.elapsed()
   }
 
   async offset({ beginAt: at, streamReadAt = 0 }: Input<'shardOffsets'>): Promise<ShardOffset> {
-    const { shard, service, client, isFetching, formatSince } = this.#deps
+    const { shard, service, client, expectsHistory, formatSince } = this.#deps
     const { journal } = service
     let position = journal.position + 1
-    if (at === 'start') position = isFetching() ? 1 : journal.historyFrom
+    if (at === 'start') position = expectsHistory() ? 1 : journal.historyFrom
     else if (at === 'incarnation') position = positionAt(journal, client.logCreatedAt)
     else if (at === 'cut') {
-      position = positionAt(journal, cutTime(streamReadAt, formatSince(), service))
+      // Restored commits have the time of the restore, by the clock of any machine.
+      const afterRestore = (journal.rebuiltUpTo ?? 0) + 1
+      position = Math.max(afterRestore, positionAt(journal, cutTime(streamReadAt, formatSince(), service)))
       await client.untilEventsCopied()
     }
     return { offset: inShard(`${position}.0`, shard), incarnation: client.incarnation }
@@ -58,12 +63,12 @@ export class ShardEvents {
   }
 
   async #read({ type, after, waits }: PageRequest, position: number): Promise<EventPage> {
-    const { service, isFetching } = this.#deps
+    const { service } = this.#deps
     const { journal, clock } = service
     const { historyFrom } = journal
     let page: EventPage = { events: [], offset: after }
     if (Math.max(1, position) < historyFrom) {
-      if (!isFetching()) {
+      if (this.#isHistoryLost()) {
         const [first] = journal.published(historyFrom - 1)
         return { events: [], offset: `${historyFrom}.0`, gap: true, lostUntil: first?.at ?? clock.now() }
       }
@@ -81,6 +86,14 @@ export class ShardEvents {
         if (page.events.length > 0 || parseOffset(page.offset)[0] - position >= SKIPPED_MAX) return
     })
     return page
+  }
+
+  /** Not at once, since the member that has it may be starting. */
+  #isHistoryLost(): boolean {
+    const { clock, limits } = this.#deps.service
+    if (!this.#deps.expectsHistory()) return clock.elapsed() - this.#expectedAt >= limits.historyAwayMsMax
+    this.#expectedAt = clock.elapsed()
+    return false
   }
 
   async #wait(until: (signal: AbortSignal) => Promise<void>, ms = EVENTS_WAIT_MS): Promise<void> {

@@ -20,7 +20,7 @@ import { openToRead } from '../shards/shard-directory.js'
 import { FetchedJournals, type FetchedJournalsDeps } from './fetched-journals.js'
 
 const FETCHES_AT_ONCE = 2
-/** After this many failures in a row, nothing waits for a shard's history any more. It is still tried. */
+/** After this many failures in a row, only consumer groups wait for a shard's history. It is still tried. */
 const FAILURES_MAX = 5
 const RETRY_MS_MAX = 5 * 60_000
 
@@ -131,9 +131,13 @@ export class HistoryKeeper {
   }
 
   /** Whether the shard lacks history that may still come. */
+  expectsHistory(shard: MemberShard): boolean {
+    return (shard.journal?.historyFrom ?? 1) > 1 && this.#states.get(shard)?.hasNoSource !== true
+  }
+
+  /** The same, unless its transfer keeps failing. */
   isFetching(shard: MemberShard): boolean {
-    const { hasNoSource = false, failures = 0 } = this.#states.get(shard) ?? {}
-    return (shard.journal?.historyFrom ?? 1) > 1 && !hasNoSource && failures < FAILURES_MAX
+    return this.expectsHistory(shard) && (this.#states.get(shard)?.failures ?? 0) < FAILURES_MAX
   }
 
   /** Whether `isFetching` holds for the shard on any member that it is assigned to. */

@@ -2,9 +2,20 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { activity, type Client, type ConsumerGroup, type Runtime, workflow } from '../../../runtime/index.js'
+import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
+import { namesOf } from '../../../cluster/connection/names.js'
+import {
+  activity,
+  type Client,
+  type ConsumerGroup,
+  connect,
+  type Runtime,
+  workflow,
+} from '../../../runtime/index.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { all, BackupFixture, report } from '../../support/bank.js'
+import { connectionFor } from '../../support/cluster-log.js'
 import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { type News, newsroom, publish } from '../../support/newsroom.js'
 import { filesWith } from '../../support/stored-text.js'
@@ -27,6 +38,7 @@ const [bill, draft] = [billing('bill'), billing('draft')]
 const limits = { ...testLimits, retentionSweepMs: 50, leaveMsMax: 100, stopMsMax: 100 }
 const steady = { leaseMs: TIMEOUT_MS }
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
+const OLDER_SYNC = { type: 'SYNC', consumer: 'old', generation: 1, concurrency: 1, leaseMs: 1, results: [] }
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n)
 const handled = (group: ConsumerGroup<unknown>, count: number) =>
   until(async () => (await group.status()).handled >= count || undefined)
@@ -185,17 +197,15 @@ test('a group of an earlier release drains the stream under its keys, and then r
     (await read(second, 15)).a?.map(([n]) => n),
     [4],
   )
-  const sync = { type: 'SYNC', consumer: 'old', generation: 1, concurrency: 1, leaseMs: 1, results: [] }
-  assert.match(await (await sendAsOlder(second, 'readers', sync)).text(), /upgrade this consumer/)
+  assert.match(await (await sendAsOlder(second, 'readers', OLDER_SYNC)).text(), /upgrade this consumer/)
 })
 
 test('a group of an earlier release holds back retention, and is told what only a lost stream had', async t => {
   const { streams, member, copied } = await open(t)
   const runtime = await member()
-  // It has read an event of a stream that no longer exists.
-  const offset = '1.1.1.1'
-  await sendAsOlder(runtime, 'mailer', { type: 'CREATE', source: { type: 'bill' }, offset })
-  const letter = { type: 'REDELIVER', generation: 1, offset, actor: 1, reason: '' }
+  // It began in a stream that no longer exists, and has an event of it pending.
+  await sendAsOlder(runtime, 'mailer', { type: 'CREATE', source: { type: 'bill' }, offset: '0.0.0.1' })
+  const letter = { type: 'REDELIVER', generation: 1, offset: '1.1.1.1', actor: 1, reason: '' }
   await sendAsOlder(runtime, 'mailer', letter)
   for (const type of [bill, draft]) await runtime.actor(type, 'a').start(undefined, { until: 'done' })
   await removed(runtime, draft)
@@ -208,4 +218,110 @@ test('a group of an earlier release holds back retention, and is told what only 
   await until(async () => (await mailer.status()).deadLettered === 1 || undefined)
   assert.deepEqual([got, (await mailer.status()).missed?.length], [['bill a 1', 'bill a 2'], 1])
   assert.match((await all(runtime.deadLetters.list()))[0]?.error.message ?? '', /no longer stored/)
+})
+
+test('a group that an older client has created gets no event from before its creation', async t => {
+  const runtime = await (await open(t)).member()
+  await publish(runtime, 'a', 0)
+  const { body } = await runtime.fetch(new Request('http://localhost/events/newsroom'))
+  let offset: string | undefined
+  for await (const text of body?.pipeThrough(new TextDecoderStream()) ?? []) {
+    offset = /"offset":"(.+?)"/.exec(text)?.[1]
+    if (offset !== undefined) break
+  }
+  await sendAsOlder(runtime, 'readers', { type: 'CREATE', source: { type: 'newsroom' }, offset })
+  await publish(runtime, 'a', 1)
+  assert.deepEqual(
+    (await read(runtime, 1)).a?.map(([n]) => n),
+    [1],
+  )
+})
+
+test('an older consumer keeps its group when an embedded runtime moves to a cluster', async t => {
+  const { fixture, url, member } = await open(t)
+  const embedded = await fixture.start('embedded')
+  await embedded.consumerGroup('readers', newsroom)
+  await sendAsOlder(embedded, 'readers', OLDER_SYNC)
+  await publish(embedded, 'a', 0, 1)
+  await report('backup', fixture.path('backup'), '--path', fixture.path('embedded'))
+  const expected = await read(embedded, 2)
+  await report('restore', fixture.path('backup'), '--nats', url, '--shards', '3')
+  const runtime = await member()
+  const response = await sendAsOlder(runtime, 'readers', OLDER_SYNC)
+  assert.ok(response.ok, await response.text())
+  assert.deepEqual(await read(runtime, 2), expected)
+})
+
+test('a backup without the history gives a group its unhandled events from the stream', async t => {
+  const { fixture, url } = await open(t)
+  const start = () =>
+    fixture.start('member', {
+      cluster: { servers: url, shards: 1 },
+      limits: { checkpointEntriesMin: 2, checkpointEntriesPerActor: 1, checkpointCheckMs: 20 },
+    })
+  const first = await start()
+  const group = await first.consumerGroup('readers', newsroom)
+  await publish(first, 'slow', ...numbers(200))
+  await publish(first, 'a', 0)
+  const consumer = group.consume(({ key }) => key === 'slow' && new Promise(() => {}), {
+    ...steady,
+    attemptMs: NEVER_MS,
+  })
+  await handled(group, 1)
+  await consumer.stop()
+  const journal = (first as ClusterMember).shard(0)?.journal
+  assert.ok(journal)
+  // A checkpoint includes the entries that are not materialized.
+  await until(() => journal.backlog().segments === 0 || undefined)
+  const { position } = journal
+  const floors = new LogFloors(await connectionFor(t, url), { names: namesOf() })
+  await until(async () => {
+    await publish(first, 'filler')
+    return ((await floors.get(0))?.position ?? 0) > position || undefined
+  })
+  await fixture.stopAll()
+  const { warnings } = await report('backup', fixture.path('backup'), '--nats', url)
+  assert.match(warnings.join(), /history of shard 0/)
+  await report('restore', fixture.path('backup'), fixture.path('embedded'))
+  const embedded = await fixture.start('embedded')
+  await publish(embedded, 'slow', 200)
+  const restored = await embedded.consumerGroup('readers', newsroom)
+  const got: [number, string][] = []
+  restored.consume(
+    ({ event, idempotencyKey }) => event.type === 'story' && got.push([event.n, idempotencyKey]),
+    steady,
+  )
+  await until(() => got.at(-1)?.[0] === 200 || undefined)
+  assert.equal(got.length, 201)
+  assert.deepEqual(got.slice(0, -1), (await read(await start(), 201)).slow)
+  assert.equal((await restored.status()).missed?.length, 1)
+})
+
+test('a consumer runs on through a restore with fewer shards', async t => {
+  const { fixture, url, streams, member } = await open(t)
+  const first = await member()
+  await using client = await connect({ actors: [newsroom], servers: url, limits })
+  const group = await client.consumerGroup('readers', newsroom)
+  for (const key of KEYS) await publish(first, key, 0)
+  await report('backup', fixture.path('backup'), '--nats', url)
+  const effects = new Map<string, string>()
+  const consumer = group.consume(
+    ({ key, event, idempotencyKey }) => event.type === 'story' && effects.set(idempotencyKey, key + event.n),
+    steady,
+  )
+  for (const key of KEYS) await publish(first, key, 1)
+  await handled(group, 12)
+  await fixture.stopAll()
+  for (const name of await all(streams.names())) await streams.delete(name)
+  await report('restore', fixture.path('backup'), '--nats', url, '--shards', '2')
+  const second = await fixture.start('second', { cluster: { servers: url } })
+  for (const key of KEYS) await publish(second, key, 2)
+  await Promise.race([
+    handled(await second.consumerGroup('readers', newsroom), 12),
+    consumer.closed.then(assert.ifError),
+  ])
+  assert.deepEqual(
+    [...effects.values()].sort(),
+    KEYS.flatMap(key => numbers(3).map(n => key + n)),
+  )
 })

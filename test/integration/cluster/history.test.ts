@@ -182,13 +182,13 @@ test('the doctor is bad and drain fails while a history cannot be copied', async
 })
 
 for (const isLost of [false, true])
-  test(`a consumer group ${isLost ? 'is told of a history that is lost' : 'gets the events of a fetched history'}`, async t => {
-    const { start } = await purged(t, async member => {
+  test(`a consumer group ${isLost ? 'is told of a history that is lost' : 'waits for the member that has a history'}`, async t => {
+    const { fixture, start } = await purged(t, async member => {
       await member.consumerGroup('readers', newsroom, { events: ['story'] })
       await publish(member, 'a', 1)
     })
-    if (!isLost) await start(THIRD)
-    const member = await start(FIRST)
+    const member = await fixture.start(FIRST, {}, { ...LIMITS, historyAwayMsMax: isLost ? 1 : TIMEOUT_MS })
+    await ready(member)
     await until(() => member.owned.length > 0 || undefined)
     await publish(member, 'a', 2)
     const group = await member.consumerGroup('readers', newsroom, { events: ['story'] })
@@ -196,6 +196,29 @@ for (const isLost of [false, true])
     await using _ = group.consume(({ event }) => got.push((event as { n: number }).n), {
       leaseMs: TIMEOUT_MS,
     })
+    if (!isLost) await start(THIRD)
     await until(() => got.includes(2) || undefined)
     assert.deepEqual([got, (await group.status()).missed?.length], isLost ? [[2], 1] : [[1, 2], undefined])
   })
+
+test('a consumer group waits for a history that a member has, however often its transfer fails', async t => {
+  const { fixture, start } = await purged(t, async member => {
+    await member.consumerGroup('readers', newsroom)
+    await publish(member, 'a', 1)
+  })
+  await ready(await start(THIRD))
+  const obstacle = join(fixture.path(THIRD), 'transfers')
+  await writeFile(obstacle, '')
+  const member = await fixture.start(FIRST, {}, { ...LIMITS, shardRetryMs: 10, historyAwayMsMax: 1 })
+  await until(() => member.owned.length > 0 || undefined)
+  await publish(member, 'a', 2)
+  const group = await member.consumerGroup('readers', newsroom)
+  const got: number[] = []
+  await using _ = group.consume(({ event }) => got.push((event as { n: number }).n), { leaseMs: TIMEOUT_MS })
+  const failures = () => fixture.warnings.filter(({ message }) => /could not be fetched/.test(message)).length
+  const before = failures()
+  await until(() => failures() > before || undefined)
+  await rm(obstacle)
+  await until(() => got.includes(2) || undefined)
+  assert.deepEqual([got, (await group.status()).missed], [[1, 2], undefined])
+})
