@@ -5,16 +5,26 @@ import { asLoaded, asStored, storedHashOf, withBlobs } from '../../actors/codec/
 import { copyKnown, decodeReceived, encode } from '../../actors/codec/codec.js'
 import { endRequestIn } from '../../actors/contract/command-verbs.js'
 import { TooLargeError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
 import type { Command } from '../../actors/model/command.js'
 import { required } from '../../actors/util/invariant.js'
-import { blobsIn } from '../engine/inbox/blobs.js'
+import { blobsIn, SPLIT_THE_BLOB } from '../engine/inbox/blobs.js'
 import type { EncodedCommand, OutboxRow } from './store.js'
 
 const BLOB_BYTES_MAX = 16 * 1024 * 1024
 
+/** @throws TooLargeError */
+export function admitBlobs(command: Command, { blobBytesMax }: Limits): readonly Blob[] {
+  const blobs = blobsIn(command)
+  for (const { size } of blobs)
+    if (size > blobBytesMax)
+      throw new TooLargeError(command.target, 'a Blob', size, blobBytesMax, SPLIT_THE_BLOB)
+  return blobs
+}
+
 /** Synchronous unless it has blobs. @throws TooLargeError */
-export function encodeCommand(command: Command): EncodedCommand | Promise<EncodedCommand> {
-  const blobs = [...new Set(blobsIn(command))]
+export function encodeCommand(command: Command, limits: Limits): EncodedCommand | Promise<EncodedCommand> {
+  const blobs = [...new Set(admitBlobs(command, limits))]
   return blobs.length === 0 ? { command: encode(command), blobs: [] } : encodeWithBlobs(command, blobs)
 }
 

@@ -21,7 +21,7 @@ import { admitPayload } from '../handle/admission.js'
 import { checkCommand } from '../member/shards/inbox.js'
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import type { HostLogger } from '../util/default-logger.js'
-import { decodeCommand } from './encoding.js'
+import { admitBlobs, decodeCommand } from './encoding.js'
 import type { DeliveredRow, OutboxRow, OutboxStore } from './store.js'
 
 const PAGE_ROWS = 256
@@ -115,6 +115,8 @@ export class ShardDelivery {
       command = await upload.store(command)
     }
     try {
+      // They are stored even so, for a retry of the dead letter.
+      if (row.blobs.length > 0) admitBlobs(command, limits)
       if (row.command.length > limits.payloadBytesMax)
         for (const payload of payloadsOf(command)) admitPayload(row.address, 'the payload', payload, limits)
       await awaitHeldSchemas(command, bindings, shard.host)

@@ -36,8 +36,8 @@ export interface PostgresOutboxOptions {
   readonly pollMs?: Duration
   /** How long delivered rows stay. Default: 7 days. */
   readonly retainMs?: Duration
-  /** The runtime's limit for events and inputs, if you have changed it. */
-  readonly limits?: Pick<LimitOptions, 'payloadBytesMax'>
+  /** The runtime's limits for events, inputs and blobs, if you have changed them. */
+  readonly limits?: Pick<LimitOptions, 'payloadBytesMax' | 'blobBytesMax'>
 }
 
 /** A table of commands. Pass it to `createRuntime`, which delivers them. */
@@ -139,9 +139,10 @@ function handleOn<L extends AnyActorLogic>(
 ): OutboxHandle<L> {
   const { address, service } = to
   const row = { address, version: to.behavior.version }
+  const encode = (command: Command) => encodeCommand(command, service.limits)
   // Its first statement is queued within the call, so rows keep the order of the calls.
   const write = async (command: Command | Promise<Command>) => {
-    const encoded = command instanceof Promise ? command.then(encodeCommand) : encodeCommand(command)
+    const encoded = command instanceof Promise ? command.then(encode) : encode(command)
     await (encoded instanceof Promise
       ? table.insertLater(client, row, encoded)
       : table.insert(client, row, encoded))

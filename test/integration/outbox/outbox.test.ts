@@ -275,6 +275,21 @@ suite('operating', () => {
     assert.equal(await runtime.actor(note, 'n').output(), 'text')
   })
 
+  test('a blob above a lowered limit is refused by the writer, or becomes a dead letter that keeps it', async t => {
+    const { start, write, delivered } = await fixture(t, { limits: { blobBytesMax: 5 } })
+    const runtime = await start({ limits: { blobBytesMax: 4 } })
+    await write(async tx => {
+      const send = (text: string) => tx.actor(list, 'a').send(add(new Blob([text])), START)
+      await assert.rejects(send('123456'), /blobBytesMax/)
+      for (const text of ['12345', '1234']) await send(text)
+    })
+    await delivered()
+    assert.deepEqual(await lettersOf(runtime), ['list/a ADD InvalidEvent'])
+    for await (const { id } of runtime.deadLetters.list()) await runtime.deadLetters.retry(id)
+    const blobs = (await itemsOf(runtime, 'a')) as Blob[]
+    assert.deepEqual(await Promise.all(blobs.map(one => one.text())), ['1234', '12345'])
+  })
+
   test('after a restore, what the backup lacks is delivered again', async t => {
     const { outbox, start, write, delivered, path } = await fixture(t)
     const items = Array.from({ length: 150 }, (_, index) => index)
