@@ -73,8 +73,11 @@ export interface Behavior {
   readonly readsInput?: boolean
   /** Of a built-in type: the field of an input that members before a format would ignore, if it has one. */
   newerInput?(input: unknown): { readonly field: string; readonly format: number } | undefined
-  /** The same for an event. */
-  newerEvent?(event: ActorEvent): { readonly field: string; readonly format: number } | undefined
+  /** The same for an event, in that state of its actor. */
+  newerEvent?(
+    event: ActorEvent,
+    state: unknown,
+  ): { readonly field: string; readonly format: number } | undefined
   /** The ended children that belong to a state, for a fork. @param stateOf reads a child */
   archive?(state: Uint8Array, stateOf: (id: string) => Uint8Array | undefined): Archive | undefined
   /** Turn the large parts of what a caller sends into Blobs, before its size is checked. */

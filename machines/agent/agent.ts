@@ -206,7 +206,7 @@ class AgentActorLogic implements Logic {
   readonly snapshot: Logic['snapshot'] = state => this.#workflow.snapshot(state)
   readonly canonical: Logic['canonical'] = (state, formats) => this.#workflow.canonical(state, formats)
   readonly refusal: Logic['refusal'] = (state, { event }, { self }) =>
-    state.recorded.length > 0 ? legacy.refusalOf(event, self) : undefined
+    state.recorded.length > 0 ? legacy.refusalOf(event, state.data.context, self) : undefined
   readonly reader = workflowReader
   readonly #workflow: Logic
   readonly #rules: Rules

@@ -1,10 +1,11 @@
 /** Checks what an agent is sent, and turns it into user messages. Events may come from a browser and are not trusted. */
+import { isDeepStrictEqual } from 'node:util'
 import { modelMessageSchema, type UIMessage } from 'ai'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { isFile, largestFileBytes, packFiles, storedBytes, withoutFiles } from './files.js'
-import type { Part } from './messages.js'
+import { asJson, type Part } from './messages.js'
 import type { Settings } from './settings.js'
-import type { AgentInput } from './types.js'
+import type { AgentInput, WaitingCall } from './types.js'
 
 /** The type of the part that holds a prompt of model messages. */
 export const PROMPT_PART = 'data-prompt'
@@ -76,11 +77,22 @@ export function newFieldsProblem(event: ActorEvent, limits: Limits): string | un
   ].find(one => one !== undefined)
 }
 
-/** Whether the event approves a call with an input of its own. */
-export function editsInput(event: unknown): boolean {
-  const { type, approved, input, responses } = Object(event)
-  if (type === 'MESSAGE') return Array.isArray(responses) && responses.some(editsInput)
-  return type === 'TOOL_APPROVAL' && approved === true && input !== undefined
+/** Whether the event approves one of these calls with another input than it has. */
+export function editsInput(event: unknown, waiting: readonly WaitingCall[] = []): boolean {
+  const { type, toolCallId, approved, input, responses } = Object(event)
+  if (type === 'MESSAGE') return Array.isArray(responses) && responses.some(one => editsInput(one, waiting))
+  if (type !== 'TOOL_APPROVAL' || approved !== true || input === undefined) return false
+  return waiting.some(one => one.toolCallId === toolCallId && !isCopyOf(one.input, input))
+}
+
+/** An approver may have got the input as JSON. */
+function isCopyOf(input: unknown, given: unknown): boolean {
+  try {
+    return isDeepStrictEqual(given, input) || isDeepStrictEqual(given, asJson(input))
+  } catch {
+    // It has no JSON form.
+    return false
+  }
 }
 
 function isRecord(value: unknown): boolean {

@@ -7,6 +7,7 @@ import type { UIMessage } from 'ai'
 import type { Behavior } from '../../actors/model/definition.js'
 import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type { StepContext, Stimulus } from '../../actors/model/logic.js'
+import type { WorkflowState } from '../workflow/workflow-data.js'
 import type { Prompt } from './compaction.js'
 import { editsInput } from './inputs.js'
 import type { LiveText } from './live-text.js'
@@ -38,8 +39,10 @@ function hasRecords(marked: unknown): boolean {
   return Object(marked).format >= FORMAT_OF.agentRecords
 }
 
-export const newerEvent: Behavior['newerEvent'] = event =>
-  editsInput(event) ? { field: 'input', format: FORMAT_OF.agentCalls } : undefined
+export const newerEvent: Behavior['newerEvent'] = (event, state) =>
+  editsInput(event, Object((state as WorkflowState).data.context).waiting)
+    ? { field: 'input', format: FORMAT_OF.agentCalls }
+    : undefined
 
 /** As `modelCallFor`. */
 export function toolRecorderFor(input: unknown): ToolRecorder {
@@ -61,7 +64,7 @@ export function inPresentForm(stimulus: Stimulus, { answer }: AgentData): Stimul
 class Format5Calls extends OpenCalls {
   override readonly mark: Pick<OpenCall, 'format'> = { format: FORMAT_OF.agentRecords }
 
-  /** Only a replay gets here with an `input`: see `newerEvent`. */
+  /** Only a replay gets here with an edited `input`: see `newerEvent`. */
   protected override takeApproval({ input: _, ...event }: ToolApproval): void {
     super.takeApproval(event)
   }

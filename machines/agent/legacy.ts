@@ -61,11 +61,11 @@ class AgentError extends Error {
 }
 
 /** Their steps would run the tool with the model's input. */
-export function refusalOf(event: ActorEvent, self: Address): InvalidEventError | undefined {
-  if (!editsInput(event)) return undefined
+export function refusalOf(event: ActorEvent, context: unknown, self: Address): InvalidEventError | undefined {
+  if (!editsInput(event, Object(context).waiting)) return undefined
   return new InvalidEventError(
     self,
-    "no 'input' for an agent that was started before format 4",
+    "the call's own 'input' for an agent that was started before format 4",
     'an edited input',
   )
 }

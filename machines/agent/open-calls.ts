@@ -1,6 +1,5 @@
 /** The tool calls of an answer's last step: approves, starts and completes them. Part of a `Transition`, and as pure. */
 
-import { isDeepStrictEqual } from 'node:util'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
@@ -117,8 +116,7 @@ export class OpenCalls {
 
   protected takeApproval(event: ToolApproval): void {
     const { toolCallId, approved, reason, input } = event
-    if (!editsInput(event) || isDeepStrictEqual(input, this.#partOf(toolCallId).input))
-      return this.#decide(toolCallId, approved, reason)
+    if (!editsInput(event, this.waiting)) return this.#decide(toolCallId, approved, reason)
     const toolName = this.#find(toolCallId)?.toolName
     this.#effects.push({
       type: 'invoke',

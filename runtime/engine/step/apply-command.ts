@@ -177,7 +177,7 @@ function unavailableIn(draft: Draft, command: Command): string | undefined {
   const newer =
     command.kind === 'start'
       ? newerInput?.(command.input)
-      : command.kind === 'message' && newerEvent?.(command.event)
+      : command.kind === 'message' && newerEvent?.(command.event, draft.state)
   if (newer && !draft.mayUse(newer.format)) return newer.field
   if (isActorCall(command)) return draft.mayUse(FORMAT_OF.actorCalls) ? undefined : 'calls'
   const isCall = command.kind === 'message' && command.isCall === true

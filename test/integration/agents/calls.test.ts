@@ -59,6 +59,8 @@ for (const where of ['an agent', 'a sub-agent'])
       actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { amount } })
     for (const [amount, error] of [
       ['20', /expected number/],
+      [Number.NaN, /'amount' of the input is NaN/],
+      [new Date(Number.NaN), /Invalid Date/],
       [500, /toolApproval denies/],
     ] as const) {
       await approve(amount)
@@ -149,23 +151,33 @@ for (const [when, settings] of Object.entries<TestSettings>({
     assert.equal((await fixture.actor.waitFor('#waiting')).context.waiting[0]?.for, 'output')
   })
 
-test('an approved input is not converted twice', async () => {
-  const paid: number[] = []
-  const refund = tool({
-    inputSchema: z.object({ amount: z.number().transform(euros => euros * 100) }),
-    execute: ({ amount }) => paid.push(amount),
+for (const eurosMax of [5_000, 1e9])
+  test(`an approved input is not converted twice by a schema with the maximum ${eurosMax}`, async () => {
+    const paid: number[] = []
+    const refund = tool({
+      inputSchema: z.object({
+        amount: z
+          .number()
+          .max(eurosMax)
+          .transform(euros => euros * 100),
+        at: z
+          .string()
+          .optional()
+          .transform(text => new Date(text ?? 0)),
+      }),
+      execute: ({ amount }) => paid.push(amount),
+    })
+    await using fixture = await agentFixture([REFUND, says('Paid')], () => ({
+      tools: { refund },
+      toolApproval: { refund: 'user-approval' },
+    }))
+    const [call] = (await fixture.say('Go', '#waiting')).waiting
+    const approval = { ...call!, type: 'TOOL_APPROVAL', approved: true } as const
+    await fixture.actor.send({ ...approval, input: { amount: 2_000 } })
+    await fixture.actor.waitFor(({ context }) => /convert/.test(context.waiting[0]?.error ?? ''))
+    await fixture.actor.ask(JSON.parse(JSON.stringify(approval)), { until: 'idle' })
+    assert.deepEqual(paid, [8_000])
   })
-  await using fixture = await agentFixture([REFUND, says('Paid')], () => ({
-    tools: { refund },
-    toolApproval: { refund: 'user-approval' },
-  }))
-  const [call] = (await fixture.say('Go', '#waiting')).waiting
-  const approval = { ...call!, type: 'TOOL_APPROVAL', approved: true } as const
-  await fixture.actor.send({ ...approval, input: { amount: 2_000 } })
-  await fixture.actor.waitFor(({ context }) => /convert/.test(context.waiting[0]?.error ?? ''))
-  await fixture.actor.ask(approval, { until: 'idle' })
-  assert.deepEqual(paid, [8_000])
-})
 
 test('a sub-agent below a workflow gets the call options, and one whose schema refuses them gets none', async () => {
   await using fixture = await agentFixture(

@@ -46,7 +46,7 @@ test('agents that were stored in format 3 finish, and their histories replay', a
     actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { a: 1, b: 1 } }),
     /before format 4/,
   )
-  await actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true })
+  await actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { a: 2, b: 2 } })
   assert.equal((await actor.output()).usage.totalTokens, 45)
   assert.deepEqual(
     server.prompts.map(one => one.at(-1)?.content),
@@ -134,12 +134,14 @@ test('conversations that were stored in format 5 continue by the present rules, 
   const event = { type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { amount: 20 } } as const
   const bindings = new Bindings([clerk])
   const target = 'clerk/waiting'
-  const inFormat5 = applyCommand(
-    runtime.shard.host.read(target),
-    { kind: 'message', commandId: 'c', target, event },
-    { bindings, limits, format: 5, position: 1_000, now: 0, sendsMax: 1, sendsBytesMax: 1 },
-  )
-  assert.match(Object(inFormat5).error.message, /'input' is unavailable until all members/)
+  const inFormat5 = (amount: number) =>
+    applyCommand(
+      runtime.shard.host.read(target),
+      { kind: 'message', commandId: 'c', target, event: { ...event, input: { amount } } },
+      { bindings, limits, format: 5, position: 1_000, now: 0, sendsMax: 1, sendsBytesMax: 1 },
+    )
+  assert.equal(Object(inFormat5(80)).entry.outcome, 'applied')
+  assert.match(Object(inFormat5(20)).error.message, /'input' is unavailable until all members/)
   await chat('waiting').ask(event, { until: 'idle' })
   await chat('long').fork('copy')
   const { snapshot } = await chat('fork').ask({ type: 'MESSAGE', message: 'More' }, { until: 'idle' })
