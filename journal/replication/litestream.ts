@@ -3,6 +3,7 @@
  * replication.ts knows when the write-ahead log may be reused.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
@@ -38,6 +39,21 @@ const SNAPSHOT_LEVEL = 9
 const WATCHDOG = 'read _; kill -9 "$0"; rm -rf "$1"'
 
 const newFolder = () => mkdtempSync(join(tmpdir(), 'perdure-litestream-'))
+
+const LOCATION_SETTINGS = ['endpoint', 'host', 'account-name', 'bucket', 'path']
+
+/** A hash of where a replica is. Credentials and other settings may change without changing it. */
+export function replicaId(replica: LitestreamOptions['replica']): string {
+  const settings: Record<string, unknown> = typeof replica === 'string' ? { url: replica } : replica
+  const [url = '', query] = String(settings.url ?? '').split('?')
+  const parameters = new URLSearchParams(query)
+  const location = [
+    // The user stays, since it names the account in Azure.
+    url.replace(/(\/\/[^/:]*):[^/]*@/, '$1@').replace(/\/+$/, ''),
+    ...LOCATION_SETTINGS.map(name => settings[name] ?? parameters.get(name)),
+  ]
+  return createHash('sha256').update(JSON.stringify(location)).digest('hex')
+}
 
 export class Litestream {
   /** Whether it is reading the journal for a snapshot. */
@@ -122,6 +138,13 @@ export class Litestream {
     this.isSnapshotting = false
     // Its local files are copies of pages, which an erasure must not leave behind.
     await this.#run('reset').catch((error: Error) => this.#deps.onError(error.message))
+  }
+
+  /** Ends it without touching the directory or the replica, which may belong to another runtime by now. */
+  async kill(): Promise<void> {
+    this.#running?.child.kill('SIGKILL')
+    await this.#running?.ended
+    this.#running = undefined
   }
 
   close(): void {

@@ -5,37 +5,48 @@
  * transaction right before a checkpoint may not be replicated. So an open read, the pin, keeps SQLite from reusing the log. It is released
  * only for a sync during which the writer waits at a gate.
  *
- * Invariants: while Litestream runs, the log is pinned or the writer waits. Before it starts, the log is emptied.
+ * Invariants: while Litestream runs, the log is pinned or the writer waits. Before it starts, the log is emptied, and the journal has
+ * new connections: the host may have dropped the locks of the old ones, and Litestream would then truncate the log's index, which kills
+ * this process.
  */
+import { setTimeout as delay } from 'node:timers/promises'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { type Connection, connect } from '../files/database.js'
 import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { WriterGate } from '../sqlite/writer/writer-gate.js'
-import { Litestream, type LitestreamOptions } from './litestream.js'
+import { readingThreads, withoutQueries } from '../threads/reading-threads.js'
+import { Litestream, type LitestreamOptions, replicaId } from './litestream.js'
 
 /** Longest time for which commits wait for a WAL checkpoint. */
 const GATE_MS_MAX = 1_000
+/** Longest time for which new queries wait for a restart. */
+const READERS_MS_MAX = 2_000
 const RETRY_MS_MAX = 60_000
 const LAG_MS_MAX = 60_000
-/** Marks a journal that has been replicated. Backups and restores carry fingerprints along. */
-const MARK = ['$replica', 'begun'] as const
+/** The type of the fingerprints that name a journal's replicas. Backups and restores carry fingerprints along. */
+const MARK = '$replica'
+const BUSY = 'it cannot start during a backup, a compaction or another long read of the journal'
 const INCOMPLETE = 'files of the replica are missing, so it cannot be restored until the next snapshot'
 
 export interface ReplicationDeps {
+  readonly directory: string
   readonly journal: string
   readonly limits: JournalLimits
   readonly writing: JournalWriter
   /** The journal's connection for reads. */
   db(): Connection
-  /** The host may have dropped the journal's locks. A new Litestream would then truncate the log's index, which kills this process. */
-  lockAgain(): void
+  /** Opens new connections. False if the journal is in use by a thread or a compaction. */
+  lockAgain(): boolean
+  /** Whether the files are still this journal's. If not, it accepts no more commits. */
+  hasFiles(): boolean
   onError(reason: string): void
 }
 
 export class Replication {
   readonly #deps: ReplicationDeps
   readonly #litestream: Litestream
+  readonly #replicaId: string
   readonly #walPages: number
   #pin: Connection | undefined
   #gate: WriterGate | undefined
@@ -56,6 +67,7 @@ export class Replication {
     const { journal, limits } = deps
     const onError = (reason: string) => this.#report(reason)
     this.#deps = deps
+    this.#replicaId = replicaId(options.replica)
     this.#walPages = Math.ceil(limits.walBytesMax / Number(deps.db().value('PRAGMA page_size')))
     this.#litestream = new Litestream({ ...options, journal, walPages: this.#walPages, onError })
   }
@@ -82,30 +94,32 @@ export class Replication {
       throw new SetupError('InvalidDefinition', `cannot run Litestream: ${message}`)
     }
     return this.#inTurn(async () => {
-      if (journal.findFingerprint(...MARK) === undefined) {
+      if (journal.findFingerprint(MARK, this.#replicaId) === undefined) {
         if ((await this.#litestream.replicaState().catch(refuse)) !== 'empty')
           throw new SetupError(
             'JournalMissing',
-            `no runtime has replicated ${file}, but its replica is not empty: restore that with 'litestream restore' and 'perdure restore', or name another replica`,
+            `no runtime has replicated ${file} to this location, but its replica is not empty: restore that with 'litestream restore' and 'perdure restore'. If it belongs to another directory or was moved, name an empty replica`,
             { file },
           )
-        journal.fingerprint(...MARK, 'yes')
+        journal.fingerprint(MARK, this.#replicaId, 'yes')
       }
       await this.#start().catch(refuse)
       this.#checkLater()
     })
   }
 
-  /** Stops Litestream, runs `work`, and starts Litestream anew. */
+  /** Stops Litestream, runs `work`, which must open new connections, and starts Litestream anew: later, if `work` fails. */
   restartAround(work: () => Promise<void>): Promise<void> {
     if (this.#isEnded) return this.#inTurn(work)
     return this.#inTurn(async () => {
-      await this.#stop()
       try {
+        await this.#stop()
         await work()
-      } finally {
-        await this.#start().catch((error: Error) => this.#retryLater(error))
+      } catch (error) {
+        this.#retryLater(error as Error)
+        throw error
       }
+      await this.#start().catch((error: Error) => this.#retryLater(error))
     })
   }
 
@@ -136,12 +150,29 @@ export class Replication {
     return done
   }
 
+  async #restart(): Promise<void> {
+    if (this.#endIfLost()) return
+    const { directory } = this.#deps
+    const lock = async () => {
+      const timeout = delay(READERS_MS_MAX, undefined, { ref: false })
+      await Promise.race([Promise.allSettled(readingThreads(directory)), timeout])
+      if (!this.#deps.lockAgain()) throw new Error(BUSY)
+    }
+    // It has reported a failure, and tries again.
+    await this.restartAround(() => withoutQueries(directory, lock)).catch(() => {})
+  }
+
+  /** An idle runtime makes no commit at which it would notice. */
+  #endIfLost(): boolean {
+    if (this.#deps.hasFiles()) return false
+    this.#report('it was ended, since this runtime has lost its data directory')
+    this.end().catch(({ message }: Error) => this.#report(message))
+    return true
+  }
+
   async #start(): Promise<void> {
     // Otherwise Litestream may find its last position in the log, and continue there although it has missed commits.
-    if (this.#deps.writing.run({ kind: 'empty-wal' }) === 0)
-      return this.#retryLater(
-        new Error('it cannot start during a backup or another long read of the journal'),
-      )
+    if (this.#deps.writing.run({ kind: 'empty-wal' }) === 0) return this.#retryLater(new Error(BUSY))
     this.#pin = this.#newPin()
     await this.#litestream.start()
     this.#syncAfter(0)
@@ -150,9 +181,12 @@ export class Replication {
   async #stop(): Promise<void> {
     this.#stops++
     clearTimeout(this.#timer)
-    this.openGate()
-    await this.#litestream.stop()
-    this.#unpin()
+    try {
+      this.openGate()
+    } finally {
+      await (this.#deps.hasFiles() ? this.#litestream.stop() : this.#litestream.kill())
+      this.#unpin()
+    }
   }
 
   #report(reason: string): void {
@@ -177,22 +211,21 @@ export class Replication {
     if (this.#isEnded || problem === undefined) return
     this.#deps.onError(problem)
     // Only once, since the snapshot may take longer than the time between two checks.
-    if (this.#isIncomplete && !wasIncomplete) await this.restartAround(async () => {})
+    if (this.#isIncomplete && !wasIncomplete) await this.#restart()
   }
 
   #retryLater({ message }: Error): void {
     this.#report(message)
     if (this.#isEnded) return
     const ms = Math.min(RETRY_MS_MAX, this.#deps.limits.replicaSyncMs * 2 ** this.#failures++)
-    const restart = () =>
-      this.restartAround(async () => this.#deps.lockAgain()).catch((error: Error) => this.#retryLater(error))
-    this.#timer = setTimeout(restart, ms)
+    this.#timer = setTimeout(() => this.#restart(), ms)
   }
 
   #syncAfter(ms: number): void {
     const stops = this.#stops
     const isCurrent = () => stops === this.#stops
     this.#timer = setTimeout(async () => {
+      if (this.#endIfLost()) return
       const nextAt = performance.now() + this.#deps.limits.replicaSyncMs
       try {
         await this.#sync(isCurrent)

@@ -458,14 +458,17 @@ export class SqliteJournal implements Journal {
   }
 
   /** New connections take the locks again. Those of a thread, a compaction or a running replication would keep them from that. */
-  #lockAgain(): void {
-    if (!this.#isOpen || this.#failure !== undefined || this.#compaction?.isRunning === true) return
-    if (readingThreads(this.#opened.files.directory).length > 0) return
+  #lockAgain(): boolean {
+    if (!this.#isOpen || this.#failure !== undefined || this.#compaction?.isRunning === true) return false
+    if (readingThreads(this.#opened.files.directory).length > 0) return false
     try {
       this.flush()
-      if (this.#copy?.lag.isNone !== false) this.#reopen(() => {})
+      if (this.#copy?.lag.isNone === false) return false
+      this.#reopen(() => {})
+      return true
     } catch (error) {
       this.#handle({ kind: 'failed', error })
+      return false
     }
   }
 
@@ -523,7 +526,11 @@ export class SqliteJournal implements Journal {
     const { files, limits } = this.#opened
     const db = () => this.#readers.db
     const deps = { ...files, limits, writing: this.#writer(), db, onError }
-    this.#replication = new Replication(options, { ...deps, lockAgain: () => this.#lockAgain() })
+    this.#replication = new Replication(options, {
+      ...deps,
+      lockAgain: () => this.#lockAgain(),
+      hasFiles: () => this.#isOpen && this.#finds(() => true),
+    })
     return this.#replication
   }
 

@@ -18,6 +18,8 @@ import { dirname } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { openDatabase } from '../../journal/files/database.js'
+import { replicaId } from '../../journal/replication/litestream.js'
+import { readByThread } from '../../journal/threads/reading-threads.js'
 import { connect, type Runtime } from '../../runtime/index.js'
 import { perdure } from '../scenarios/cli/terminal.js'
 import { BackupFixture, report } from '../support/bank.js'
@@ -164,8 +166,10 @@ test('Litestream is started again when it dies, a stop uploads all, and an earli
     // What `rm -r data/*` leaves.
     mkdirSync(fixture.path('empty/.journal.db-litestream'), { recursive: true })
     await note(await fixture.start('other'), 'bob', 'other')
+    const litestream = { ...options.litestream, replica: `file://${fixture.path('own-replica')}` }
+    await fixture.start('replicated', { litestream })
     await fixture.stopAll()
-    for (const name of ['empty', 'empty', 'other'])
+    for (const name of ['empty', 'empty', 'other', 'replicated'])
       await assert.rejects(fixture.start(name, options), {
         code: 'JournalMissing',
         message: /its replica is not/,
@@ -192,7 +196,19 @@ test('Litestream starts again only on a journal that is locked, although the hos
   const { fixture, options, pid, download } = await setUp(t)
   const runtime = await fixture.start('data', options)
   const index = fixture.path('data/journal.db-shm')
-  const restarts = { killed: () => process.kill(pid(), 'SIGKILL'), compacted: () => runtime.compact() }
+  const restarts = {
+    killed: () => process.kill(pid(), 'SIGKILL'),
+    async 'killed during a read'() {
+      const killed = pid()
+      process.kill(killed, 'SIGKILL')
+      await readByThread(
+        fixture.path('data'),
+        until(() => fixture.errors.find(error => error.includes('cannot start during'))),
+      )
+      assert.equal(pid(), killed)
+    },
+    compacted: () => runtime.compact(),
+  }
   for (const [name, restart] of Object.entries(restarts)) {
     const before = pid()
     readFileSync(index)
@@ -215,6 +231,25 @@ test('a runtime that has lost its directory ends its Litestream', async t => {
   rmSync(fixture.path('data/holder.json'))
   await assert.rejects(note(runtime, 'ann', 'refused'))
   await until(async () => isGone(await stateOf(pid())) || undefined)
+})
+
+test('an idle runtime does so too, and leaves the files to its successor', async t => {
+  const { fixture, options, pid } = await setUp(t)
+  const runtime = await fixture.start('data', options)
+  const pages = fixture.path('data/.journal.db-litestream/ltx')
+  await until(() => existsSync(pages) || undefined)
+  writeFileSync(fixture.path('data/holder.json'), '{}')
+  await until(async () => isGone(await stateOf(pid())) || undefined)
+  assert.match(fixture.errors.join(), /has lost its data directory/)
+  await assert.rejects(note(runtime, 'ann', 'refused'))
+  await fixture.stopAll()
+  assert.ok(existsSync(pages))
+})
+
+test('a replica is known by its location, whatever the credentials', () => {
+  assert.equal(replicaId('sftp://me:old@host/a'), replicaId({ url: 'sftp://me:new@host/a/', password: 'p' }))
+  const others = ['s3://b/a', 's3://b/c', 's3://b/a?endpoint=e', { bucket: 'b' }, { bucket: 'b', path: 'd' }]
+  assert.equal(new Set(others.map(replicaId)).size, others.length)
 })
 
 test('a start with which Litestream cannot work is refused', async t => {
