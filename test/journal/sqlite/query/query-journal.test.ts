@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { queryJournal } from '../../../../journal/index.js'
@@ -50,3 +51,20 @@ for (const [how, compactInPlaceBytesMax] of [
     })
     await queries
   })
+
+test('a compaction waits for a query that names the directory by a link', async t => {
+  const { path, remove } = temporaryDirectory()
+  const [data, link] = [join(path, 'data'), join(path, 'link')]
+  const journal = openForTest(data)
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  symlinkSync(data, link)
+  const order: string[] = []
+  await Promise.all([
+    queryJournal(link, 'SELECT 1').then(() => order.push('query')),
+    journal.compact().then(() => order.push('compaction')),
+  ])
+  assert.deepEqual(order, ['query', 'compaction'])
+})
