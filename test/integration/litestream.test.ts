@@ -211,6 +211,8 @@ test('Litestream starts again only on a journal that is locked, although the hos
   }
   for (const [name, restart] of Object.entries(restarts)) {
     const before = pid()
+    // Litestream opens the journal at its first sync, and needs the locks until then.
+    await until(() => existsSync(fixture.path('data/.journal.db-litestream/ltx/0')) || undefined)
     readFileSync(index)
     await restart()
     await until(() => (pid() > 0 && pid() !== before) || undefined)
