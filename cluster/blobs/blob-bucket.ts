@@ -153,7 +153,7 @@ export class BlobBucket implements BlobStore {
   }
 
   async find(hash: string): Promise<BlobObject | undefined> {
-    const object = await this.#findAny(hash)
+    const object = await this.findAny(hash)
     return object?.info.deleted === true ? undefined : object
   }
 
@@ -192,7 +192,7 @@ export class BlobBucket implements BlobStore {
         await this.#deps.requestBucket()
       const store = await (await this.#objectStores()).open(this.#bucket, false)
       while ((await this.touch(hash)) === undefined) {
-        const before = await this.#findAny(hash)
+        const before = await this.findAny(hash)
         if (before !== undefined && before.info.deleted !== true) continue
         const quota = await this.quota()
         this.#uploadingBytes += content.size
@@ -283,7 +283,8 @@ export class BlobBucket implements BlobStore {
     }
   }
 
-  #findAny(hash: string): Promise<BlobObject | undefined> {
+  /** Also an object whose deletion was interrupted, and may have left chunks. */
+  findAny(hash: string): Promise<BlobObject | undefined> {
     const { streams } = this.#deps.connection.jsm
     const name = Buffer.from(hash).toString('base64').replaceAll('+', '-').replaceAll('/', '_')
     return this.#retried(async () => {

@@ -61,7 +61,7 @@ export class BlobCollector {
   }
 
   release(hashes: readonly string[], isErasure: boolean): void {
-    for (const hash of hashes) this.#released.set(hash, isErasure || this.#released.get(hash) === true)
+    for (const hash of hashes) this.#add(hash, isErasure)
     this.flush().catch((error: unknown) => this.#warn(error))
   }
 
@@ -86,6 +86,10 @@ export class BlobCollector {
     }
   }
 
+  #add(hash: string, isErased: boolean): void {
+    this.#released.set(hash, isErased || this.#released.get(hash) === true)
+  }
+
   async #collectReleased(): Promise<void> {
     const { blobs } = this.deps.client
     const all = [...this.#released]
@@ -93,7 +97,7 @@ export class BlobCollector {
     try {
       while (all.length > 0) {
         const some = new Map(all.slice(-BLOBS_AT_ONCE))
-        const objects = await Promise.all([...some.keys()].map(hash => blobs.find(hash)))
+        const objects = await Promise.all([...some.keys()].map(hash => blobs.findAny(hash)))
         await this.#collect(
           objects.filter(object => object !== undefined),
           some,
@@ -101,7 +105,7 @@ export class BlobCollector {
         all.length -= some.size
       }
     } finally {
-      for (const [hash, isErased] of all) this.#released.set(hash, isErased)
+      for (const [hash, isErased] of all) this.#add(hash, isErased)
     }
   }
 

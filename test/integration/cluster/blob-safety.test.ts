@@ -38,6 +38,19 @@ test('the quota refuses uploads but no commit or erasure, and lowering it loses 
   assert.equal(uploads.filter(({ status }) => status === 'fulfilled').length, 1)
 })
 
+test('an erasure deletes the chunks that an interrupted deletion has left', async t => {
+  const cluster = await OperatedCluster.open(t, [shelf])
+  const member = await cluster.member('a')
+  await put(member, 'secret', 100)
+  const { client, connection } = await cluster.access()
+  const object = await client.blobs.find(await sha256(bytesOf('secret', 100)))
+  assert.ok(object)
+  // The first step of a deletion.
+  await connection.js.publish(object.subject, JSON.stringify({ ...object.info, size: 0, deleted: true }))
+  await member.actor(shelf, 'secret').erase()
+  await until(async () => (await connection.jsm.streams.info(STORE)).state.bytes === 0 || undefined)
+})
+
 test('the doctor finds lost blobs, also in a new store, until they are uploaded again', async t => {
   const cluster = await OperatedCluster.open(t, [shelf])
   const member = await cluster.member('a')
