@@ -76,7 +76,11 @@ export class Inspector {
 
   /** Adds a viewer: it gets the current states, then all changes, until its socket closes. */
   join(socket: WebSocket): void {
-    const { limits, logger } = this.#deps
+    const { source, limits, logger } = this.#deps
+    if (source.mayBeOutdated) {
+      socket.close(TRY_AGAIN, 'this member has not renewed its lease, so its states may be outdated')
+      return
+    }
     if (this.#viewers.size >= limits.inspectViewersMax) {
       socket.close(TRY_AGAIN, `too many viewers: the limit is ${limits.inspectViewersMax}`)
       return

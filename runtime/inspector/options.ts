@@ -89,6 +89,8 @@ function refused(what: string, expected: string, found: string): SetupError {
 
 /** Where the inspector finds actors: in the shard of an embedded runtime, or in those that a member owns now. */
 export interface InspectSource {
+  /** Whether another member may have taken over some of its actors. */
+  readonly mayBeOutdated?: boolean
   read(address: Address): ActorInstance | undefined
   /** The first root actors that match a query, in order of their addresses. */
   list(query: InspectQuery, limit: number): readonly Address[]

@@ -4,7 +4,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type Limits, limitsWith } from '../../actors/limits/limits.js'
-import { type AnyDefinition, type Client, connect, createRuntime, type Runtime } from '../../runtime/index.js'
+import {
+  type AnyDefinition,
+  type Client,
+  connect,
+  createRuntime,
+  type Runtime,
+  type RuntimeOptions,
+} from '../../runtime/index.js'
 import type { ClusterSettings } from '../../runtime/member/compose-cluster.js'
 import { clusterFindings } from '../../runtime/member/doctor/cluster-findings.js'
 import {
@@ -72,9 +79,11 @@ export class OperatedCluster {
     directory: string,
     settings: Partial<ClusterSettings> = {},
     limits: Partial<Limits> = {},
+    options: Partial<RuntimeOptions> = {},
   ): Promise<Runtime> {
     const member = await createRuntime({
       ...this.#options(limits),
+      ...options,
       path: this.path(directory),
       control: false,
       cluster: { servers: this.server.url, shards: 1, ...settings },

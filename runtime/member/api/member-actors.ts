@@ -28,6 +28,10 @@ export class MemberActors implements InspectSource {
     return this.#shards.size
   }
 
+  get mayBeOutdated(): boolean {
+    return [...this.#shards.values()].some(({ host }) => !host.isOver && !host.isStillOwned)
+  }
+
   add(number: number, shard: Shard): void {
     this.#shards.set(number, shard)
     this.#follow(number, shard)

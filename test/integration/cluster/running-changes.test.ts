@@ -9,6 +9,7 @@ import { thisProcess } from '../../../runtime/compose.js'
 import { type Client, defineActor, ref, workflow } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { Listener } from '../../runtime/inspector/orders.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { nkeyUser, operatorUser } from '../../support/nats/credentials.js'
 import { OperatedCluster, probed } from '../../support/operated-cluster.js'
@@ -61,6 +62,26 @@ test('a member that wakes after a takeover does not respond to what was asked me
   assert.equal(await output, 'printed')
   await until(() => seen.includes(4) || undefined)
   assert.deepEqual(seen, [3, 4])
+})
+
+test('the inspector of a member that may have a successor shows no old states', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const link = await cluster.link()
+  const inspect = { actors: [{ type: 'page' }], port: 0 }
+  const former = (await cluster.member('a', { servers: link.url }, SHORT_LEASE, { inspect })) as ClusterMember
+  await add(former)
+  await link.partition()
+  await add(await cluster.member('b', {}, SHORT_LEASE))
+  for (const query of ['', '?actor=page/p']) {
+    using viewer = await Listener.open(`${former.inspectUrl?.replace(/^http/, 'ws')}${query}`)
+    let isClosed = false
+    void viewer.closed.then(() => {
+      isClosed = true
+    })
+    await until(() => isClosed || viewer.heard.length > 0 || former.owned.length === 0 || undefined)
+    assert.deepEqual(viewer.heard, [])
+  }
+  await link.heal()
 })
 
 test('an owner that cannot renew its lease responds to reads while it has no successor', async t => {
