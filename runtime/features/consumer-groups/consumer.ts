@@ -30,6 +30,8 @@ interface ConsumerDeps extends DeliveryDeps {
 
 /** The state of a consumer while it is connected to the runtime. */
 interface Session {
+  /** Steady clock. */
+  readonly openedAt: number
   buffer: EventBuffer
   newest: CommittedState
   /** When that state arrived, by the steady clock. The group's time is estimated from it, so clocks of machines may differ. */
@@ -68,7 +70,7 @@ export class GroupConsumer implements Consumer {
   /** Steady clock. */
   #renewAt = 0
   #cancelExpiry = () => {}
-  /** Failed sessions since the last confirmed result. */
+  /** Failed sessions since the last confirmed result, or the last session that lasted. */
   #failures = 0
   #close: (cause: Error | undefined) => void = () => {}
 
@@ -160,7 +162,8 @@ export class GroupConsumer implements Consumer {
 
   #open(newest: CommittedState): Session {
     const buffer = this.#newBuffer(groupStateIn(newest, this.#deps), () => session)
-    const session: Session = { buffer, newest, receivedAt: this.#deps.service.clock.elapsed() }
+    const openedAt = this.#deps.service.clock.elapsed()
+    const session: Session = { openedAt, buffer, newest, receivedAt: openedAt }
     return session
   }
 
@@ -233,9 +236,16 @@ export class GroupConsumer implements Consumer {
     if (this.#leases.size < concurrency)
       waitsMs.push(...(reports ? [0] : dueInMs), ...state.leases.map(({ expiresAt }) => expiresAt - now))
     const waitMs = this.#results.length > 0 || this.#lostUntil !== undefined ? 0 : Math.min(...waitsMs)
-    if (waitMs > 0) await this.#wait(waitMs)
+    if (waitMs > 0) await this.#idle(session, waitMs)
     else await this.#report(session, concurrency, reports ? buffer.report() : {})
     return true
+  }
+
+  /** Opening a session does not end an outage: it may fail at once, or wait for a shard in vain. */
+  async #idle(session: Session, ms: number): Promise<void> {
+    await this.#wait(ms)
+    const hasLasted = this.#deps.service.clock.elapsed() - session.openedAt >= RECONNECT_MS_MAX
+    if (hasLasted && session.buffer.isConnected && session.move === undefined) this.#failures = 0
   }
 
   /** Asks for other offsets if the commit log is a new one, or the group can leave the stream. */

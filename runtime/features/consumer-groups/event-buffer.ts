@@ -54,6 +54,7 @@ interface Reader {
   hasGap: boolean
   /** It has come to the end of a stream that the group drains. */
   isLast: boolean
+  isConnected: boolean
 }
 
 /** A part of a log that was read again for actors that are behind. */
@@ -87,6 +88,7 @@ export class EventBuffer {
       skipped: 0,
       hasGap: false,
       isLast: false,
+      isConnected: false,
     }))
     for (const reader of this.#readers) this.#run(this.#follow(reader))
   }
@@ -114,6 +116,11 @@ export class EventBuffer {
     this.#keepPending(this.#catchUp?.events ?? [])
     if (!state.behind?.length) this.#catchUp = undefined
     else if (this.#catchUpRange() === undefined) this.#run(this.#readBehind())
+  }
+
+  /** Whether every log has responded. */
+  get isConnected(): boolean {
+    return this.#readers.every(reader => reader.isConnected)
   }
 
   get hasGap(): boolean {
@@ -183,12 +190,15 @@ export class EventBuffer {
 
   async #follow(reader: Reader): Promise<void> {
     const { signal } = reader.closing
+    let pages = 0
     for await (const page of this.#pages(reader.to, signal)) {
       const events = this.#wantedIn(page).filter(one => !one.isSkipped)
       for (const event of events) reader.events.push(event)
       const entries = parseOffset(page.offset)[0] - parseOffset(reader.to)[0]
       reader.skipped += page.gap ? SKIPPED_MAX : entries + page.events.length - events.length
       reader.to = page.offset
+      // In a cluster the first page comes before any request.
+      reader.isConnected = ++pages > 1 || (shardIn(page.offset) === undefined && !isOfStream(page.offset))
       reader.hasGap ||= page.gap === true
       reader.isLast ||= page.isLast === true && this.#state.isDraining === true
       this.#advance(reader)

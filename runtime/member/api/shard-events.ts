@@ -26,12 +26,9 @@ interface ShardEventsDeps {
 export class ShardEvents {
   readonly #deps: ShardEventsDeps
   readonly #waits = new Set<AbortController>()
-  /** When the shard began here, or its history was last expected; by the steady clock. */
-  #expectedAt: number
 
   constructor(deps: ShardEventsDeps) {
     this.#deps = deps
-    this.#expectedAt = deps.service.clock.elapsed()
   }
 
   async offset({ beginAt: at, streamReadAt = 0 }: Input<'shardOffsets'>): Promise<ShardOffset> {
@@ -63,12 +60,12 @@ export class ShardEvents {
   }
 
   async #read({ type, after, waits }: PageRequest, position: number): Promise<EventPage> {
-    const { service } = this.#deps
+    const { service, expectsHistory } = this.#deps
     const { journal, clock } = service
     const { historyFrom } = journal
     let page: EventPage = { events: [], offset: after }
     if (Math.max(1, position) < historyFrom) {
-      if (this.#isHistoryLost()) {
+      if (!expectsHistory()) {
         const [first] = journal.published(historyFrom - 1)
         return { events: [], offset: `${historyFrom}.0`, gap: true, lostUntil: first?.at ?? clock.now() }
       }
@@ -86,14 +83,6 @@ export class ShardEvents {
         if (page.events.length > 0 || parseOffset(page.offset)[0] - position >= SKIPPED_MAX) return
     })
     return page
-  }
-
-  /** Not at once, since the member that has it may be starting. */
-  #isHistoryLost(): boolean {
-    const { clock, limits } = this.#deps.service
-    if (!this.#deps.expectsHistory()) return clock.elapsed() - this.#expectedAt >= limits.historyAwayMsMax
-    this.#expectedAt = clock.elapsed()
-    return false
   }
 
   async #wait(until: (signal: AbortSignal) => Promise<void>, ms = EVENTS_WAIT_MS): Promise<void> {

@@ -43,8 +43,8 @@ interface KeptMember {
 
 /** What is known about an open shard. */
 interface CopyState {
-  /** No longer history can be had now. */
-  hasNoSource: boolean
+  /** Since when no longer history can be had, on the monotonic clock. */
+  noSourceSince: number | undefined
   wasLogTried: boolean
   failures: number
   /** On the monotonic clock. */
@@ -130,14 +130,17 @@ export class HistoryKeeper {
     return `shards whose history has not reached this member yet: ${this.#missing.join(', ')}`
   }
 
-  /** Whether the shard lacks history that may still come. */
+  /** Whether the shard lacks history that may still come, also from a member that is only starting. */
   expectsHistory(shard: MemberShard): boolean {
-    return (shard.journal?.historyFrom ?? 1) > 1 && this.#states.get(shard)?.hasNoSource !== true
+    const { clock, limits } = this.#deps
+    const since = this.#states.get(shard)?.noSourceSince
+    return lacksHistory(shard) && (since === undefined || clock.elapsed() - since < limits.historyAwayMsMax)
   }
 
-  /** The same, unless its transfer keeps failing. */
+  /** Whether it may come from a running member, and its transfer does not keep failing. */
   isFetching(shard: MemberShard): boolean {
-    return this.expectsHistory(shard) && (this.#states.get(shard)?.failures ?? 0) < FAILURES_MAX
+    const { noSourceSince, failures = 0 } = this.#states.get(shard) ?? {}
+    return lacksHistory(shard) && noSourceSince === undefined && failures < FAILURES_MAX
   }
 
   /** Whether `isFetching` holds for the shard on any member that it is assigned to. */
@@ -206,7 +209,7 @@ export class HistoryKeeper {
 
   #stateOf(shard: MemberShard): CopyState {
     const state = this.#states.get(shard) ?? {
-      hasNoSource: false,
+      noSourceSince: undefined,
       wasLogTried: false,
       failures: 0,
       retryAt: 0,
@@ -322,11 +325,11 @@ export class HistoryKeeper {
     const source = longer[state.failures % longer.length]?.member
     if (source === undefined && state.wasLogTried) {
       const isUnknown = replies.some(({ requestError }) => requestError !== undefined)
-      state.hasNoSource ||= !isUnknown || ++state.failures >= FAILURES_MAX
-      if (state.hasNoSource) state.failures = 0
+      if (!isUnknown || ++state.failures >= FAILURES_MAX) state.noSourceSince ??= clock.elapsed()
+      if (state.noSourceSince !== undefined) state.failures = 0
       return
     }
-    state.hasNoSource = false
+    state.noSourceSince = undefined
     if (this.#fetches.size >= FETCHES_AT_ONCE || clock.elapsed() < state.retryAt) return
     const aborting = new AbortController()
     const done = this.#fetch(shard, { historyFrom, position }, source, aborting.signal).finally(() => {
@@ -428,6 +431,10 @@ type RunningCopy = LocalShard & {
   readonly member: string
   readonly historyFrom: number
   readonly canSend: boolean
+}
+
+function lacksHistory({ journal }: MemberShard): boolean {
+  return (journal?.historyFrom ?? 1) > 1
 }
 
 function copiesIn(replies: readonly MemberCopies[], shard: number): RunningCopy[] {

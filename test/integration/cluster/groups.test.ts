@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { limitsWith } from '../../../actors/limits/limits.js'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
 import {
@@ -13,11 +14,14 @@ import {
   workflow,
 } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import { GroupHolds } from '../../../runtime/member/shards/group-holds.js'
+import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { all, BackupFixture, report } from '../../support/bank.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { type News, newsroom, publish } from '../../support/newsroom.js'
+import { OperatedCluster } from '../../support/operated-cluster.js'
 import { filesWith } from '../../support/stored-text.js'
 import { NEVER_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -218,6 +222,31 @@ test('a group of an earlier release holds back retention, and is told what only 
   await until(async () => (await mailer.status()).deadLettered === 1 || undefined)
   assert.deepEqual([got, (await mailer.status()).missed?.length], [['bill a 1', 'bill a 2'], 1])
   assert.match((await all(runtime.deadLetters.list()))[0]?.error.message ?? '', /no longer stored/)
+})
+
+test('only a group of an earlier release stops holding back retention after 7 days', async t => {
+  const cluster = await OperatedCluster.open(t, [bill, draft])
+  const runtime = (await cluster.member('a')) as ClusterMember
+  await sendAsOlder(runtime, 'older', { type: 'CREATE', source: { type: 'bill' }, offset: '0.0.0.1' })
+  await runtime.consumerGroup('newer', draft)
+  for (const type of [bill, draft]) await runtime.actor(type, 'a').start(undefined, { until: 'done' })
+  const { client, connection } = await cluster.access()
+  const { streams } = connection.jsm
+  await until(async () => (await streams.info('PERDURE_EVENTS')).state.last_seq >= 4 || undefined)
+  const journal = runtime.shard(0)?.journal
+  assert.ok(journal)
+  const heldAfter = async (days: number) => {
+    const clock = Object.assign(new SystemClock(), { now: () => Date.now() + days * 86_400_000 })
+    const holds = new GroupHolds({ client, clock, limits: limitsWith(limits), logger: console })
+    const { position } = journal
+    const firstUnread = await holds.firstUnread(0, journal)
+    return ['bill', 'draft'].filter(type => firstUnread(type) <= position)
+  }
+  for (const hasStream of [true, false]) {
+    if (!hasStream) await streams.delete('PERDURE_EVENTS')
+    assert.deepEqual(await heldAfter(6.9), ['bill', 'draft'])
+    assert.deepEqual(await heldAfter(7.1), ['draft'])
+  }
 })
 
 test('a group that an older client has created gets no event from before its creation', async t => {

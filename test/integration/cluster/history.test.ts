@@ -222,3 +222,16 @@ test('a consumer group waits for a history that a member has, however often its 
   await until(() => got.includes(2) || undefined)
   assert.deepEqual([got, (await group.status()).missed], [[1, 2], undefined])
 })
+
+test("a group that is created 'from: start' waits for the member that has a history", async t => {
+  const { fixture, start } = await purged(t, async member => void (await publish(member, 'a', 1)))
+  const member = await fixture.start(FIRST, {}, { ...LIMITS, historyAwayMsMax: TIMEOUT_MS })
+  await ready(member)
+  await publish(member, 'a', 2)
+  const group = await member.consumerGroup('readers', newsroom, { from: 'start' })
+  await start(THIRD)
+  const got: number[] = []
+  await using _ = group.consume(({ event }) => got.push((event as { n: number }).n), { leaseMs: TIMEOUT_MS })
+  await until(() => got.includes(2) || undefined)
+  assert.deepEqual(got, [1, 2])
+})

@@ -96,3 +96,24 @@ test('invalid options are refused by name', async () => {
   assert.throws(() => w.group.consume(() => {}, { concurrency: 0 }), /concurrency/)
   assert.throws(() => w.group.consume(() => {}, { attempts: 3 } as never), /no option 'attempts'/)
 })
+
+test('a consumer warns once of each outage, also if it has handled nothing in between', async t => {
+  let warnings = 0
+  const warn = (_: object, message: string) => {
+    if (/cannot reach its group/.test(message)) warnings++
+  }
+  const runtime = new VirtualTimeRuntime({ actors: [newsroom], logger: { warn, error() {} } })
+  t.after(() => runtime.stop())
+  const group = await runtime.consumerGroup('readers', newsroom)
+  group.consume(() => {})
+  for (const outages of [1, 2]) {
+    await runtime.advance(10_000)
+    await runtime.pause()
+    await publish(runtime, 'a', 1)
+    await runtime.advance(10_000)
+    assert.equal(warnings, outages)
+    await runtime.actor(newsroom, 'a').erase()
+    await runtime.resume()
+  }
+  assert.equal((await group.status()).handled, 0)
+})
