@@ -60,6 +60,11 @@ interface Shared {
   readonly lastCommands: Map<string, Promise<unknown>>
 }
 
+/** It is remembered for as long as a caller's id. Grants recognize it by its form. */
+function randomId(): string {
+  return `random-${hexOf(crypto.getRandomValues(new Uint8Array(16)))}`
+}
+
 export class FetchHandle {
   readonly id: string
   readonly shared: Shared
@@ -157,8 +162,7 @@ export class FetchHandle {
   ): Promise<Fields> {
     this.#assertNames(verb, options)
     const { connection } = this.shared
-    // Not marked as generated, so that it is remembered for as long as a caller's.
-    const { id = hexOf(crypto.getRandomValues(new Uint8Array(16))), until, delayMs, start } = options
+    const { id = randomId(), until, delayMs, start } = options
     if (typeof id !== 'string') throw new InvalidKeyError('command id', 'a string', typeof id, this.id)
     const test = until === undefined ? undefined : testOf(this.id, until, id)
     const blobs = new Map<Blob, object>()
@@ -183,7 +187,9 @@ export class FetchHandle {
         return submit(verb === 'call' ? request('send', { isCall: true }) : request(verb, { delayMs }))
       })
       if (verb === 'call') {
-        const call = request('call', { timeoutMs: POLL_MS })
+        // An actor is removed with its ids, and the repeated event must not start it again.
+        const ifActive = (applied.handled && !applied.held && !applied.granted) || undefined
+        const call = request('call', { timeoutMs: POLL_MS, ifActive })
         return connection.reviveReply(await submit(call), call)
       }
       const { ok: _ok, granted: _granted, snapshot, ...receipt } = connection.revive(applied)

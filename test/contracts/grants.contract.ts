@@ -64,6 +64,13 @@ export async function grantsContract(
     await assert.rejects(own.send(ADD), { code: 'NotHandled', message: 'account/ids has ended' })
   })
 
+  await t.test('has a call applied once, though it signs in under another name meanwhile', async () => {
+    await started('cart')
+    const names = ['guest']
+    const signingIn = clientWith({ headers: () => ({ 'x-user': names.shift() ?? 'ann' }) })
+    assert.equal(await signingIn.actor('account', 'cart').call(ADD), 1)
+  })
+
   await t.test('gets the code of an error, and its text only about its own event', async () => {
     await started('errors')
     const texts: string[] = []

@@ -140,9 +140,15 @@ export async function callGranted(
   }
 }
 
-/** Keeps a caller from taking the id of another sender, or reading its reply. Generated ids cannot be guessed. */
+/** As `perdure/client` generates them. */
+const RANDOM_ID = /^random-[0-9a-f]{32}$/
+
+/**
+ * Keeps a caller from taking the id of another sender, or reading its reply. Generated ids cannot be guessed, and must stay the same
+ * if the caller signs in between two attempts.
+ */
 function scopedId({ caller }: Grant, id: string): string {
-  if (originOf(id) !== 'caller') return id
+  if (originOf(id) !== 'caller' || RANDOM_ID.test(id)) return id
   return `granted:${createHash('sha256')
     .update(JSON.stringify([caller, id]))
     .digest('base64url')}`

@@ -44,6 +44,18 @@ test('a handle over fetch', async t => {
     })
   })
 
+  await t.test('does not apply a call again if its actor is removed before the reply is read', async () => {
+    const inside = runtime.actor(account, 'removed')
+    const handle = clientWith({
+      async fetch(url, init) {
+        if (String(url).includes('/call?')) await inside.erase()
+        return fetch(url, init)
+      },
+    }).actor('account', 'removed')
+    await assert.rejects(handle.call({ type: 'ADD', n: 1 }), { code: 'NotFound' })
+    assert.equal(await inside.getSnapshot(), undefined)
+  })
+
   await t.test('gives up with the reason and the id', async () => {
     const handle = clientWith({ fetch: () => Promise.reject(new Error('no route')), timeoutMs: 5 }).actor(
       'account',
