@@ -161,6 +161,11 @@ function readingVerbs(service: ShardService) {
     assertKnown(service, request.address)
     return publishedPage(request, { clock, limits, journal: () => service.journal })
   }
+  const get: Api['get'] = async ({ address, atSeq }) => {
+    assertKnown(service, address)
+    const committed = await service.getState(address, atSeq)
+    return committed && withStacks(actorView(address, committed), service.journal)
+  }
   return {
     published,
     select: request => selectedBy(service, request),
@@ -169,11 +174,7 @@ function readingVerbs(service: ShardService) {
       assertKnown(service, address)
       return service.remembers(address, id)
     },
-    async get({ address, atSeq }) {
-      assertKnown(service, address)
-      const committed = await service.getState(address, atSeq)
-      return committed && withStacks(actorView(address, committed), service.journal)
-    },
+    get,
     async history(request) {
       const { address } = request
       assertKnown(service, address)
@@ -191,7 +192,7 @@ function readingVerbs(service: ShardService) {
       assertFollowable(request.address)
       const live = new EventQueue(request, limits.eventsWaitingMax)
       live.onClose(service.followEvents(request.address, live.push), service.onEnd(live.fail))
-      return resumedEvents(request, live, published)
+      return resumedEvents(request, live, { published, get })
     },
     shardOffsets: async () => ({ shards: [], incarnation: 0 }),
     eventLog(request) {

@@ -11,7 +11,7 @@ import {
   OverloadedError,
   PerdureError,
 } from '../../actors/errors/errors.js'
-import type { Address } from '../../actors/model/address.js'
+import { type Address, parentOf } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import { Queue } from '../util/queue.js'
@@ -91,12 +91,12 @@ export class EventQueue {
 export async function* resumedEvents(
   request: Input<'events'>,
   live: AsyncIterable<EmittedEvent>,
-  published: Api['published'],
+  api: Pick<Api, 'published' | 'get'>,
 ): AsyncGenerator<ActorEvent> {
   const { address, after, signal, onId } = request
   const start = parseEventId(address, after ?? '0')
   const firstSeq = Number.isFinite(start.index) ? start.seq : start.seq + 1
-  const all = after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), live, published)
+  const all = after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), live, api)
   let last = { seq: 0, index: 0 }
   for await (const { event, seq } of all) {
     if (signal?.aborted === true) return
@@ -113,16 +113,28 @@ async function* withHistory(
   address: string,
   afterSeq: number,
   live: AsyncIterable<EmittedEvent>,
-  published: Api['published'],
+  api: Pick<Api, 'published' | 'get'>,
 ): AsyncGenerator<EmittedEvent> {
   let readSeq = afterSeq
   for (let after: number | undefined = afterSeq; after !== undefined; ) {
-    const page: Awaited<ReturnType<Api['published']>> = await published({ address, after })
+    const page: Awaited<ReturnType<Api['published']>> = await api.published({ address, after })
     yield* page.events
     readSeq = page.events.at(-1)?.seq ?? readSeq
     after = page.next
   }
-  for await (const emitted of live) if (emitted.seq === undefined || emitted.seq > readSeq) yield emitted
+  let liveSeq = Number.POSITIVE_INFINITY
+  for await (const emitted of live) {
+    const { seq } = emitted
+    if (seq === undefined || seq > readSeq) yield emitted
+    else if (seq < liveSeq) {
+      // Either the history has shown it, or it is from the next actor at this address, which counts its entries from the beginning.
+      const now = await api.get({ address })
+      // In a cluster, an event may arrive before its owner shows the new actor. A missing child may only have ended.
+      const lastSeq = now?.seq ?? (parentOf(address) === undefined ? 0 : readSeq)
+      if (lastSeq < readSeq) throw new LaterEntryError(address, readSeq, lastSeq)
+    }
+    liveSeq = seq ?? liveSeq
+  }
 }
 
 type Published = { readonly id: string; readonly event: ActorEvent }

@@ -127,6 +127,23 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
       }
     })
 
+    test('after an erasure `events` fails instead of skipping those of the next actor', async () => {
+      await using w = await fixture([counter])
+      const c = w.client.actor(counter, 'replaced')
+      for (const n of [1, 2, 3]) await c.send(add(n))
+      let read = 0
+      const failed = assert.rejects(
+        async () => {
+          for await (const _ of c.events({ after: '0' })) read++
+        },
+        { code: 'NotFound' },
+      )
+      await until(() => read === 3 || undefined)
+      await c.erase()
+      await c.send(add(1))
+      await ended(failed)
+    })
+
     test('ends a wait over HTTP with NotFound if its actor is erased, but not if it is terminated', async () => {
       await using w = await fixture([counter])
       const statusAfter = async (key: string, end: () => Promise<unknown>) => {

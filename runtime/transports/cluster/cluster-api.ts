@@ -78,7 +78,7 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
     history: historyByPages(ofOwner, limits),
     audit: (request = {}) => auditOfAll(request, requests, client.shards, limits),
     changes: request => changesFromFeeds(request, watch),
-    events: request => events(client, limits, request, ofOwner.published),
+    events: request => events(client, limits, request, ofOwner),
     eventLog,
     shardOffsets,
     describeShards: () => requests.ofAll('describe', {}),
@@ -153,7 +153,7 @@ async function* events(
   client: ClusterClient,
   { eventsWaitingMax }: Limits,
   request: Input<'events'>,
-  published: Api['published'],
+  { published, get }: Pick<Api, 'published' | 'get'>,
 ): AsyncGenerator<ActorEvent> {
   const { address, onOpen } = request
   const ending = new AbortController()
@@ -163,10 +163,13 @@ async function* events(
   await client.events(address, live.push, ending.signal, request.after === undefined, live.fail)
   // A stream that begins in the history is established once the owner has responded.
   if (request.after === undefined) onOpen?.()
-  yield* resumedEvents(request, live, async input => {
-    const page = await published(input)
-    onOpen?.()
-    return page
+  yield* resumedEvents(request, live, {
+    get,
+    async published(input) {
+      const page = await published(input)
+      onOpen?.()
+      return page
+    },
   })
 }
 
