@@ -42,10 +42,10 @@ import {
   openJournal,
   readManifest,
 } from '../../journal/index.js'
+import { noteBackupFailure, noteClusterBackup, sharedRedactedFields } from '../member/api/backup-notes.js'
 import { MARKER_TYPE } from '../member/api/cluster-erasure.js'
 import { fetchJournal } from '../member/api/journal-transfer.js'
 import type { LocalShard } from '../member/api/member-views.js'
-import { noteBackupFailure, noteClusterBackup, sharedRedactedFields } from '../member/backup-notes.js'
 import { ColdStart } from '../member/repair/cold-start.js'
 import { assertNext } from '../member/shards/replicated-log.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'

@@ -5,7 +5,7 @@ import type { ClusterMetrics, MemberState } from '../observe/cluster-metrics.js'
 import type { EngineMetrics } from '../observe/engine-metrics.js'
 import type { Load } from '../observe/load.js'
 import type { StorageHealth } from '../util/storage-health.js'
-import { lastClusterBackupAt } from './backup-notes.js'
+import { lastClusterBackupAt } from './api/backup-notes.js'
 import type { MemberCounts, WatchedMember } from './member-health.js'
 import type { MemberShard } from './shards/member-shard.js'
 

@@ -24,8 +24,8 @@ import {
   type StreamRow,
 } from '../../../cluster/index.js'
 import { pauseFindings } from '../../api/system/findings.js'
+import { lastBackupFailure } from '../api/backup-notes.js'
 import { copiesOf, type MemberCopies } from '../api/member-replies.js'
-import { lastBackupFailure } from '../backup-notes.js'
 import { blobFindings } from './blob-findings.js'
 import { type CheckedCluster, checkpointFindings, copyFindings } from './copy-findings.js'
 import { FILL_CRITICAL, FILL_WARNING, spaceFinding } from './space-finding.js'
