@@ -23,7 +23,7 @@ import {
   seedAfter,
   seedWithActor,
 } from './random.js'
-import { FilledBuffers, fillsStringPool } from './random-pools.js'
+import { FilledBuffers, fillsStringPool, noteFraction } from './random-pools.js'
 
 /** Where a window gets its values from; a StepContext has these fields. */
 export interface WindowContext {
@@ -256,7 +256,9 @@ function isPerActor(): boolean {
 
 function random(): number {
   const next = isPerActor() ? nextSecondBits() : nextBits()
-  return next === undefined ? realRandom() : randomFraction(next)
+  if (next === undefined) return realRandom()
+  noteFraction(next)
+  return randomFraction(next)
 }
 
 function uuid(): ReturnType<typeof crypto.randomUUID> {

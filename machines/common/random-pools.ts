@@ -27,8 +27,38 @@ interface Exchanged {
 
 /** By the body of a workflow. */
 let exchanged: WeakMap<object, readonly Exchanged[]> | undefined
-let firstStack: string | undefined
-let refills = 0
+
+/** A way in which a step may have filled a pool. */
+interface PoolKind {
+  readonly warning: string
+  count: number
+  firstStack?: string | undefined
+}
+
+const ADVICE = 'use crypto.randomUUID() in steps, or make the id in an activity'
+const bytePools: PoolKind = {
+  warning:
+    'a step has filled a large buffer with random bytes. If that is the pool of a library such as nanoid, its ids differ in a replay: ' +
+    `${ADVICE}. Outside of steps the buffer has real random bytes`,
+  count: 0,
+}
+const fractionPools: PoolKind = {
+  warning:
+    `a step has called Math.random ${POOL_BYTES_MIN} times or more. If a library keeps these values in a pool, ` +
+    `its ids repeat after a replay, also outside of steps: ${ADVICE}`,
+  count: 0,
+}
+let fractionSource: object | undefined
+let fractions = 0
+
+/** Counts a step's calls of `Math.random`. Where the values go cannot be seen, so many of them only cause a warning. @param source one for each step */
+export function noteFraction(source: object): void {
+  fractions = source === fractionSource ? fractions + 1 : 1
+  fractionSource = source
+  if (fractions !== POOL_BYTES_MIN) return
+  fractionPools.firstStack ??= new Error('Math.random was called here').stack
+  fractionPools.count++
+}
 
 /** The large buffers that have the bytes of the running step. */
 export class FilledBuffers {
@@ -37,7 +67,7 @@ export class FilledBuffers {
   /** Adds a buffer that a step has filled to its list, if it is large. */
   static noting(list: FilledBuffers | undefined, bytes: Uint8Array): FilledBuffers | undefined {
     if (bytes.length < POOL_BYTES_MIN) return list
-    firstStack ??= new Error('a large buffer was filled here').stack
+    bytePools.firstStack ??= new Error('a large buffer was filled here').stack
     const filled = list ?? new FilledBuffers()
     const isSame = (one: Uint8Array) =>
       one.buffer === bytes.buffer && one.byteOffset === bytes.byteOffset && one.length <= bytes.length
@@ -73,7 +103,7 @@ export class FilledBuffers {
       return Buffer.compare(bytes, inStep) === 0 ? [] : [{ bytes, inStep, outside: new Uint8Array(bytes) }]
     })
     if (changes.length === 0) return
-    refills++
+    bytePools.count++
     if (body === undefined) return
     exchanged ??= new WeakMap()
     exchanged.set(body, changes)
@@ -103,8 +133,8 @@ export function fillsStringPool(view: unknown, callee: (view: never) => unknown)
   const sites = callSites(callee, 2)
   const key = sites.map(at => `${at.getFileName()}:${at.getLineNumber()}:${at.getColumnNumber()}`).join()
   if (!(poolFills.get(key) ?? poolFills.keep(key, isPoolFill(sites)))) return false
-  firstStack ??= new Error('a pool was filled here').stack
-  refills++
+  bytePools.firstStack ??= new Error('a pool was filled here').stack
+  bytePools.count++
   return true
 }
 
@@ -150,22 +180,21 @@ function viewsIn(value: unknown): Uint8Array[] {
   return views
 }
 
-/** Calls `warn` once, at the first `check` after a buffer was refilled. */
+/** Calls `warn` once for each kind of pool, at the first `check` after one was filled. */
 export class PoolWarning {
-  readonly #before = refills
-  #warn: ((fields: object, message: string) => void) | undefined
+  /** The kinds that it has not warned of, with their counts at its creation. */
+  readonly #before = new Map([bytePools, fractionPools].map(kind => [kind, kind.count]))
+  readonly #warn: (fields: object, message: string) => void
 
   constructor(warn: (fields: object, message: string) => void) {
     this.#warn = warn
   }
 
   check(): void {
-    if (refills === this.#before) return
-    this.#warn?.(
-      { stack: firstStack },
-      'a step has filled a large buffer with random bytes. If that is the pool of a library such as nanoid, its ids differ in a replay: ' +
-        'use crypto.randomUUID() in steps, or make the id in an activity. Outside of steps the buffer has real random bytes',
-    )
-    this.#warn = undefined
+    for (const [kind, before] of this.#before) {
+      if (kind.count === before) continue
+      this.#before.delete(kind)
+      this.#warn({ stack: kind.firstStack }, kind.warning)
+    }
   }
 }

@@ -185,3 +185,22 @@ test("a large buffer in a machine's context keeps the bytes of its step, without
   assert.equal(Buffer.from(context.keys!.get('a')!).toString('hex'), context.hex)
   assert.deepEqual(messages, [])
 })
+
+test('a step that may fill a pool from Math.random causes one warning, and many small steps none', async () => {
+  const drawing = workflow({
+    type: 'drawing',
+    version: '1',
+    *run({ sleep }, length: number) {
+      const pool = Array.from({ length }, () => Math.random())
+      yield* sleep('1d')
+      return pool
+    },
+  })
+  const { messages, logger } = warnings()
+  await using rt = await createTestRuntime({ actors: [drawing], logger })
+  for (const key of ['a', 'b', 'c']) await rt.actor(drawing, key).start(100)
+  assert.equal(messages.length, 0)
+  for (const key of ['d', 'e']) await rt.actor(drawing, key).start(256)
+  assert.equal(messages.length, 1)
+  assert.match(messages.join(), /Math\.random 128 times/)
+})
