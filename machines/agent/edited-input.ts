@@ -1,8 +1,7 @@
 /** The activity `edit`: checks the input that an approver has given to a call, as that of the model was checked. */
-import { isDeepStrictEqual } from 'node:util'
 import type { ModelMessage } from 'ai'
 import type { ActivityCall } from '../../actors/model/logic.js'
-import { contentProblem } from './inputs.js'
+import { contentProblem, isRecord } from './inputs.js'
 import { asJson, piecesOf, toolPart } from './messages.js'
 import type { Settings } from './settings.js'
 import type { CheckedEdit, ToolInput } from './state.js'
@@ -17,13 +16,13 @@ export async function checkEdit(given: Settings, call: ActivityCall): Promise<Ch
     return { problem: `the provider runs '${toolName}' itself, and takes no other input` }
   try {
     // Schemas are written for what a model sends, but an approver may copy a parsed date from the waiting call.
-    const json: unknown = JSON.parse(JSON.stringify(edited, finiteOnly))
+    const json: unknown = JSON.parse(JSON.stringify(edited, losslessOnly))
     const input = await parsedInput(settings, toolName, json)
     const stored = storedInput(input, json)
     const step = piecesOf(history.data.messages.slice(-1)).at(-1)
     const problem =
       contentProblem('with this input the step', [step, stored], settings) ??
-      (await conversionProblem(settings, toolName, json, input)) ??
+      conversionProblem(json, asJson(input)) ??
       (await denialOf(settings, { toolCallId, toolName, input }, messages))
     return problem === undefined ? stored : { problem }
   } catch (error) {
@@ -31,32 +30,31 @@ export async function checkEdit(given: Settings, call: ActivityCall): Promise<Ch
   }
 }
 
-/** JSON would turn `NaN` and an invalid date into null, which a schema may accept. */
-function finiteOnly(this: Record<string, unknown>, key: string, value: unknown): unknown {
+/** JSON would turn `NaN` and an invalid date into null, and a Map or Set into `{}`, which a schema may accept. */
+function losslessOnly(this: Record<string, unknown>, key: string, value: unknown): unknown {
   const given = this[key]
   if ((typeof given === 'number' || given instanceof Date) && !Number.isFinite(Number(given)))
     throw new TypeError(`'${key}' of the input is ${given}`)
+  if (value instanceof Map || value instanceof Set)
+    throw new TypeError(`'${key}' of the input is a ${value.constructor.name}, which has no JSON form`)
   return value
 }
 
-/** An approver sees a parsed input. A schema that turns euros into cents would convert the edited cents again. */
-async function conversionProblem(
-  settings: Settings,
-  toolName: string,
-  edited: unknown,
-  input: unknown,
-): Promise<string | undefined> {
-  const again = await parsedInput(settings, toolName, asJson(input)).catch(() => input)
-  if (isDeepStrictEqual(asJson(again), asJson(input)) && !changesNumber(edited, asJson(input)))
-    return undefined
-  return `the schema of '${toolName}' would convert these values again: deny the call, and give the right input as the reason`
-}
-
-/** Parsing twice does not show a conversion whose result the schema refuses or caps. */
-function changesNumber(before: unknown, after: unknown): boolean {
-  if (typeof before === 'number') return typeof after === 'number' && before !== after
-  if (typeof before !== 'object' || before === null) return false
-  return Object.entries(before).some(([key, value]) => changesNumber(value, Object(after)[key]))
+/**
+ * Every value must reach the tool as it was given; the schema may only add fields. An approver sees a parsed input, so a schema that
+ * turns euros into cents would convert the edited cents again. Both values are JSON.
+ */
+function conversionProblem(given: unknown, parsed: unknown, path = 'input'): string | undefined {
+  if (given === parsed) return undefined
+  const hasSameShape = Array.isArray(given)
+    ? Array.isArray(parsed) && parsed.length === given.length
+    : isRecord(given) && isRecord(parsed)
+  if (hasSameShape)
+    return Object.entries(Object(given))
+      .map(([key, value]) => conversionProblem(value, Object(parsed)[key], `${path}.${key}`))
+      .find(one => one !== undefined)
+  const change = parsed === undefined ? `drop ${path}` : `convert ${path} to ${JSON.stringify(parsed)}`
+  return `the tool's schema would ${change}: give an input that it keeps, or deny the call with the right input as the reason`
 }
 
 /** What `toolApproval` denies, no person can approve. */

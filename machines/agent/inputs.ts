@@ -95,7 +95,7 @@ function isCopyOf(input: unknown, given: unknown): boolean {
   }
 }
 
-function isRecord(value: unknown): boolean {
+export function isRecord(value: unknown): boolean {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 

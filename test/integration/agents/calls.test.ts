@@ -179,6 +179,46 @@ for (const eurosMax of [5_000, 1e9])
     assert.deepEqual(paid, [8_000])
   })
 
+test('every edited value reaches the tool as it was given, or the call waits again', async () => {
+  const inputs: unknown[] = []
+  const fields = z.object({
+    amount: z.number(),
+    price: z.string().transform(euros => Number(euros) * 100),
+    fee: z.number().transform(euros => `${euros * 100}`),
+    account: z
+      .string()
+      .max(5)
+      .transform(id => `DE${id}`),
+    to: z.array(z.string()).transform(names => [...names, 'audit']),
+    shares: z.record(z.string(), z.number()).transform(one => new Map(Object.entries(one))),
+    days: z.array(z.string().transform(text => new Date(text))),
+  })
+  const refund = tool({
+    inputSchema: fields.partial().extend({ currency: z.string().default('EUR') }),
+    execute: input => inputs.push(input),
+  })
+  await using fixture = await agentFixture([REFUND, says('Paid')], () => ({
+    tools: { refund },
+    toolApproval: { refund: 'user-approval' },
+  }))
+  const { toolCallId } = (await fixture.say('Go', '#waiting')).waiting[0]!
+  const approval = { type: 'TOOL_APPROVAL', toolCallId, approved: true } as const
+  for (const [input, error] of [
+    [{ price: '2000' }, /convert input.price to 200000/],
+    [{ fee: 20 }, /convert input.fee to "2000"/],
+    [{ account: 'DE12' }, /convert input.account to "DEDE12"/],
+    [{ to: ['audit'] }, /convert input.to /],
+    [{ amount: 80, amuont: 20 }, /drop input.amuont/],
+    [{ shares: new Map([['ann', 1]]) }, /'shares' of the input is a Map/],
+  ] as const) {
+    const { snapshot } = await fixture.actor.ask({ ...approval, input }, { until: '#waiting' })
+    assert.match(snapshot.context.waiting[0]?.error ?? '', error)
+  }
+  const input = { amount: 20, days: [new Date(0)] }
+  await fixture.actor.ask({ ...approval, input }, { until: 'idle' })
+  assert.deepEqual(inputs, [{ ...input, currency: 'EUR' }])
+})
+
 test('a sub-agent below a workflow gets the call options, and one whose schema refuses them gets none', async () => {
   await using fixture = await agentFixture(
     [DELEGATE, says('Found'), says('Done'), DELEGATE, says('Found'), says('Done')],
