@@ -2,12 +2,12 @@
 import type { ModelMessage } from 'ai'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import { contentProblem, isRecord } from './inputs.js'
-import { asJson, piecesOf, toolPart } from './messages.js'
+import { piecesOf, toolPart } from './messages.js'
 import type { Settings } from './settings.js'
 import type { CheckedEdit, ToolInput } from './state.js'
 import { errorText } from './step-parts.js'
 import { checkedContext, lastStepOf } from './tool-call.js'
-import { parsedInput, storedInput } from './tool-input.js'
+import { inputAsJson, parsedInput, storedInput } from './tool-input.js'
 
 export async function checkEdit(given: Settings, call: ActivityCall): Promise<CheckedEdit> {
   const { history, settings, parts, messages } = await lastStepOf(given, call)
@@ -22,7 +22,7 @@ export async function checkEdit(given: Settings, call: ActivityCall): Promise<Ch
     const step = piecesOf(history.data.messages.slice(-1)).at(-1)
     const problem =
       contentProblem('with this input the step', [step, stored], settings) ??
-      conversionProblem(json, asJson(input)) ??
+      conversionProblem(json, inputAsJson(input)) ??
       (await denialOf(settings, { toolCallId, toolName, input }, messages))
     return problem === undefined ? stored : { problem }
   } catch (error) {

@@ -69,6 +69,8 @@ class Format5Calls extends OpenCalls {
     super.takeApproval(event)
   }
 
+  protected override noteAnswered(): void {}
+
   protected override resultOf({ output }: AgentOutput<unknown>): unknown {
     return output
   }

@@ -145,9 +145,12 @@ export class ModelCall {
     await this.#notifyEnd(steps, 'stop-condition')
     if (toolCalls !== undefined) return { end: 'tool-calls', toolCalls }
     // The calling agent takes `tool-calls` for a limit.
-    const isFinished =
-      isSubAgent(actorOf(this.#call)) && (await isStoppedBy(settings, steps.slice(0, -1), last, parts))
-    return { end: isFinished ? 'stop' : 'tool-calls' }
+    const isGoal = (some: typeof parts) => isStoppedBy(settings, steps.slice(0, -1), last, some)
+    if (!isSubAgent(actorOf(this.#call)) || !(await isGoal(parts))) return { end: 'tool-calls' }
+    const succeeded = parts.filter(
+      one => !isToolUIPart(one) || (one.state !== 'output-error' && one.state !== 'output-denied'),
+    )
+    return { end: (await isGoal(succeeded)) ? 'stop' : 'error' }
   }
 
   protected async generateWithinWindow(prompt: Prompt, live: LiveText | undefined): Promise<Outcome> {

@@ -34,6 +34,7 @@ export interface Rules extends Settings {
   readonly subAgents: ReadonlySet<string>
 }
 
+type Wait = Pick<WaitingCall, 'toolCallId' | 'for'>
 export type ToolOutput = Extract<ToolResponse, { type: 'TOOL_OUTPUT' }>
 export type ToolApproval = Extract<ToolResponse, { type: 'TOOL_APPROVAL' }>
 
@@ -42,6 +43,7 @@ const UNFINISHED: Readonly<Record<string, string>> = {
   'tool-calls': 'it reached its limit (stopWhen)',
   length: 'it reached its limit of output tokens',
   'content-filter': 'its model refused',
+  error: 'its last call failed or was denied',
   stopped: 'it was stopped',
 }
 
@@ -103,15 +105,23 @@ export class OpenCalls {
   receive(event: ToolResponse): boolean {
     const { toolCallId } = event
     const kind = event.type === 'TOOL_APPROVAL' ? 'approval' : 'output'
-    const isTarget = (one: WaitingCall) => one.toolCallId === toolCallId && one.for === kind
+    const target = { toolCallId, for: kind } as const
+    const isTarget = isSameWait(target)
     if (!this.waiting.some(isTarget)) return false
     const [subAgent] =
       this.open.flatMap(one => Object.entries(one.nested ?? {})).find(([, calls]) => calls.some(isTarget)) ??
       []
-    if (subAgent !== undefined) this.#effects.push({ type: 'send', to: subAgent, event })
-    else if (event.type === 'TOOL_APPROVAL') this.takeApproval(event)
+    if (subAgent !== undefined) {
+      this.#effects.push({ type: 'send', to: subAgent, event })
+      this.noteAnswered(subAgent, target)
+    } else if (event.type === 'TOOL_APPROVAL') this.takeApproval(event)
     else this.takeOutput(event)
     return true
+  }
+
+  protected noteAnswered(subAgent: Address, wait: Wait): void {
+    for (const { toolCallId, nested = {}, answered = [] } of this.open)
+      if (subAgent in nested) this.#change(toolCallId, { answered: [...answered, wait] })
   }
 
   protected takeApproval(event: ToolApproval): void {
@@ -157,7 +167,10 @@ export class OpenCalls {
     const call = this.#find(toolCallId)
     if (call === undefined) return
     const { [subAgent]: _, ...others } = call.nested ?? {}
-    this.#change(toolCallId, { nested: waiting.length === 0 ? others : { ...others, [subAgent]: waiting } })
+    const nested = waiting.length === 0 ? others : { ...others, [subAgent]: waiting }
+    const waits = Object.values(nested).flat()
+    const answered = call.answered?.filter(one => waits.some(isSameWait(one)))
+    this.#change(toolCallId, { nested, ...(answered && { answered }) })
   }
 
   complete(toolCallId: string, result: unknown): void {
@@ -216,10 +229,13 @@ export class OpenCalls {
       reason,
       this.open.filter(one => one.edit === undefined || one.runner === 'event'),
     )
-    for (const { toolCallId, runner, nested = {} } of this.open) {
-      const isNested = Object.keys(nested).length > 0
+    for (const { toolCallId, runner, nested = {}, answered } of this.open) {
+      const isNested = Object.values(nested)
+        .flat()
+        .some(one => !answered?.some(isSameWait(one)))
       if (isNested) this.#effects.push({ type: 'stop', id: toolCallId })
-      if (isNested || runner === 'event') this.fail(toolCallId, reason)
+      if (isNested || runner === 'event')
+        this.fail(toolCallId, answered ? `${reason}; calls that were approved may have run` : reason)
     }
   }
 
@@ -293,6 +309,10 @@ export class OpenCalls {
     this.update(update)
     answerOf(this.#data).calls = this.open.filter(one => one.toolCallId !== update.toolCallId)
   }
+}
+
+function isSameWait(wait: Wait): (other: Wait) => boolean {
+  return other => other.toolCallId === wait.toolCallId && other.for === wait.for
 }
 
 function cut(text: string): string {

@@ -107,6 +107,8 @@ export interface OpenCall {
   readonly state: 'approval' | 'ready' | 'running'
   /** The waiting calls of sub-agents that work on this one. */
   readonly nested?: Readonly<Record<Address, readonly WaitingCall[]>>
+  /** Those of `nested` whose response is on its way to the sub-agent. */
+  readonly answered?: readonly Pick<WaitingCall, 'toolCallId' | 'for'>[]
   /** Whether a page was asked to run it. Absent in format 4. */
   readonly isDelivered?: boolean
   /** The format in which its activity was invoked. */

@@ -5,13 +5,18 @@
 import { isDeepStrictEqual } from 'node:util'
 import { asSchema, type ToolSet, type TypedToolCall, toUIMessageChunk } from 'ai'
 import { normalize } from '../../actors/codec/codec.js'
-import { asJson, type StoredInput } from './messages.js'
+import type { StoredInput } from './messages.js'
 import type { Settings } from './settings.js'
 
 type Parsers = Pick<Settings, 'tools' | 'experimental_refineToolInput'>
 
 export function storedInput(input: unknown, schemaInput: unknown): StoredInput {
-  return isStorable(input) ? { input } : { input: asJson(input), schemaInput }
+  return isStorable(input) ? { input } : { input: inputAsJson(input), schemaInput }
+}
+
+/** A bigint becomes its digits. */
+export function inputAsJson(input: unknown): unknown {
+  return JSON.parse(JSON.stringify(input, (_, one) => (typeof one === 'bigint' ? `${one}` : one)) ?? 'null')
 }
 
 /** For a call that the SDK has parsed. It shows what the schema was given only in the chunk that asks for an approval. */
@@ -23,6 +28,8 @@ export function storedInputOf(toolCall: TypedToolCall<ToolSet>): StoredInput {
 
 function isStorable(value: unknown): boolean {
   try {
+    // The codec takes a bigint, but the model and the page get JSON.
+    JSON.stringify(value)
     return isDeepStrictEqual(normalize(value), value)
   } catch {
     return false

@@ -267,6 +267,70 @@ for (const [stopWhen, state] of [
     assert.equal(Object((await fixture.say('Go')).messages[1]?.parts[1]).state, state)
   })
 
+for (const [how, amount] of [
+  ['invalid', 'all'],
+  ['denied', 500],
+])
+  test(`a sub-agent whose final call is ${how} has no result`, async () => {
+    await using fixture = await agentFixture(
+      [DELEGATE, callsTools(['refund', { amount }]), says('Done')],
+      model => ({
+        tools: { delegate },
+        actors: {
+          delegate: agent({ type: 'cashier', model, ...refunds().settings, stopWhen: hasToolCall('refund') }),
+        },
+      }),
+    )
+    assert.match(Object((await fixture.say('Go')).messages[1]?.parts[1]).errorText, /failed or was denied/)
+  })
+
+for (const [amount, times, result] of [
+  [20, 1, /^Paid$/],
+  [500, 0, /new message instead; calls that were approved may have run/],
+] as const)
+  test(`approvals of 80 and ${amount} that come with an interrupting message reach a sub-agent`, async () => {
+    const { paid, settings } = refunds()
+    const twice = callsTools(['refund', { amount: 80 }], ['refund', { amount: 80 }])
+    await using fixture = await agentFixture([DELEGATE, twice, says('Paid'), says('Done')], model => ({
+      tools: { delegate },
+      actors: { delegate: agent({ type: 'cashier', model, ...settings }) },
+    }))
+    const responses = (await fixture.say('Go', '#waiting')).waiting.map(
+      ({ toolCallId, input }, index) =>
+        ({
+          type: 'TOOL_APPROVAL',
+          toolCallId,
+          approved: true,
+          input: index === 0 ? input : { amount },
+        }) as const,
+    )
+    const { snapshot } = await fixture.actor.ask(
+      { type: 'MESSAGE', message: 'Next', interrupts: true, responses },
+      { until: 'idle' },
+    )
+    const { output, errorText } = Object(snapshot.context.messages[1]?.parts[1])
+    assert.match(output ?? errorText, result)
+    assert.equal(paid.filter(one => one === amount).length, times)
+  })
+
+test('a tool gets the bigint that its schema makes, and the model gets its digits', async () => {
+  const amount = '9007199254740993'
+  const paid: bigint[] = []
+  const refund = tool({
+    inputSchema: z.object({ amount: z.string().transform(digits => BigInt(digits)) }),
+    execute: input => paid.push(input.amount),
+  })
+  await using fixture = await agentFixture([callsTools(['refund', { amount }]), says('Paid')], () => ({
+    tools: { refund },
+  }))
+  await fixture.say('Go')
+  assert.deepEqual(paid, [BigInt(amount)])
+  assert.equal(
+    fixture.server.prompts[1]?.[1]?.tool_calls?.[0]?.function.arguments,
+    JSON.stringify({ amount }),
+  )
+})
+
 for (const stream of [false, true])
   test(`a wrong key of the gateway fails ${stream ? 'a streamed' : 'an'} answer at once, in plain text`, async () => {
     await using server = await startModelServer([
