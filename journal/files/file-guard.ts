@@ -2,8 +2,8 @@
  * Checks what the locks of a journal promise, since its host process can drop them by accident (log-links.ts). The writer asks before each
  * write, and the journal before it reports a commit.
  *
- * Invariants: a commit is reported only if its log has its name, and if the directory's holder is still this one. A new holder names itself
- * before it reads the journal, so it finds every commit that an earlier one has reported.
+ * Invariants: a commit is reported only if its database and its log have their names, and if the directory's holder is still this one. A new
+ * holder names itself before it reads the journal, so it finds every commit that an earlier one has reported.
  */
 import { closeSync, openSync, statSync, writeSync } from 'node:fs'
 import { SetupError } from '../../actors/errors/errors.js'
@@ -22,6 +22,7 @@ export class FileGuard {
   readonly #holder: string
   readonly #wal: string
   readonly #onRestored: () => void
+  readonly #databaseInode: number | undefined
   readonly #logInode: number | undefined
   /** When the holder's file had last changed at the time it was read. */
   #holderChangedAt: number | undefined
@@ -34,6 +35,7 @@ export class FileGuard {
     this.#holder = holder
     this.#wal = `${files.journal}-wal`
     this.#onRestored = onRestored
+    this.#databaseInode = inodeOf(files.journal)
     this.#logInode = inodeOfLog(files.journal)
   }
 
@@ -47,7 +49,9 @@ export class FileGuard {
   problem(): string | undefined {
     if (!this.#isHolder())
       return 'another runtime has opened it, or holder.json was removed. This process loses its lock when it reads or copies hold.db'
-    if (IS_WINDOWS || inodeOf(this.#wal) === this.#logInode) return undefined
+    if (IS_WINDOWS) return undefined
+    if (inodeOf(this.#files.journal) !== this.#databaseInode) return 'journal.db was deleted or replaced'
+    if (inodeOf(this.#wal) === this.#logInode) return undefined
     if (!restoreLog(this.#files.journal)) return 'its write-ahead log was deleted or replaced'
     this.#onRestored()
     return undefined

@@ -37,6 +37,26 @@ for (const { name, ownThread } of writers)
       await assert.rejects(append(), { code: 'JournalFailed', message: /write-ahead log was deleted/ })
     })
 
+    test('reports no commit once its database is deleted', async t => {
+      const { path, append } = await opened(t, { ownThread })
+      rmSync(join(path, 'journal.db'))
+      await assert.rejects(append(), { code: 'JournalFailed', message: /journal\.db was deleted/ })
+    })
+
+    test('reports no commit once a copy has replaced its database, and keeps the earlier ones', async t => {
+      const { path, journal, append } = await opened(t, { ownThread })
+      fs.copyFileSync(join(path, 'journal.db'), join(path, 'copy'))
+      fs.renameSync(join(path, 'copy'), join(path, 'journal.db'))
+      await assert.rejects(append(), {
+        code: 'JournalFailed',
+        message: /journal\.db was deleted or replaced/,
+      })
+      journal.close()
+      const next = openForTest(path)
+      assert.equal(next.verifyChain(), 1)
+      next.close()
+    })
+
     test('reports no commit once a second writer has started, and leaves its files alone', async t => {
       // As if the holder were in another container, where its open files cannot be seen.
       const holder = { pid: 0, host: 'there', since: 0, program: 'a test' }
