@@ -26,6 +26,13 @@ export function assertSupportedPlatform(logger: HostLogger): void {
       'Unsupported',
       'errors cannot be given their names, because this process has frozen Error.prototype: remove the code that freezes it',
     )
+  const inherited = Object.keys(Object.prototype).join(', ')
+  if (inherited !== '')
+    throw new SetupError(
+      'Unsupported',
+      `this process has added ${inherited} to Object.prototype, which would count as a field of every stored object: ` +
+        'remove it, or add it with Object.defineProperty so that it is not enumerable',
+    )
   const prototypes = frozenAmong({ Date: Date.prototype, Map: Map.prototype, Set: Set.prototype })
   if (prototypes !== '')
     logger.warn(

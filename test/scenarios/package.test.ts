@@ -80,6 +80,17 @@ test('a runtime is refused where the built-in objects are frozen', async () => {
   })
 })
 
+test('a runtime is refused where every object inherits an enumerable property', async () => {
+  const program = `import('perdure').then(({ createRuntime, workflow }) => {
+    const actors = [workflow({ type: 'idle', version: '1', *run() {} })]
+    Object.prototype.extend = () => {}
+    return createRuntime({ actors, path: 'extended' })
+  })`
+  await assert.rejects(run(process.execPath, ['-e', program], { cwd }), {
+    stderr: /SetupError: .*added extend to Object\.prototype.*code: 'Unsupported'/s,
+  })
+})
+
 test('a runtime is refused under flags that SQLite cannot work with', async () => {
   const program = `import('perdure').then(({ createRuntime, workflow }) =>
     createRuntime({ actors: [workflow({ type: 'idle', version: '1', *run() {} })], path: 'flags' }))`
