@@ -75,7 +75,8 @@ export function tagged(root: unknown, newBlob?: (blob: Blob) => object): unknown
 
 function partsOf(value: object, prototype: object | null): [tag: string, parts: unknown] | undefined {
   if (prototype === null) return ['bare', Object.entries(value)]
-  if (prototype === prototypeHere(new Date(0))) return ['date', (value as Date).toJSON() ?? 'invalid']
+  if (prototype === prototypeHere(new Date(0)))
+    return ['date', Number.isNaN((value as Date).getTime()) ? 'invalid' : (value as Date).toISOString()]
   if (prototype === Map.prototype) return ['map', [...(value as Map<unknown, unknown>)]]
   if (prototype === Set.prototype) return ['set', [...(value as Set<unknown>)]]
   if (prototype === RegExp.prototype) return ['regexp', [(value as RegExp).source, (value as RegExp).flags]]

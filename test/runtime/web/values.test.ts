@@ -19,6 +19,12 @@ test('every storable value reaches the client as it was stored, and comes back t
   )
 })
 
+test('a date keeps its time in a page that has changed how dates are written as JSON', t => {
+  t.mock.method(Date.prototype, 'toJSON', Date.prototype.toDateString)
+  const date = new Date(1_234_567)
+  assert.deepStrictEqual(fromTaggedJson(JSON.stringify(tagged(date))), date)
+})
+
 test('what cannot be stored is refused with its path', () => {
   const cycle: unknown[] = []
   cycle.push(cycle)
