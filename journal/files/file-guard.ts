@@ -5,7 +5,7 @@
  * Invariants: a commit is reported only if its database and its log have their names, and if the directory's holder is still this one. A new
  * holder names itself before it reads the journal, so it finds every commit that an earlier one has reported.
  */
-import { closeSync, openSync, statSync, writeSync } from 'node:fs'
+import { closeSync, openSync, readSync, statSync, writeSync } from 'node:fs'
 import { SetupError } from '../../actors/errors/errors.js'
 import { inodeOf } from './database.js'
 import { IS_WINDOWS, type JournalFiles } from './directory.js'
@@ -14,6 +14,9 @@ import { inodeOfLog, restoreLog } from './log-links.js'
 
 /** SQLite's index of the log begins with two copies of its header (sqlite.org/walformat.html). */
 const INDEX_HEADER_BYTES = 48
+
+/** The log begins with a magic number. */
+const magic = Buffer.alloc(4)
 
 const MAY_BE_MISSING = { throwIfNoEntry: false } as const
 
@@ -28,6 +31,8 @@ export class FileGuard {
   #holderChangedAt: number | undefined
   /** Stays open, since closing it would drop SQLite's locks. */
   #index: number | undefined
+  /** SQLite has no locks on this file. */
+  #log: number | undefined
 
   /** @param holder `DirectoryLock.holderText` */
   constructor(files: JournalFiles, holder: string, onRestored: () => void) {
@@ -57,6 +62,17 @@ export class FileGuard {
     return undefined
   }
 
+  /**
+   * Call it after a commit. If a program has emptied the log, as one does that rotates log files, SQLite goes on writing behind a hole.
+   * A log that SQLite has emptied itself has no bytes, or a new header. @throws SetupError `JournalFailed`
+   */
+  checkLogHeader(): void {
+    if (IS_WINDOWS) return
+    this.#log ??= openSync(this.#wal, 'r')
+    if (readSync(this.#log, magic, 0, magic.length, 0) === magic.length && magic.readUInt32BE() === 0)
+      throw this.failure('another program has truncated its write-ahead log')
+  }
+
   #isHolder(): boolean {
     const changedAt = statSync(this.#files.holder, MAY_BE_MISSING)?.ctimeMs
     if (changedAt === undefined) return false
@@ -83,7 +99,8 @@ export class FileGuard {
 
   /** Call it when the journal's connections are being closed. */
   close(): void {
-    if (this.#index !== undefined) closeSync(this.#index)
+    for (const file of [this.#index, this.#log]) if (file !== undefined) closeSync(file)
     this.#index = undefined
+    this.#log = undefined
   }
 }

@@ -565,8 +565,7 @@ export class SqliteJournal implements Journal {
     switch (report.kind) {
       case 'committed':
         // The commits of a copy are durable in the log, which also keeps out a second writer.
-        if (this.#pendingCommit !== undefined && !this.#finds(readers => readers.segments.has(report.number)))
-          return
+        if (this.#pendingCommit !== undefined && !this.#findsCommit(report.number)) return
         this.#copy?.lag.written(report.number)
         return this.#completeCommit()
       case 'refused':
@@ -595,6 +594,13 @@ export class SqliteJournal implements Journal {
         this.#compaction?.fail(report.error)
         return this.#failCommit(report.error)
     }
+  }
+
+  #findsCommit(number: number): boolean {
+    return this.#finds(({ segments }) => {
+      this.#opened.guard()?.checkLogHeader()
+      return segments.has(number)
+    })
   }
 
   /** Whether what the writer has reported is in the journal's files. If not, the journal has failed. */

@@ -37,6 +37,12 @@ for (const { name, ownThread } of writers)
       await assert.rejects(append(), { code: 'JournalFailed', message: /write-ahead log was deleted/ })
     })
 
+    test('reports no commit once its log is truncated', async t => {
+      const { path, append } = await opened(t, { ownThread })
+      fs.truncateSync(join(path, 'journal.db-wal'))
+      await assert.rejects(append(), { code: 'JournalFailed', message: /truncated its write-ahead log/ })
+    })
+
     test('reports no commit once its database is deleted', async t => {
       const { path, append } = await opened(t, { ownThread })
       rmSync(join(path, 'journal.db'))
