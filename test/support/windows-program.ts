@@ -33,10 +33,14 @@ for (const key of ['secret', 'n15']) await client.actor(note, key).output()
 await client.close()
 
 const file = join(path, 'journal.db')
-const before = statSync(file, { bigint: true }).ino
+const inode = () => statSync(file, { bigint: true }).ino
+// Compared after each compaction, since the second copy may get the inode of the first file.
+const inodes = new Set([inode()])
 await runtime.actor(note, 'secret').erase()
+inodes.add(inode())
 await runtime.compact()
-assert.notEqual(statSync(file, { bigint: true }).ino, before)
+inodes.add(inode())
+assert.ok(inodes.size > 1, 'a copy has replaced the file')
 await runtime.backup(backup)
 assert.deepEqual(await queryJournal(path, 'SELECT count(*) AS count FROM actors'), [{ count: 16 }])
 await runtime.stop()
