@@ -326,11 +326,10 @@ function viewOf(bytes: Buffer): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-const { charCodeAt } = String.prototype
-
 /** `text.charCodeAt(index)` for hot loops. V8 has many kinds of string, and would look the method up for each character. */
 export function codeAt(text: string, index: number): number {
-  return charCodeAt.call(text, index)
+  // Not from a constant of this module: the bundle makes that a variable, and V8 then does not inline the call.
+  return String.prototype.charCodeAt.call(text, index)
 }
 
 /** The longest string whose length fits into its first byte. */
