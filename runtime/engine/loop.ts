@@ -18,7 +18,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import { Wakeup } from '../../actors/util/listeners.js'
 import { inEmptyContext } from '../util/async-context.js'
 import type { ActorCache } from './commit/actor-cache.js'
-import { type Chooser, chooserOf, type Extension, hasStepHooks } from './commit/extension.js'
+import { type Chooser, chooserOf, type Extension, type ExtensionsWith } from './commit/extension.js'
 import {
   abandon,
   abandonSent,
@@ -44,7 +44,7 @@ interface LoopParts {
   readonly sources: CommandSources
   readonly cache: ActorCache
   readonly dispatcher: Dispatcher
-  readonly extensions: readonly Extension[]
+  readonly extensions: ExtensionsWith
   /** The commands of the journal that are to be stepped first. */
   readonly pending: readonly Command[]
   /** Called once if the loop fails, after it has ended. */
@@ -69,7 +69,6 @@ export class Loop {
   state: 'running' | 'stopping' | 'stopped' | 'failed' = 'running'
   readonly #options: LoopOptions
   readonly #parts: LoopParts
-  readonly #stepExtensions: readonly Extension[]
   readonly #chooser: Chooser | undefined
   #durable: Base
   /** The commit that is being written. */
@@ -88,8 +87,7 @@ export class Loop {
     const { journal, clock, storage, commitScheduler } = options
     this.#options = options
     this.#parts = parts
-    this.#stepExtensions = parts.extensions.filter(hasStepHooks)
-    this.#chooser = chooserOf(parts.extensions)
+    this.#chooser = chooserOf(parts.extensions.chooser)
     const state = durableState(journal, (address, now) => parts.cache.get(address, now))
     this.#durable = { position: journal.position, pending: parts.pending, state }
     this.#isJournalFull = storage?.has('journal') === true
@@ -125,7 +123,7 @@ export class Loop {
     const now = this.#options.clock.now()
     this.#findWork(now)
     const open = this.#commitToFill(now)
-    const stepper = new Stepper(open, this.#stepExtensions)
+    const stepper = new Stepper(open, extensions)
     const from = open.entries.length
     // While the disk is idle, half of a burst may be committed first.
     if (this.#writing === undefined && this.#pace.fill !== undefined)
@@ -134,7 +132,7 @@ export class Loop {
     open.observer?.paused()
     if (open.size === 0 && open.isEmpty && !this.#wantsCommit && !this.#isJournalFull) this.#open = undefined
     let expectsMore = false
-    for (const extension of extensions) if (extension.afterSteps?.(open, from)) expectsMore = true
+    for (const extension of extensions.afterSteps) if (extension.afterSteps?.(open, from)) expectsMore = true
     // A commit waits only in the turn that adds its first entries, or a steady stream of commands could delay it until it is full.
     if (!expectsMore || from > 0) this.#sendIfReady()
   }
@@ -146,7 +144,7 @@ export class Loop {
     this.#findWork(now)
     if (this.#isBlocked) return
     const open = this.#commitToFill(now)
-    chooser.fill(new Stepper(open, this.#stepExtensions), this.#parts.sources)
+    chooser.fill(new Stepper(open, this.#parts.extensions), this.#parts.sources)
     open.observer?.paused()
     this.#send(open)
   }
@@ -157,7 +155,7 @@ export class Loop {
     const { sources, extensions } = this.#parts
     sources.fetchDue(now)
     const isQuiet = sources.internalSize === 0 && this.#durable.pending.length === 0
-    for (const extension of extensions) extension.advance?.(isQuiet)
+    for (const extension of extensions.advance) extension.advance?.(isQuiet)
   }
 
   /** The open commit, or a new one, ready for steps at that time. */
@@ -189,7 +187,7 @@ export class Loop {
     const { journal, log = journal } = this.#options
     const { sources, extensions, dispatcher } = this.#parts
     open.observer?.committing()
-    for (const extension of extensions) extension.beforeCommit?.(open)
+    for (const extension of extensions.beforeCommit) extension.beforeCommit?.(open)
     const sent: SentCommit = {
       open,
       commit: open.toCommit(),
@@ -241,9 +239,9 @@ export class Loop {
     this.#materialization.committed(commit)
     sources.committed(commit, hasAllDue)
     for (const instance of open.instances.values()) cache.committed(instance, now)
-    for (const extension of extensions) extension.committed?.(commit, open)
+    for (const extension of extensions.committed) extension.committed?.(commit, open)
     if (commit.deadLetters.length + commit.settledLetters.length > 0)
-      for (const extension of extensions) extension.lettersChanged?.(commit)
+      for (const extension of extensions.lettersChanged) extension.lettersChanged?.(commit)
     cache.sweep(now)
   }
 
@@ -267,7 +265,7 @@ export class Loop {
       for (const address of instances.keys()) cache.forgetState(address)
     }
     replyJournalFull(sources.putBack(lost.flatMap(one => one.taken)), error.message, false)
-    for (const extension of extensions) extension.rolledBack?.(this.#durable.position, error)
+    for (const extension of extensions.rolledBack) extension.rolledBack?.(this.#durable.position, error)
     storage?.fails('journal', error.message)
     this.#isJournalFull = storage !== undefined
     this.#timer.backOff(limits.journalFullRetryMs)
@@ -298,20 +296,25 @@ export class Loop {
     const { sources, extensions } = this.#parts
     const pending = this.#open?.pending.size ?? (this.#writing?.after ?? this.#durable).pending.length
     if (pending > 0 || sources.size > 0) return true
-    if (this.state === 'running' && (sources.isDue(this.#options.clock.now()) || extensions.some(canAdvance)))
+    if (
+      this.state === 'running' &&
+      (sources.isDue(this.#options.clock.now()) || extensions.canAdvance.some(canAdvance))
+    )
       return true
     return this.#open === undefined && this.#wantsCommit
   }
 
   /** Whether a commit is needed even without commands. */
   get #wantsCommit(): boolean {
-    return this.#parts.extensions.some(wantsCommit) || this.#commitDueAt <= this.#options.clock.now()
+    return (
+      this.#parts.extensions.wantsCommit.some(wantsCommit) || this.#commitDueAt <= this.#options.clock.now()
+    )
   }
 
   get #commitDueAt(): number {
     let at = Number.POSITIVE_INFINITY
     if (this.state === 'running')
-      for (const one of this.#parts.extensions) at = Math.min(at, one.commitDueAt ?? at)
+      for (const one of this.#parts.extensions.commitDueAt) at = Math.min(at, one.commitDueAt ?? at)
     return at
   }
 
@@ -346,7 +349,7 @@ export class Loop {
     this.state = state
     this.#timer.cancel()
     this.#pace.close?.()
-    for (const extension of extensions) extension.stop?.()
+    for (const extension of extensions.stop) extension.stop?.()
     dispatcher.stop()
     refuseAll(sources.remainingExternal(), 'the runtime ended before the command was applied')
     abandon(this.#open, 'the runtime ended before the command was committed')

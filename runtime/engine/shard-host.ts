@@ -15,7 +15,7 @@ import { ActorCache } from './commit/actor-cache.js'
 import { auditLog } from './commit/audit-records.js'
 import { conditions } from './commit/conditions.js'
 import { redrives } from './commit/dead-letters.js'
-import type { Extension, Host } from './commit/extension.js'
+import { byMember, type Extension, type Host } from './commit/extension.js'
 import { HeldForCode } from './commit/held-for-code.js'
 import { ActivityRunner, type RunnerOptions, type Successor } from './dispatch/activity-runner.js'
 import { Dispatcher } from './dispatch/dispatcher.js'
@@ -119,7 +119,7 @@ export class ShardHost implements Host {
       sources: this.#sources,
       cache: this.cache,
       dispatcher: new Dispatcher(options, this, this.runner, extensions),
-      extensions,
+      extensions: byMember(extensions),
       pending,
       onFailed: error => {
         this.runner.abort('the runtime failed')

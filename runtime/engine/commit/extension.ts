@@ -58,11 +58,32 @@ export interface Extension {
   stop?(): void
 }
 
-/** Whether the stepper has to call it. Each command passes all of these. */
-export function hasStepHooks(one: Extension): boolean {
-  return Boolean(
-    one.hold ?? one.release ?? one.intercept ?? one.beforeStep ?? one.refuseStart ?? one.tookEffect,
-  )
+/** For each member that loop and stepper use, the extensions that have it. Asking all the others would slow down every command. */
+export type ExtensionsWith = Readonly<
+  Record<Exclude<keyof Extension, 'dispatch' | 'resumed'>, readonly Extension[]>
+>
+
+export function byMember(extensions: readonly Extension[]): ExtensionsWith {
+  const having = (member: keyof Extension) => extensions.filter(one => member in one)
+  return {
+    canAdvance: having('canAdvance'),
+    advance: having('advance'),
+    chooser: having('chooser'),
+    hold: having('hold'),
+    release: having('release'),
+    intercept: having('intercept'),
+    beforeStep: having('beforeStep'),
+    refuseStart: having('refuseStart'),
+    tookEffect: having('tookEffect'),
+    afterSteps: having('afterSteps'),
+    wantsCommit: having('wantsCommit'),
+    commitDueAt: having('commitDueAt'),
+    beforeCommit: having('beforeCommit'),
+    committed: having('committed'),
+    lettersChanged: having('lettersChanged'),
+    rolledBack: having('rolledBack'),
+    stop: having('stop'),
+  }
 }
 
 export interface Chooser {

@@ -18,7 +18,7 @@ import { implicitStartFor, NotStarted } from '../step/create-actor.js'
 import { repetition } from '../step/recent-commands.js'
 import { withoutCondition } from './conditions.js'
 import { isDeadLetterCommand } from './dead-letters.js'
-import type { Extension, Steps } from './extension.js'
+import type { ExtensionsWith, Steps } from './extension.js'
 import { isOfAction, stepFailures } from './failure-report.js'
 import { withoutCaller } from './legacy.js'
 import type { OpenCommit } from './open-commit.js'
@@ -32,13 +32,13 @@ const PENDING_AT_ONCE_MAX = 8
 
 export class Stepper implements Steps {
   readonly open: OpenCommit
-  readonly #extensions: readonly Extension[]
+  readonly #extensions: ExtensionsWith
   /** If set, collects the commands that an actor has held and a step releases, instead of stepping them at once. */
   released: Command[] | undefined
   /** With `released`: a message has only reopened its actor, and must be taken again after those commands. */
   isPostponed = false
 
-  constructor(open: OpenCommit, extensions: readonly Extension[]) {
+  constructor(open: OpenCommit, extensions: ExtensionsWith) {
     this.open = open
     this.#extensions = extensions
   }
@@ -120,7 +120,8 @@ export class Stepper implements Steps {
     const { open } = this
     if (delivery?.refusal !== undefined) return this.#refuseUnlessRepeated(given, delivery, delivery.refusal)
     if (given.kind === 'operator' || given.onlyIf !== undefined || delivery?.until !== undefined)
-      for (const extension of this.#extensions) if (extension.intercept?.(given, delivery, this)) return
+      for (const extension of this.#extensions.intercept)
+        if (extension.intercept?.(given, delivery, this)) return
     this.prepare(given)
     const command = this.observe(given.onlyIf ? withoutCondition(given) : given)
     const { position } = open
@@ -192,7 +193,7 @@ export class Stepper implements Steps {
     try {
       const before = started ?? this.open.actor(command.target)
       if (before === undefined)
-        for (const extension of this.#extensions) {
+        for (const extension of this.#extensions.refuseStart) {
           const error = extension.refuseStart?.(command)
           if (error !== undefined) return { kind: 'refused', error, needsNoLetter: true }
         }
@@ -219,7 +220,7 @@ export class Stepper implements Steps {
 
   tookEffect(command: Command, seq?: number): void {
     if (command.kind === 'operator' || command.caller !== undefined)
-      for (const extension of this.#extensions) extension.tookEffect?.(command, seq, this.open)
+      for (const extension of this.#extensions.tookEffect) extension.tookEffect?.(command, seq, this.open)
   }
 
   /** Commands that an actor has held go before anything that was sent later. */
@@ -232,18 +233,19 @@ export class Stepper implements Steps {
 
   /** Whether an extension has held or refused the command. */
   hold(command: Command, delivery: Delivery | undefined): boolean {
-    for (const extension of this.#extensions) if (extension.hold?.(command, delivery, this.open)) return true
+    for (const extension of this.#extensions.hold)
+      if (extension.hold?.(command, delivery, this.open)) return true
     return false
   }
 
   /** Asks the extension that has held this command to release it. False if none does: then it must not be stepped. */
   #releaseIfHeld({ heldAs }: Command): boolean {
-    return heldAs === undefined || this.#extensions.some(one => one.release?.(heldAs, this.open))
+    return heldAs === undefined || this.#extensions.release.some(one => one.release?.(heldAs, this.open))
   }
 
   /** Steps the commands that extensions need the target to get before this one. */
   prepare(command: Command): void {
-    for (const extension of this.#extensions) {
+    for (const extension of this.#extensions.beforeStep) {
       const given = extension.beforeStep?.(command, this.open)
       if (given === undefined) continue
       const earlier = this.observe(given)
