@@ -131,7 +131,10 @@ export class EngineSystem implements System {
 
   fire(actor: number, timer: number): void {
     const record = this.#record(actor)
-    this.#handle(timerCommand(record, record.timers[timer]!))
+    const fired = record.timers[timer]!
+    // The interpreter has no clock. Moving to a distant date would pass the deadlines of steps that a join has yet to begin.
+    if (fired.dueAt >= 1e9) Object.assign(fired, { dueAt: record.at })
+    this.#handle(timerCommand(record, fired))
   }
 
   cancel(): void {
