@@ -644,7 +644,8 @@ class Actor {
     }
     for (const one of threads) {
       if (!one.isStopped) this.#stop(one)
-      else if (one === caller || one.wait !== undefined) this.#interrupt(one)
+      // A caller that its group has stopped already keeps its place among the other members.
+      else if ((one === caller && !this.#ready.includes(one)) || one.wait !== undefined) this.#interrupt(one)
     }
   }
 
