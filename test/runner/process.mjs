@@ -37,7 +37,7 @@ function leaving() {
   return left.filter((_, at) => least[at] > (least[at - 1] ?? 0)).map(({ source }) => source)
 }
 
-/** What tests replace. A file that leaves one of them changed is the last of its process, or it could fail whichever file comes next. */
+/** What tests replace or add to. A file that leaves one of them changed is the last of its process, or it could fail whichever file comes next. */
 function globals() {
   return {
     Date,
@@ -50,6 +50,8 @@ function globals() {
     'Error.prepareStackTrace': Error.prepareStackTrace,
     'Error.stackTraceLimit': Error.stackTraceLimit,
     'the working directory': process.cwd(),
+    // Blobs are read from any runtime of the process, so one that was killed or never stopped would answer for later files.
+    'the sources of blobs': globalThis[Symbol.for('perdure.blobs')]?.sources.size ?? 0,
   }
 }
 
