@@ -32,6 +32,7 @@ import { LostAttempts } from './recovery/lost-attempts.js'
 import { PendingWorkScan } from './recovery/pending-work-scan.js'
 import { type DetectorOptions, PoisonDetector } from './recovery/poison-detector.js'
 import { PoisonLetters } from './recovery/poison-letters.js'
+import { PoisonLock } from './recovery/poison-lock.js'
 import { ShardPause } from './recovery/shard-pause.js'
 import type { ActorInstance } from './step/actor-instance.js'
 import { isOfAttempt, memberGoneCommand } from './step/attempt-commands.js'
@@ -86,11 +87,12 @@ export class ShardHost implements Host {
     this.#sources = new CommandSources(options, inbox, this)
     this.retention = new Retention(options, this)
     const poisonLetters = new PoisonLetters(journal, limits)
-    const poisonDetector = PoisonDetector.ifNeeded(options, pending, poisonLetters)
+    const withLock = { ...options, poisonLock: options.poisonLock ?? new PoisonLock() }
+    const poisonDetector = PoisonDetector.ifNeeded(withLock, pending, poisonLetters)
     const backfill = new AttributeBackfill(options)
     this.deadLetterLimiter = new DeadLetterLimiter(options, this)
     this.queues = options.features.createQueues(options, this)
-    this.runner = new ActivityRunner(options, this, lostAttempts)
+    this.runner = new ActivityRunner(withLock, this, lostAttempts)
     this.#workScan = new PendingWorkScan({ ...options, host: this, runner: this.runner, lostAttempts })
     const listed: readonly (Extension | undefined)[] = [
       // It comes first, since the next three look at the entries and removals that it adds to a commit.

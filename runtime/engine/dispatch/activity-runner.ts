@@ -58,6 +58,7 @@ export interface RunnerOptions extends ShardOptions {
   readonly followers: Followers
   /** Serializes, among the shards of a process, the restart of activities suspected of crashes. Absent for a single shard. */
   readonly suspectsLock?: PoisonLock
+  readonly poisonLock?: PoisonLock
 }
 
 const OBSOLETE = 'the actor no longer waits for this activity'
@@ -392,13 +393,23 @@ export class ActivityRunner {
     // After a stop, nothing begins.
     if (this.#stopping && (this.#isStopped || task.state !== 'started')) return
     const pool = this.#pools.of(token.actor)
-    if (pool.waiting === 0 && pool.hasFreeSlot)
+    if (pool.waiting === 0 && pool.hasFreeSlot && (this.#stopping || !this.#isDelayed()))
       this.#startUnlessLate(new Request(invocation, token, source, this.#options), now)
     else if (!pool.push(token)) this.#overflowed.add(pool)
   }
 
+  #isDelayed(): boolean {
+    return this.#options.poisonLock?.delaysActivities(this.#afterDelay) === true
+  }
+
+  readonly #afterDelay = (): void =>
+    void this.#options.clock.soon(() => {
+      for (const pool of this.#pools.all()) this.#fill(pool)
+      this.#host.wake()
+    })
+
   #fill(pool: SlotPool): void {
-    while (!this.#stopping && pool.hasFreeSlot) {
+    while (!this.#stopping && pool.hasFreeSlot && !this.#isDelayed()) {
       const token = pool.shift()
       if (token === undefined) return
       const request = this.#findCurrent(token)

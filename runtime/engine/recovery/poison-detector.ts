@@ -14,7 +14,7 @@
  * Invariants:
  * - While suspects are stepped, only the first durable pending command can have begun its step.
  * - A command is abandoned only after `poisonAttemptsMax - 1` crashes in which it was that command in its shard, and
- *   from the second on in the whole process.
+ *   from the second on in the whole process. No activity begins during its last attempt.
  * - The commit that admits a command consumes its inbox offset. No later commit names that offset.
  */
 
@@ -61,21 +61,27 @@ export class PoisonDetector implements Extension, Chooser {
     pending: readonly Command[],
     letters: PoisonLetters,
   ): PoisonDetector | undefined {
-    const suspects = pending.some(isMarked) ? pending.length : 0
+    const suspects = pending.some(isMarked) ? pending : []
     const wasKilled = options.wasKilled ?? options.journal.wasKilled
-    return wasKilled || suspects > 0 ? new PoisonDetector(options, suspects, letters) : undefined
+    return wasKilled || suspects.length > 0 ? new PoisonDetector(options, suspects, letters) : undefined
   }
 
   private constructor(
     { limits, poisonLock = new PoisonLock() }: DetectorOptions,
-    suspects: number,
+    suspects: readonly Command[],
     letters: PoisonLetters,
   ) {
     this.#limits = limits
     this.#lock = poisonLock
     this.#letters = letters
-    this.#progress = { left: limits.commitCommandsMax, suspects, isMarked: false, deliveries: new Map() }
-    if (suspects > 0) poisonLock.suspect(this)
+    this.#progress = {
+      left: limits.commitCommandsMax,
+      suspects: suspects.length,
+      isMarked: false,
+      deliveries: new Map(),
+    }
+    if (suspects.length > 0) poisonLock.suspect(this)
+    if (suspects[0]?.attempts === limits.poisonAttemptsMax - 1) poisonLock.beginLastAttempt(this)
   }
 
   get isActive(): boolean {
@@ -99,6 +105,7 @@ export class PoisonDetector implements Extension, Chooser {
 
   committed(): void {
     if (this.#before === undefined) return
+    if (this.#before.isMarked) this.#lock.endLastAttempt(this)
     this.#before = undefined
     if (this.#progress.suspects === 0 && !this.#progress.isMarked) this.#lock.over(this)
   }

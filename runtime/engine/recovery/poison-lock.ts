@@ -8,7 +8,29 @@ export class PoisonLock {
   /** Shards with suspects from earlier processes. */
   readonly #suspicious = new Set<object>()
   readonly #waiting = new Map<object, () => void>()
+  /** Shards with a command that one more crash would make a dead letter. */
+  readonly #atLastAttempt = new Set<object>()
+  readonly #delayed = new Set<() => void>()
   #holder: object | undefined
+
+  /** No activity begins until `endLastAttempt`: if it crashed the process, the command would get the blame. */
+  beginLastAttempt(shard: object): void {
+    this.#atLastAttempt.add(shard)
+  }
+
+  endLastAttempt(shard: object): void {
+    if (!this.#atLastAttempt.delete(shard) || this.#atLastAttempt.size > 0) return
+    const delayed = [...this.#delayed]
+    this.#delayed.clear()
+    for (const wake of delayed) wake()
+  }
+
+  /** If so, `wake` is called when they may begin. */
+  delaysActivities(wake: () => void): boolean {
+    if (this.#atLastAttempt.size === 0) return false
+    this.#delayed.add(wake)
+    return true
+  }
 
   suspect(shard: object): void {
     this.#suspicious.add(shard)
@@ -28,6 +50,7 @@ export class PoisonLock {
 
   /** Call when the shard has no marked commands left, or has stopped. */
   over(shard: object): void {
+    this.endLastAttempt(shard)
     this.#suspicious.delete(shard)
     this.#waiting.delete(shard)
     if (this.#holder === shard) this.#holder = undefined

@@ -19,7 +19,7 @@ import { Followers } from '../../../runtime/engine/dispatch/followers.js'
 import { ShardHost } from '../../../runtime/engine/shard-host.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { shardFeatures } from '../../../runtime/features/built-in.js'
-import { defineActor, ref } from '../../../runtime/index.js'
+import { activity, defineActor, ref, workflow } from '../../../runtime/index.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { noise } from '../../support/journal-commits.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
@@ -113,6 +113,49 @@ suite('a shard host', () => {
     ])
     await runtime.actor(note, 'k8').waitFor(({ seq }) => seq === 2)
     await runtime.stop()
+  })
+
+  test('begins no activity while one more crash would make a dead letter of a command', async () => {
+    const journal = new MemoryJournal()
+    const wasStepped: boolean[] = []
+    const work = activity(() => {
+      wasStepped.push(journal.read('note/n') !== undefined)
+      return new Promise(() => {})
+    })
+    const job = workflow({
+      type: 'job',
+      version: '1',
+      actors: { work },
+      *run({ work }) {
+        yield* work(undefined)
+      },
+    })
+    const begin = (append = (commit: Parameters<MemoryJournal['append']>[0]) => journal.append(commit)) => {
+      const host = new ShardHost({
+        features: shardFeatures,
+        journal,
+        log: { append },
+        inbox: { shift: () => undefined, size: 0, onArrival() {} },
+        bindings: new Bindings([note, job]),
+        clock: new SystemClock(),
+        limits,
+        logger,
+        followers: new Followers(error => assert.fail(String(error))),
+        onFailed: failed,
+      })
+      host.start()
+      return host
+    }
+    const [event, attempts] = [{ type: 'WRITE', text: 'healthy' }, limits.poisonAttemptsMax - 1]
+    const pending: Command[] = [{ kind: 'message', commandId: 'w', target: 'note/n', event, attempts }]
+    const first = begin(commit => journal.append({ ...commit, pending }))
+    first.submit({ kind: 'start', commandId: 's', target: 'job/j', input: undefined })
+    await until(() => wasStepped.length === 1 || undefined)
+    first.kill()
+    const second = begin()
+    await until(() => wasStepped.length === 2 || undefined)
+    second.kill()
+    assert.deepEqual(wasStepped, [false, true])
   })
 
   for (const wasKilled of [false, true])
