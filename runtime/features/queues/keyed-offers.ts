@@ -2,25 +2,18 @@
  * The attempts of one activity in one shard by key and priority, and which keys have changed since they were last
  * reported to the coordinator. A key without attempts is forgotten.
  *
- * When too many attempts wait, the longest backlogs are cut, so that every key keeps its first attempts in memory.
+ * When too many attempts wait, the longest backlogs are cut, so that every key keeps its first attempts. The others wait in the overflow.
+ * Invariant: a key with attempts there is low, or has more waiting ones than its `refillAt`.
  */
 
 import TinyQueue from 'tinyqueue'
+import { OfferOverflow, type Place, type StoredPlace } from '../../../journal/sqlite/offer-overflow.js'
 import type { KeyBacklog } from '../../engine/ports/queues.js'
 
 /** How many priorities of a key are reported. If more are granted in one sync, they count with the last one. */
 const PRIORITIES_MAX = 32
 
-interface Rank {
-  readonly priority: number
-  /** Since when it waits, in ms since 1970. */
-  readonly since: number
-}
-
-export interface Offer extends Rank {
-  readonly key: string
-  /** Orders attempts of the same rank. */
-  readonly number: number
+export interface Offer extends Place {
   /** Undefined once it is removed. */
   readonly state: string | undefined
 }
@@ -30,19 +23,35 @@ interface Key<Attempt> {
   offers: TinyQueue<Attempt>
   waiting: number
   running: number
-  /** The best attempt that is only in the journal, and the number of waiting ones at which the journal is read again. */
-  cut?: { readonly at: Rank; readonly refillAt: number } | undefined
+  /** If it has attempts in the overflow: the number of waiting ones at which some are taken back. */
+  refillAt: number | undefined
 }
 
 export class KeyedOffers<Attempt extends Offer> {
-  /** Whether a key that was cut is running out of attempts. */
-  wantsRefill = false
   readonly #keys = new Map<string, Key<Attempt>>()
   readonly #changed = new Set<string>()
+  readonly #overflow = new OfferOverflow()
+  /** Keys with attempts in the overflow that are running out of others, in the order in which they get them. */
+  readonly #low = new Set<string>()
   readonly #hasPriorities: boolean
+  /** How many attempts remain after a cut. */
+  readonly #kept: number
+  #waitingKeys = 0
+  /** The priority of the last key that lost all its attempts in a cut. */
+  #cutPriority = Number.POSITIVE_INFINITY
 
-  constructor(hasPriorities: boolean) {
+  constructor(hasPriorities: boolean, offersMax: number) {
     this.#hasPriorities = hasPriorities
+    // A quarter of the space is freed at once, since choosing what to remove sorts all attempts.
+    this.#kept = Math.ceil(0.75 * offersMax)
+  }
+
+  get overflowed(): number {
+    return this.#overflow.size
+  }
+
+  get wantsRefill(): boolean {
+    return this.#low.size > 0 && this.#waitingKeys < this.#kept
   }
 
   get size(): number {
@@ -59,27 +68,41 @@ export class KeyedOffers<Attempt extends Offer> {
     return offers?.peek()
   }
 
-  /** An attempt does not pass one of its key that was cut. */
-  admits(name: string, rank: Rank): boolean {
-    const cut = this.#keys.get(name)?.cut
-    return cut === undefined || compareRanks(rank, cut.at) < 0
+  /** Puts the attempt in the overflow unless it goes before all that are there of its key. Nor does a new key pass those that were cut. */
+  admits(attempt: Attempt): boolean {
+    if (this.#overflow.size === 0) return true
+    const [first] = this.#overflow.first(attempt.key, 1)
+    if (first === undefined) {
+      const isFull = this.#waitingKeys >= this.#kept && attempt.priority >= this.#cutPriority
+      if (!isFull || this.first(attempt.key) !== undefined) return true
+      this.#low.add(attempt.key)
+    } else if (compare(attempt, first) < 0) return true
+    this.#overflow.add(attempt)
+    return false
   }
 
   /** Called after the attempt's state has changed. */
   update(attempt: Attempt, before: string | undefined): void {
-    const key = this.#keys.get(attempt.key) ?? { offers: heapOf<Attempt>([]), waiting: 0, running: 0 }
+    const key = this.#keys.get(attempt.key) ?? {
+      offers: heapOf<Attempt>([]),
+      waiting: 0,
+      running: 0,
+      refillAt: undefined,
+    }
+    const wasWaiting = key.waiting > 0
     if (before !== undefined) key[before === 'waiting' ? 'waiting' : 'running']--
     if (attempt.state !== undefined) key[isWaiting(attempt) ? 'waiting' : 'running']++
     if (isWaiting(attempt)) key.offers.push(attempt)
     if (key.offers.length > 2 * key.waiting) key.offers = heapOf(key.offers.data.filter(isWaiting))
-    if (key.cut !== undefined && key.waiting <= key.cut.refillAt) this.wantsRefill = true
+    this.#waitingKeys += Number(key.waiting > 0) - Number(wasWaiting)
+    if (key.refillAt !== undefined && key.waiting <= key.refillAt) this.#low.add(attempt.key)
     if (key.waiting + key.running > 0) this.#keys.set(attempt.key, key)
     else this.#keys.delete(attempt.key)
     this.#changed.add(attempt.key)
   }
 
-  /** Chooses the attempts to remove so that `kept` remain: first each key's best one stays, then its second best, and so on. */
-  cutTo(kept: number): Attempt[] {
+  /** Returns the attempts that it has moved to the overflow: first each key's best one stays, then its second best, and so on. */
+  cut(): Attempt[] {
     const ranked = [...this.#keys.values()]
       .flatMap(key =>
         key.offers.data
@@ -88,17 +111,35 @@ export class KeyedOffers<Attempt extends Offer> {
           .map((attempt, index) => ({ key, attempt, index })),
       )
       .sort((a, b) => a.index - b.index || compare(a.attempt, b.attempt))
-    const removed = ranked.slice(kept)
+    const removed = ranked.slice(this.#kept)
     // Backwards, so that each key ends with the best of its removed attempts.
-    for (const { key, attempt, index } of removed.toReversed())
-      key.cut = index === 0 ? undefined : { at: attempt, refillAt: Math.floor(index / 2) }
+    for (const { key, attempt, index } of removed.toReversed()) {
+      this.#overflow.add(attempt)
+      key.refillAt = Math.floor(index / 2)
+      if (index === 0) this.#cutPriority = attempt.priority
+    }
     return removed.map(({ attempt }) => attempt)
   }
 
-  /** Called when a scan begins that finds all attempts that were cut. */
-  refill(): void {
-    this.wantsRefill = false
-    for (const key of this.#keys.values()) key.cut = undefined
+  /** Takes up to `max` attempts out of the overflow. @param restore adds the attempt again, unless it has ended */
+  refill(max: number, restore: (place: StoredPlace) => void): void {
+    const share = Math.max(1, Math.floor(this.#kept / (this.#waitingKeys + this.#low.size)))
+    let left = max
+    for (const name of this.#low) {
+      if (left <= 0 || !this.wantsRefill) return
+      const count = Math.min(left, Math.max(1, share - (this.#keys.get(name)?.waiting ?? 0)))
+      const places = this.#overflow.first(name, count + 1)
+      for (const place of places.slice(0, count)) {
+        restore(place)
+        this.#overflow.remove(place)
+      }
+      left -= places.length
+      const hasMore = places.length > count
+      const key = this.#keys.get(name)
+      if (key !== undefined) key.refillAt = hasMore ? Math.floor(share / 2) : undefined
+      this.#low.delete(name)
+      if (hasMore && (key?.waiting ?? 0) <= share / 2) this.#low.add(name)
+    }
   }
 
   /** The next reports will contain every key. */
@@ -140,10 +181,12 @@ function heapOf<Attempt extends Offer>(attempts: Attempt[]): TinyQueue<Attempt> 
   return new TinyQueue(attempts, compare)
 }
 
-function compareRanks(a: Rank, b: Rank): number {
-  return a.priority - b.priority || a.since - b.since
-}
-
-function compare(a: Offer, b: Offer): number {
-  return compareRanks(a, b) || a.number - b.number
+function compare(a: StoredPlace, b: StoredPlace): number {
+  return (
+    a.priority - b.priority ||
+    a.since - b.since ||
+    a.offeredIn - b.offeredIn ||
+    a.token.epoch - b.token.epoch ||
+    a.token.task - b.token.task
+  )
 }

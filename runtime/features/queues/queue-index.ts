@@ -4,8 +4,8 @@
  * commit, so that their claims can be a part of it. An attempt stops counting as running only once that is durable.
  *
  * At most `queueOffersMax` waiting attempts of an activity are kept. The others are read by further scans, which pause while
- * that limit is reached, so a long backlog is read about once. Where keys take turns, a scan reads all records instead, and
- * keeps the first attempts of every key (keyed-offers.ts).
+ * that limit is reached, so a long backlog is read about once. Where keys take turns, the others keep their places in an
+ * overflow instead, and each record is read when its turn is near (keyed-offers.ts).
  */
 
 import { encodedLength } from '../../../actors/codec/codec.js'
@@ -23,6 +23,7 @@ import {
 } from '../../../actors/model/record.js'
 import type { StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
+import type { StoredPlace } from '../../../journal/sqlite/offer-overflow.js'
 import type { Backlog, Grant, QueuedActivity, QueueHost } from '../../engine/ports/queues.js'
 import type { ShardOptions } from '../../engine/ports/shard-options.js'
 import { resultOf } from '../../engine/step/attempt-commands.js'
@@ -41,7 +42,6 @@ const REPORTED_KEYS_MAX = 400
 type State = 'waiting' | 'claiming' | 'local' | 'leased' | 'handedOff'
 
 export interface IndexedAttempt extends Offer, Route {
-  readonly token: InvocationToken
   readonly group: Group
   /** Of the definition that its route comes from. */
   readonly version: string
@@ -291,7 +291,7 @@ export class QueueIndex {
   /** While attempts are left out, new ones do not pass them. */
   #admits(attempt: IndexedAttempt, scanned: Group | undefined): boolean {
     const { group } = attempt
-    if (group.keyed !== undefined) return group.keyed.admits(attempt.key, attempt)
+    if (group.keyed !== undefined) return group.keyed.admits(attempt)
     const hasSpace = group.counts.waiting < this.#options.limits.queueOffersMax
     if (hasSpace && (group === scanned || !this.#partial.has(group))) return true
     group.hasOverflowed = true
@@ -299,14 +299,12 @@ export class QueueIndex {
     return false
   }
 
-  /** Frees a quarter of the space at once, since choosing what to remove sorts all attempts. */
   #cutOverfull(): void {
     if (this.#overfull.size === 0) return
     const { queueOffersMax } = this.#options.limits
     for (const group of this.#overfull) {
       if (group.counts.waiting <= queueOffersMax) continue
-      for (const attempt of group.keyed!.cutTo(Math.ceil(0.75 * queueOffersMax))) this.#remove(attempt)
-      group.hasOverflowed = true
+      for (const attempt of group.keyed!.cut()) this.#remove(attempt)
       this.#partial.add(group)
     }
     this.#overfull.clear()
@@ -330,7 +328,7 @@ export class QueueIndex {
       key,
       priority,
       since: this.#options.time === 'event' ? this.#options.clock.now() : (task.dueAt ?? startedAt),
-      number: this.revision,
+      offeredIn: actor.record.position,
       trace,
       bytes: isOffered(task) && queue !== undefined ? encodedLength(task) : 0,
       state: undefined,
@@ -381,7 +379,7 @@ export class QueueIndex {
           ...order,
         },
         offers: new Queue(),
-        keyed: order.takesTurns && new KeyedOffers(hasPriorities),
+        keyed: order.takesTurns && new KeyedOffers(hasPriorities, this.#options.limits.queueOffersMax),
         counts: noAttempts(),
         hasOverflowed: false,
         cursor: undefined,
@@ -404,11 +402,8 @@ export class QueueIndex {
 
   #toRefill(): Group | undefined {
     const half = this.#options.limits.queueOffersMax / 2
-    for (const group of this.#partial) {
-      const { keyed, cursor, counts } = group
-      if (counts.waiting <= half || (keyed !== undefined && (keyed.wantsRefill || cursor !== undefined)))
-        return group
-    }
+    for (const group of this.#partial)
+      if (group.keyed?.wantsRefill ?? group.counts.waiting <= half) return group
     return undefined
   }
 
@@ -425,18 +420,49 @@ export class QueueIndex {
     }
     const group = this.#toRefill()
     if (group === undefined) return
+    if (group.keyed !== undefined) return this.#refill(group, group.keyed)
     if (group.cursor === undefined) {
       group.hasOverflowed = false
-      group.keyed?.refill()
       group.cursor = this.#options.journal.pendingWork()
     }
     const space = this.#options.limits.queueOffersMax - group.counts.waiting
-    if (
-      this.#readPage(group.cursor, group.keyed === undefined ? Math.min(SCAN_PAGE, space) : SCAN_PAGE, group)
-    )
-      return
+    if (this.#readPage(group.cursor, Math.min(SCAN_PAGE, space), group)) return
     group.cursor = undefined
     if (!group.hasOverflowed) this.#partial.delete(group)
+  }
+
+  #refill(group: Group, keyed: KeyedOffers<IndexedAttempt>): void {
+    const actors = new Map<Address, ActorWork | undefined>()
+    keyed.refill(SCAN_PAGE, place => {
+      const { actor: address } = place.token
+      if (!actors.has(address)) {
+        const stored = this.#options.journal.read(address)
+        actors.set(address, stored && this.#actorOf(stored))
+      }
+      const actor = actors.get(address)
+      if (actor !== undefined) this.#restore(actor, place, group)
+    })
+    if (keyed.overflowed === 0) this.#partial.delete(group)
+    this.#cutOverfull()
+  }
+
+  /** Gives an attempt from the overflow its place, if it still waits. */
+  #restore(actor: ActorWork, { token, since, offeredIn }: StoredPlace, group: Group): void {
+    const { address, incarnation, invocations } = actor.record
+    if (incarnation !== token.incarnation) return
+    if (this.#actors.get(address)?.get(token.epoch, token.task) !== undefined) return
+    const invocation = itemsOf(invocations).find(({ epoch }) => epoch === token.epoch)
+    const task = invocation && taskAt(invocation, token.task)
+    if (invocation === undefined || task?.attempt !== token.attempt || stateOf(task, actor) !== 'waiting')
+      return
+    const policy = policyOf(actor, invocation)
+    if (policy === undefined) return
+    const route = routeOf(invocation.src, policy, task.input)
+    if ('status' in route) return this.#fail(actor, invocation, token.task, route)
+    const attempt = this.#create(actor, invocation, token.task, policy, route)
+    // After an upgrade it may belong to another group.
+    if (attempt.group === group || this.#admits(attempt, undefined))
+      this.#add(Object.assign(attempt, { since, offeredIn }), 'waiting')
   }
 
   /** False at the end. */

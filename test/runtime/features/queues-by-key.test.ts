@@ -74,6 +74,25 @@ for (const queueOffersMax of [100_000, 40])
       assert.ok(rt.engine.shard.host.queues.backlogs()[0]!.waiting <= queueOffersMax)
     })
 
+for (const keyCount of [3, 150])
+  test(`a long backlog of ${keyCount} keys is scanned once, and keeps its order within a millisecond`, async t => {
+    const job = queuedJob({ queue: 'mail', limitKey: n => n % keyCount })
+    const { rt, work } = fixture(t, { actors: [job], queues: 'elsewhere', limits: { queueOffersMax: 12 } })
+    await startJobs(rt, job, 300)
+    await rt.crash()
+    const order = (await work(1)) as number[]
+    const scans = t.mock.method(rt.engine.shard.journal, 'pendingWork')
+    const terminated = [200, 203, 206, 209, 212, 299]
+    for (const n of terminated) await rt.actor(job, `${n}`).terminate('test')
+    order.push(...((await work(100)) as number[]))
+    await startJobs(rt, job, 50, 300)
+    order.push(...((await work(350)) as number[]))
+    const byKey = (a: number, b: number) => (a % keyCount) - (b % keyCount)
+    const expected = [...Array(350).keys()].filter(n => !terminated.includes(n))
+    assert.deepEqual(order.sort(byKey), expected.sort(byKey))
+    assert.equal(scans.mock.callCount(), 0)
+  })
+
 test('keys take turns for the slots of the runtime too', async t => {
   const job = queuedJob({ concurrency: 100, limitKey: thousands }, ({ input }) =>
     input === 0 ? new Promise(resolve => rt.clock.after(10, () => resolve(0))) : Promise.resolve(input),

@@ -1,0 +1,75 @@
+/**
+ * The places of queued attempts for which a shard's index has no space, by key and rank. They are kept in a database in memory, where
+ * each takes about 150 bytes outside the heap. Nothing of it is stored: the index is rebuilt from the records.
+ */
+
+import type { InvocationToken } from '../../actors/model/command.js'
+import { type Connection, openDatabase } from '../files/database.js'
+
+/** An attempt's place in the line of its key. Lower values go first, then earlier invocations and tasks. */
+export interface Place {
+  readonly key: string
+  readonly priority: number
+  /** Since when it waits, in ms since 1970. */
+  readonly since: number
+  /** The position of the record in which it was first found. */
+  readonly offeredIn: number
+  readonly token: InvocationToken
+}
+
+type Row = Omit<Place, 'key' | 'token'> & Omit<InvocationToken, 'id'>
+
+export type StoredPlace = Omit<Place, 'token'> & { readonly token: Omit<InvocationToken, 'id'> }
+
+const RANK = 'priority, since, offeredIn, epoch, task'
+
+export class OfferOverflow {
+  size = 0
+  /** Open only while it has rows. */
+  #db: Connection | undefined
+
+  /** An attempt that is there already keeps its place. */
+  add({ key, priority, since, offeredIn, token }: Place): void {
+    const { epoch, task, actor, incarnation, attempt } = token
+    this.#db ??= create()
+    const row = [key, priority, since, offeredIn, epoch, task, actor, incarnation, attempt]
+    this.size += this.#db.run(
+      'INSERT OR IGNORE INTO place VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)',
+      ...row,
+    ).changes
+  }
+
+  first(key: string, count: number): StoredPlace[] {
+    // SQLite compiles a statement again for each value of a plain parameter in LIMIT.
+    const sql = `SELECT ${RANK}, actor, incarnation, attempt FROM place WHERE key = ? ORDER BY ${RANK} LIMIT ? + 0`
+    const rows = this.#db?.all<Row>(sql, key, count) ?? []
+    return rows.map(row => ({
+      key,
+      priority: row.priority,
+      since: row.since,
+      offeredIn: row.offeredIn,
+      token: row,
+    }))
+  }
+
+  remove({ token: { actor, incarnation, epoch, task, attempt } }: StoredPlace): void {
+    const sql =
+      'DELETE FROM place WHERE actor = ? AND incarnation = ? AND epoch = ? AND task = ? AND attempt = ?'
+    this.size -= this.#db?.run(sql, actor, incarnation, epoch, task, attempt).changes ?? 0
+    if (this.size > 0) return
+    this.#db?.close()
+    this.#db = undefined
+  }
+}
+
+function create(): Connection {
+  const db = openDatabase(':memory:', {})
+  db.exec(`
+    CREATE TABLE place (
+      key TEXT, priority NUMERIC, since NUMERIC, offeredIn INTEGER, epoch INTEGER, task INTEGER,
+      actor TEXT, incarnation INTEGER, attempt INTEGER,
+      PRIMARY KEY (actor, incarnation, epoch, task, attempt)
+    ) WITHOUT ROWID;
+    CREATE INDEX line ON place (key, ${RANK})`)
+  return db
+}
