@@ -18,12 +18,10 @@ export interface BenchOptions {
   readonly most: number
   /**
    * For the cluster bench: whether the server syncs each append, whether to measure only the messaging baseline, the
-   * number of shards, and the directory for CPU profiles of member and client. `scattered` gives the maintenance bench
-   * random keys.
+   * number of shards, and the directory for CPU profiles of member and client.
    */
   readonly syncAlways?: boolean
   readonly floor?: boolean
-  readonly scattered?: boolean
   readonly shards?: number
   readonly profiles?: string
   /** Where data directories are made; removed afterwards. */

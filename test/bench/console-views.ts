@@ -1,8 +1,10 @@
 /** A part of the search bench: how long the requests of the console's views take while actors change and some are retrying. */
+
 import { setTimeout as delay } from 'node:timers/promises'
 import { activity, type Runtime, workflow } from '../../runtime/index.js'
 import type { Line } from './bench.js'
 import { inFlight } from './in-flight.js'
+import { scattered } from './scattered.js'
 import { round } from './statistics.js'
 
 const CHANGES_A_SECOND = 5_000
@@ -21,7 +23,7 @@ const ROUTES = {
   stats: '/stats',
   system: '/system',
   audit: '/audit',
-  timeline: '/actors/payment/7/timeline',
+  timeline: `/actors/payment/${scattered(7)}/timeline`,
 }
 
 const charge = activity(() => Promise.reject(new Error('the gateway is down')), {
@@ -39,7 +41,7 @@ export const payment = workflow({
 
 /** Returns the slowest of several requests for each view. @param change changes the actor of that number. */
 export async function viewTimes(runtime: Runtime, change: (n: number) => Promise<unknown>): Promise<Line> {
-  const start = (n: number) => runtime.actor(payment, String(n)).start(undefined)
+  const start = (n: number) => runtime.actor(payment, scattered(n)).start(undefined)
   await inFlight(RETRYING, 128, start, () => {})
   const began = performance.now()
   const seconds = () => (performance.now() - began) / 1000

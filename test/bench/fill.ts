@@ -3,7 +3,7 @@
  * and record under other ids, written directly to the journal without syncs. Nine in ten have ended; the tenth waits
  * for its customer, with a distant timer.
  *
- * Ids are scattered like generated ids, so each insert lands in the middle of every index.
+ * Each copy has its own attributes, so that their indexes are as scattered as that of the ids.
  */
 import { rmSync } from 'node:fs'
 import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
@@ -12,20 +12,12 @@ import { thisProcess } from '../../runtime/compose.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { createRuntime } from '../../runtime/index.js'
 import { tap } from './floor.js'
-import { type BenchOrder, order, orderOf } from './order-machine.js'
+import { attributesOf, order, orderOf } from './order-machine.js'
 
 export const ORDERS_A_COMMIT = 128
 const STEPS_TOLD = 10
 /** One in this many orders is still active. */
 export const WAITING_EVERY = 10
-/** Odd, so its multiples modulo 2^32 are a permutation of all 32-bit numbers, in a scattered order. */
-const STRIDE = 0x9e3779b1
-
-/** The order of number `n` under a scattered id; ids are all of one length. */
-export function scatteredOrder(n: number): BenchOrder {
-  const id = (Math.imul(n, STRIDE) >>> 0).toString(16).padStart(8, '0')
-  return { ...orderOf(n), orderId: `o-${id}` }
-}
 
 /** The number of the last waiting order at or before `n`. */
 export function waitingBefore(n: number): number {
@@ -81,7 +73,7 @@ export async function recordOrder(path: string): Promise<Recorded> {
   const runtime = await createRuntime({ actors: [order], path, control: false })
   const seen = tap((runtime as EmbeddedRuntime).shard.journal)
   seen.open()
-  const input = scatteredOrder(0)
+  const input = orderOf(0)
   try {
     const actor = runtime.actor(order, input.orderId)
     await actor.start(input)
@@ -107,12 +99,20 @@ export function commitOf(recorded: Recorded, position: number, numbers: readonly
   const records: RecordChange[] = []
   for (const n of numbers) {
     const instance = n % WAITING_EVERY === 0 ? recorded.waiting : recorded.ended
-    const rename = renaming(recorded.orderId, scatteredOrder(n).orderId)
+    const rename = renaming(recorded.orderId, orderOf(n).orderId)
     const incarnation = position + entries.length + 1
     for (const entry of instance.entries)
       entries.push({ ...rename(entry), position: position + entries.length + 1 })
     const { record, ...rest } = rename(instance.last)
-    records.push({ ...rest, record: { ...record, incarnation, position: position + entries.length } })
+    records.push({
+      ...rest,
+      record: {
+        ...record,
+        attributes: attributesOf(orderOf(n)),
+        incarnation,
+        position: position + entries.length,
+      },
+    })
   }
   const at = Date.now()
   const none = { pending: [], published: [], deadLetters: [], settledLetters: [] }

@@ -12,15 +12,16 @@
  * `relative` compares the rate with a new one-shard journal of a thousand orders, measured right before and right
  * after. `relativeCpu` compares the CPU time of a command, which other load on the machine disturbs less.
  */
+
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Durability } from '../../journal/index.js'
 import { randomBits } from '../../machines/common/random.js'
 import type { Bench, BenchOptions, Figure, Line } from './bench.js'
 import { Clients } from './clients.js'
-import { fill, scatteredOrder, waitingBefore } from './fill.js'
+import { fill, waitingBefore } from './fill.js'
 import { floorOf } from './floor.js'
-import { type BenchOrder, commandsPerOrder, order } from './order-machine.js'
+import { type BenchOrder, commandsPerOrder, order, orderOf } from './order-machine.js'
 import { Shards } from './shards.js'
 import { Latencies, round } from './statistics.js'
 import { type Steady, steady } from './steady.js'
@@ -170,7 +171,7 @@ class Site {
     const openMs = performance.now() - began
     const latencies = new Latencies()
     const note = noteOf(point.contextKb ?? 0)
-    const input = (n: number): BenchOrder => ({ ...scatteredOrder(filled + n - 1), ...note })
+    const input = (n: number): BenchOrder => ({ ...orderOf(filled + n - 1), ...note })
     const clients = new Clients(shards, latencies, input)
     try {
       const old = await askOld(shards, filled)
@@ -197,7 +198,7 @@ async function askOld(shards: Shards, filled: number): Promise<Record<string, Fi
   for (let asked = 0; asked < OLD_ASKS; asked++) {
     const n = waitingBefore(bits() % filled)
     const began = performance.now()
-    await shards.actor(order, scatteredOrder(n).orderId).ask({ type: 'NUDGE' })
+    await shards.actor(order, orderOf(n).orderId).ask({ type: 'NUDGE' })
     latencies.note(performance.now() - began)
   }
   return { oldP50Ms: latencies.percentile(50), oldP99Ms: latencies.percentile(99) }

@@ -4,7 +4,7 @@
  */
 import { assign, setup } from 'xstate'
 import { defineActor } from '../../runtime/index.js'
-import type { BenchOrder } from './order-machine.js'
+import { attributesOf, type BenchOrder } from './order-machine.js'
 
 const waitMs = 90 * 24 * 3600_000
 
@@ -28,4 +28,4 @@ const machine = setup({
   },
 })
 
-export const idle = defineActor({ machine, version: '1' })
+export const idle = defineActor({ machine, version: '1', attributes: ({ context }) => attributesOf(context) })

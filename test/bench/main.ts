@@ -76,7 +76,7 @@ await new Command('bench')
   )
   .option(
     '--actors <n>',
-    'actors that are there (idle, search: 1000000), children of one parent (children), orders of which a tenth is live (cold: 1000000, cluster: 0)',
+    'actors that are there (idle, search: 1000000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0)',
     positive,
   )
   .option('--entries <n>', 'entries of one actor (history, ids)', positive, 1_000_000)
@@ -88,7 +88,6 @@ await new Command('bench')
     ]),
   )
   .option('--most <n>', 'largest size of a dimension (growth)', positive, 5_000_000)
-  .option('--scattered', 'expiring actors have random keys (maintenance)')
   .option('--sync-always', 'the server syncs each append (cluster)')
   .option('--floor', 'the same messages, and nothing done for them (cluster)')
   .option('--shards <n>', 'shards of the member (cluster: 16, cold: 64)', positive)

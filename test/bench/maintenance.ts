@@ -1,9 +1,6 @@
 /**
  * The maintenance bench: the latency of asks alone, and beside retention, a filtered list, a compaction and a backup, on one journal of many
  * actors. Asks come at a fixed rate and count from when they were due, so a pause shows in all that it delays.
- *
- * Expiring actors have numbered keys, as in the order bench. With `--scattered` their keys are as random as those of the others, so that each
- * removal writes another page of the address index.
  */
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -15,7 +12,7 @@ import { createRuntime, defineActor } from '../../runtime/index.js'
 import { CommitMaker, T0 } from '../support/journal-commits.js'
 import type { Bench, Line } from './bench.js'
 import { commandsPerOrder } from './order-machine.js'
-import { scattered } from './search.js'
+import { scattered } from './scattered.js'
 import { Latencies, round } from './statistics.js'
 
 const ACTORS = 1_000_000
@@ -37,12 +34,12 @@ const machine = setup({
 export const maintenanceBench: Bench = {
   name: 'maintenance',
   question: 'the latency of asks beside retention, a list, a compaction and a backup',
-  async *run({ actors = ACTORS, seconds, scattered: isScattered = false, directory, progress }) {
+  async *run({ actors = ACTORS, seconds, directory, progress }) {
     const path = join(directory, 'maintenance')
     const phaseMs = (seconds * 1000) / 6
     const expiring = Math.round((EXPIRING_PER_SECOND * phaseMs) / 1000)
     progress(`maintenance: writing ${actors} actors, and ${expiring} that expire`)
-    await fill(path, actors, expiring, isScattered)
+    await fill(path, actors, expiring)
     const expiresAt = Math.ceil(Date.now() + WARM_UP_MS + phaseMs)
     const order = defineActor({ machine, version: '1', create: () => undefined, retainMs: expiresAt - T0 })
     await using runtime = (await createRuntime({
@@ -114,7 +111,7 @@ async function asksBeside(
   }
 }
 
-async function fill(path: string, actors: number, expiring: number, isScattered: boolean): Promise<void> {
+async function fill(path: string, actors: number, expiring: number): Promise<void> {
   const limits = { walBytesMax: 256 * 2 ** 20, materializeSliceEntriesMax: 8_192 }
   const journal = openJournal({
     path,
@@ -126,7 +123,7 @@ async function fill(path: string, actors: number, expiring: number, isScattered:
   const entriesOf = (n: number) => {
     const hasEnded = n < expiring
     return Array.from({ length: hasEnded ? commandsPerOrder : 1 }, () => ({
-      address: `order/${hasEnded && !isScattered ? `o-${n}` : scattered(n)}`,
+      address: `order/${scattered(n)}`,
       at: T0 + Math.floor((n * 1000) / EXPIRING_PER_SECOND),
       record: { version: '1', status: hasEnded ? ('done' as const) : ('active' as const), state },
       index: { value: !hasEnded && n % 10 === 0 ? 'open' : 'closed' },

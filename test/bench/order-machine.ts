@@ -3,8 +3,10 @@
  * DELIVERED. It takes six commands: the start, four results and DELIVERED. The activities return at once, so the bench
  * measures the runtime.
  */
+
 import { assign, setup } from 'xstate'
 import { activity, defineActor } from '../../runtime/index.js'
+import { scattered } from './scattered.js'
 
 export interface BenchOrder {
   readonly orderId: string
@@ -91,9 +93,17 @@ export const orderMachine = setup({
   },
 })
 
-export const order = defineActor({ machine: orderMachine, version: '1' })
+export const order = defineActor({
+  machine: orderMachine,
+  version: '1',
+  attributes: ({ context }) => attributesOf(context),
+})
 
-/** The order of number `n`: the same every time. */
+export function attributesOf({ customer, amount }: BenchOrder) {
+  return { customer, amount }
+}
+
+/** The order of number `n`: the same every time. All ids have one length. */
 export function orderOf(n: number): BenchOrder {
-  return { orderId: `o-${n}`, customer: `c-${n % 10_000}`, amount: 1 + ((n * 7919) % 500) }
+  return { orderId: `o-${scattered(n)}`, customer: `c-${n % 10_000}`, amount: 1 + ((n * 7919) % 500) }
 }

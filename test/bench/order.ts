@@ -10,19 +10,23 @@
  * that the journal alone would allow (floor.ts): entries a second divided by the commands of an order. A commit is one
  * sync; `fsyncsPerSecond` omits the syncs of checkpoints and of the high-water mark, one in several hundred.
  */
+
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { createRuntime } from '../../runtime/index.js'
 import type { Bench, BenchOptions, Line } from './bench.js'
 import { Clients } from './clients.js'
+import { fill } from './fill.js'
 import { type Floor, floorOf } from './floor.js'
-import { commandsPerOrder, order } from './order-machine.js'
+import { commandsPerOrder, order, orderOf } from './order-machine.js'
 import { Latencies, median, round } from './statistics.js'
 import { type Steady, steady } from './steady.js'
 
 /** The default number of orders in flight. */
 const ORDERS = 256
+/** With `--actors`, all loads run on this journal, which has that many orders at first. */
+const FILLED = 'filled'
 /** The steady load's rate as a share of the full load's, and its duration as a share of `--seconds`. */
 const STEADY = { ofFull: 0.7, ofSeconds: 0.5 }
 const THOUSAND = { perSecond: 1_000, ofSeconds: 0.25 }
@@ -42,7 +46,9 @@ export const orderBench: Bench = {
   question:
     'how many durable orders with four activities each complete per second, and how soon a command is applied',
   async *run(options) {
-    const { orders = ORDERS } = options
+    const { orders = ORDERS, actors, directory, progress } = options
+    if (actors !== undefined)
+      await fill(join(directory, FILLED), 0, actors, share => progress(`order: ${share}`))
     options.progress(`order: ${orders} in flight for ${options.seconds} s`)
     const full = await measure(options, 'full', clients => clients.closed(orders), options.seconds)
     const floor = await floorOf(full.steady.commits, join(options.directory, 'floor'))
@@ -61,20 +67,22 @@ export const orderBench: Bench = {
 }
 
 async function measure(
-  { directory }: BenchOptions,
+  { directory, actors }: BenchOptions,
   name: string,
   drive: (clients: Clients) => Promise<void>,
   seconds: number,
 ): Promise<Measured> {
-  const path = join(directory, name)
+  const path = join(directory, actors === undefined ? name : FILLED)
+  const bytesBefore = actors === undefined ? 0 : bytesIn(path)
   const runtime = await createRuntime({ actors: [order], path })
   const latencies = new Latencies()
-  const clients = new Clients(runtime, latencies)
+  const existing = await runtime.count(order)
+  const clients = new Clients(runtime, latencies, n => orderOf(existing + n - 1))
   const shards = [(runtime as EmbeddedRuntime).shard]
   try {
     const seen = await steady({ shards, clients, latencies, seconds, drive })
     await runtime.stop()
-    return { steady: seen, bytesPerOrder: bytesIn(path) / clients.finished }
+    return { steady: seen, bytesPerOrder: (bytesIn(path) - bytesBefore) / clients.finished }
   } finally {
     await runtime.stop()
   }

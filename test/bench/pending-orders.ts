@@ -11,6 +11,7 @@ import {
 } from '../../examples/orders/actors/order-activities.js'
 import type { OrderEvent } from '../../examples/orders/actors/order-events.js'
 import { activity, defineActor } from '../../runtime/index.js'
+import { scattered } from './scattered.js'
 
 const dayMs = 24 * 3600_000
 /** The timeout of a charge, long enough that none expires during the bench. */
@@ -39,7 +40,7 @@ export function pendingOrders({ charge }: Answers) {
 }
 
 export function pendingKey(n: number): string {
-  return `o-${n}`
+  return `o-${scattered(n)}`
 }
 
 /**

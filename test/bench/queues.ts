@@ -2,6 +2,7 @@
  * The queues benches, embedded and on a cluster of two members in this process. `queues`: how fast one worker empties a
  * queue. `workers`: a queue with a rate on three workers, one of them in Python and one killed every few seconds.
  */
+
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,6 +19,7 @@ import { mostInASecond, queuedJob } from '../support/queued-job.js'
 import { until } from '../support/until.js'
 import type { Bench, BenchOptions, Line } from './bench.js'
 import { inFlight } from './in-flight.js'
+import { scattered } from './scattered.js'
 import { round } from './statistics.js'
 
 const PER_SECOND = 500
@@ -105,7 +107,7 @@ async function filledQueue(
   await inFlight(
     count,
     500,
-    n => runtime.actor(job, String(n)).start({ to: n }),
+    n => runtime.actor(job, scattered(n)).start({ to: n }),
     () => {},
   )
   const http = await startHttpServer(runtime, 0, false)
@@ -128,7 +130,7 @@ function startWorker(options: object): Promise<ChildProgram> {
 
 async function emptied(runtime: Runtime, count: number): Promise<void> {
   // Poll the last job first: counting all the time would distort the measurement.
-  const last = runtime.actor(job, String(count - 1))
+  const last = runtime.actor(job, scattered(count - 1))
   while ((await last.getSnapshot())?.status === 'active') await delay(100)
   while ((await runtime.count(job, { status: 'active' })) > 0) await delay(50)
 }
@@ -141,7 +143,7 @@ async function audit(runtime: Runtime, count: number, log: string): Promise<Line
     count,
     50,
     async n => {
-      const handle = runtime.actor(job, String(n))
+      const handle = runtime.actor(job, scattered(n))
       const history = (await historyOf(handle)).map(({ at, command }) => ({
         at,
         event: commandAsEvent(command),

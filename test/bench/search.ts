@@ -2,6 +2,7 @@
  * The search bench: the time to the first page of a search among very many actors, and the latency of asks while lists
  * scan all of them. The searched actors are written directly to the journal; the asked actors are real.
  */
+
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
@@ -12,6 +13,7 @@ import { createRuntime, defineActor, type Query, type Runtime } from '../../runt
 import { CommitMaker } from '../support/journal-commits.js'
 import type { Bench, Line } from './bench.js'
 import { payment, viewTimes } from './console-views.js'
+import { scattered } from './scattered.js'
 import { Latencies, median, round } from './statistics.js'
 
 const ACTORS = 1_000_000
@@ -122,11 +124,6 @@ async function fill(path: string, actors: number, told: (share: string) => void)
   journal.indexAttributes({ type, version, from: undefined, entered: { by, to: undefined }, actors: [] })
   journal.materialize()
   journal.close()
-}
-
-/** A key that is scattered like generated ids, so that inserts land all over an index. */
-export function scattered(n: number): string {
-  return (Math.imul(n, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0')
 }
 
 /** The median time to the first page, and the mean CPU time of a page. */

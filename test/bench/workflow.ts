@@ -12,6 +12,7 @@ import { commitForm } from '../../journal/segment/commit-bytes.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { activity, createRuntime, workflow } from '../../runtime/index.js'
 import type { Bench } from './bench.js'
+import { scattered } from './scattered.js'
 import { round } from './statistics.js'
 
 const WORKFLOWS = 32
@@ -82,7 +83,7 @@ async function stretches(
   count: number,
   sum: () => number,
 ): Promise<readonly number[]> {
-  const all = Array.from({ length: count }, (_, n) => runtime.actor(stepping, `${name}-${n}`))
+  const all = Array.from({ length: count }, (_, n) => runtime.actor(stepping, `${name}-${scattered(n)}`))
   await Promise.all(all.map(one => one.start()))
   const costs: number[] = []
   for (const steps of STRETCHES) {

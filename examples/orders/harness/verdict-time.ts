@@ -8,7 +8,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime, type Runtime } from 'perdure'
+import { type AnyDefinition, createRuntime, type Runtime } from 'perdure'
 import { noServices } from '../actors/order-activities.js'
 import { orderV1, riskProfileActor } from '../actors/order-actors.js'
 import type { OrderFact } from '../actors/order-events.js'
@@ -38,6 +38,7 @@ const inFlight = 64
 const deliveryMs = 14 * 24 * 3_600_000
 
 const order = orderV1({ ...noServices, askReviewer: async ({ key }) => ({ messageId: key }) })
+export const verdictActors: readonly AnyDefinition[] = [order, riskProfileActor]
 
 /** @param options.orders most purchases in each of the three phases: warm-up, full load and fixed rate. */
 export async function measureVerdictTime(options: {
@@ -51,7 +52,7 @@ export async function measureVerdictTime(options: {
   const purchases = generatePurchases(3 * count, seed)
   const path = join(directory, 'verdicts')
   const runtime = await createRuntime({
-    actors: [order, riskProfileActor],
+    actors: verdictActors,
     path,
     metrics: true,
     control: false,
@@ -85,7 +86,7 @@ export function generatePurchases(count: number, seed: number): Purchase[] {
 type Decide = (purchase: Purchase) => Promise<void>
 
 /** An order publishes an event only after its commit. A doubtful verdict is published as a request for a review. */
-function verdictOf(runtime: Runtime, { orderId, event }: Purchase): Promise<void> {
+export function verdictOf(runtime: Runtime, { orderId, event }: Purchase): Promise<void> {
   const actor = runtime.actor(order, orderId)
   return new Promise((resolve, reject) => {
     const decided = () => {
@@ -108,7 +109,11 @@ async function atFullLoad(purchases: readonly Purchase[], decide: Decide): Promi
   return Math.ceil((1000 * purchases.length) / (performance.now() - began))
 }
 
-async function atRate(purchases: readonly Purchase[], perSecond: number, decide: Decide): Promise<number[]> {
+export async function atRate(
+  purchases: readonly Purchase[],
+  perSecond: number,
+  decide: Decide,
+): Promise<number[]> {
   const began = performance.now()
   const times: Promise<number>[] = []
   for (const [index, purchase] of purchases.entries()) {

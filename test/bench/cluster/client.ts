@@ -26,7 +26,9 @@ const { servers, orders } = JSON.parse(process.argv[2] ?? '{}') as ClientSetting
 const client = await connect({ actors: [order], servers, limits: { remoteStreamsMax: 2 * orders } })
 const latencies = new Latencies()
 const underway = new Latencies()
-const clients = new Clients(client, latencies, orderOf, underway)
+/** Beyond the orders with which the cluster may have been filled. */
+const FIRST_ORDER = 2 ** 30
+const clients = new Clients(client, latencies, n => orderOf(FIRST_ORDER + n), underway)
 let driven = Promise.resolve()
 
 answering({

@@ -7,6 +7,7 @@
  * purge. The orders differ only in their ids, so they compress better than real ones. Checkpoints are made and stored one at
  * a time, by the code that a member uses.
  */
+
 import { openSync, readSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Limits, limits as usual } from '../../../actors/limits/limits.js'
@@ -24,14 +25,8 @@ import { CheckpointFiles, commitForm, openJournal } from '../../../journal/index
 import { thisProcess } from '../../../runtime/compose.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import type { BenchOptions } from '../bench.js'
-import {
-  commitOf,
-  ORDERS_A_COMMIT,
-  type Recorded,
-  recordOrder,
-  scatteredOrder,
-  WAITING_EVERY,
-} from '../fill.js'
+import { commitOf, ORDERS_A_COMMIT, type Recorded, recordOrder, WAITING_EVERY } from '../fill.js'
+import { orderOf } from '../order-machine.js'
 import { round } from '../statistics.js'
 
 const TENTHS = 10
@@ -85,7 +80,7 @@ class BatchBuilder {
     for (const [shard, mine] of numbers.entries()) {
       if (shard % Math.ceil(shards / TENTHS) === 0) progress(`filling: shard ${shard} of ${shards}`)
       const one = mine.find(n => n % WAITING_EVERY === 0)
-      if (one !== undefined) waiting.set(shard, scatteredOrder(one).orderId)
+      if (one !== undefined) waiting.set(shard, orderOf(one).orderId)
       const path = join(directory, `filled-${shard}`)
       await this.#fill(shard, mine, recorded, path)
       const began = performance.now()
@@ -108,7 +103,7 @@ class BatchBuilder {
   #numbers(): readonly (readonly number[])[] {
     const { shards, actors } = this.#options
     const numbers: number[][] = Array.from({ length: shards }, () => [])
-    for (let n = 0; n < actors; n++) numbers[shardOf(`order/${scatteredOrder(n).orderId}`, shards)]!.push(n)
+    for (let n = 0; n < actors; n++) numbers[shardOf(`order/${orderOf(n).orderId}`, shards)]!.push(n)
     return numbers
   }
 

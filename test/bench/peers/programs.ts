@@ -152,7 +152,11 @@ async function startOrders() {
       charge: activity(({ input }: Perdure.ActivityArguments<string>) => services.charge(input)),
       notify: activity(services.notify),
     },
-    *run({ enrich, score, charge, notify }, input: { orderId: string }) {
+    context: { customer: '', amount: 0 },
+    attributes: ({ context: { customer, amount } }) => ({ customer, amount }),
+    *run({ enrich, score, charge, notify, context }, input: { orderId: string }) {
+      context.customer = input.orderId.slice(-4)
+      context.amount = Number.parseInt(input.orderId, 16) % 500
       yield* enrich(input)
       if ((yield* score(input)) > 0.7) return 'rejected'
       const receipt = yield* charge(input.orderId)
