@@ -320,7 +320,16 @@ export const contract = {
     role: 'act',
     input: object(
       { address, event: Event },
-      { ...command, start: message.start, ifActive: message.ifActive, timeoutMs: wait.timeoutMs },
+      {
+        ...command,
+        start: message.start,
+        ifActive: message.ifActive,
+        isRepeat: described(
+          boolean,
+          'Refuses the call unless the actor has applied its id, so that it only waits for the reply.',
+        ),
+        timeoutMs: wait.timeoutMs,
+      },
     ),
     response: CallReply,
     http: post(`${ACTOR}/call`, { ...EVENT, ...withChild }),

@@ -3,7 +3,7 @@
 import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import type { AskReply, ReceiptReply } from '../../actors/contract/views.js'
-import { InvalidEventError, NotStartedError } from '../../actors/errors/errors.js'
+import { InvalidEventError, NotStartedError, PerdureError } from '../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { Caller } from '../../actors/model/caller.js'
@@ -67,6 +67,15 @@ export function sendingVerbs(deps: CommandDeps) {
     async call(request) {
       const to = recipient(service, request)
       const deadline = new Deadline(to, request)
+      if (
+        request.isRepeat === true &&
+        !(await to.service.api.remembers({ address: to.address, id: request.id ?? '' }))
+      )
+        throw new PerdureError(
+          'NotFound',
+          `${to.address} does not know the call: the actor that had it was removed`,
+          { actorId: to.address },
+        )
       const command = messageCommand(to, request.event, { ...request, isCall: true })
       const applied = await submitInOrder(to, command, undefined, deadline)
       return {

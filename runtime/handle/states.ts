@@ -29,7 +29,8 @@ export class StateFollower {
   #newest = 0
   /** Where the listener would resume. The cursor also passes entries that yield no state. */
   #delivered = 0
-  #hasReceived = false
+  /** Whether a first entry can only be that of another actor. */
+  #isPastFirst = false
   /** The state after the cursor, if the subscription brought it. */
   #buffered: CommittedState | undefined
   #isIdle = false
@@ -41,7 +42,10 @@ export class StateFollower {
     this.#listener = listener
     const watch = service.watch(address, {
       next: committed => this.#receive(committed),
-      lost: error => error && listener.failed(error),
+      lost: error => {
+        if (error !== undefined) listener.failed(error)
+        else this.#isPastFirst ||= this.#delivered > 0
+      },
     })
     this.#stops = [watch.stop, service.onEnd(listener.failed)]
   }
@@ -62,10 +66,10 @@ export class StateFollower {
 
   #receive(committed: CommittedState): void {
     if (committed.seq === 1 && this.#delivered > 0) {
-      if (this.#hasReceived) return this.#replaced()
+      if (this.#isPastFirst) return this.#replaced()
       this.#checkReplaced().catch(error => this.#listener.failed(error))
     }
-    this.#hasReceived = true
+    this.#isPastFirst = true
     this.#newest = Math.max(this.#newest, committed.seq)
     if (committed.seq === this.#cursor + 1) this.#buffered = committed
     if (this.#isIdle) void this.#deliver(false)

@@ -19,6 +19,7 @@ import {
 import { addressOf } from '../../actors/model/address.js'
 import type { Duration } from '../../actors/options/duration.js'
 import { defined } from '../../actors/util/defined.js'
+import { assertSameActor, type SeenState } from '../handle/same-actor.js'
 import type { Wait } from '../handle/types.js'
 import { type Connection, hexOf, isRetryable, repeated, type WebRequest } from './connection.js'
 import { type Deadline, pause, within } from './deadline.js'
@@ -127,13 +128,13 @@ export class FetchHandle {
 
   changes(options: { afterSeq?: number; signal?: AbortSignal } = {}): AsyncIterable<Snapshot> {
     this.#assertNames('changes', options)
-    const { signal, afterSeq = this.#seqNow(signal) } = options
+    const { signal, afterSeq = this.#viewNow(signal) } = options
     return this.#follow('changes', afterSeq, signal, view => new Snapshot(view as ActorView))
   }
 
   events(options: { after?: string; signal?: AbortSignal } = {}): AsyncIterable<Fields> {
     this.#assertNames('events', options)
-    const { signal, after = this.#seqNow(signal) } = options
+    const { signal, after = this.#viewNow(signal) } = options
     return this.#follow('events', after, signal, (event, id) => ({ id, event }))
   }
 
@@ -187,9 +188,13 @@ export class FetchHandle {
         return submit(verb === 'call' ? request('send', { isCall: true }) : request(verb, { delayMs }))
       })
       if (verb === 'call') {
-        // An actor is removed with its ids, and the repeated event must not start it again.
+        // An actor is removed with its ids, and the repeated event must neither start it again nor reach its successor.
         const ifActive = (applied.handled && !applied.held && !applied.granted) || undefined
-        const call = request('call', { timeoutMs: POLL_MS, ifActive })
+        const call = request('call', {
+          timeoutMs: POLL_MS,
+          ifActive,
+          isRepeat: (applied.handled && !applied.held) || undefined,
+        })
         return connection.reviveReply(await submit(call), call)
       }
       const { ok: _ok, granted: _granted, snapshot, ...receipt } = connection.revive(applied)
@@ -266,14 +271,11 @@ export class FetchHandle {
   }
 
   /** Read before later commands are sent, so that a stream has their states. */
-  #seqNow(signal: AbortSignal | undefined): Promise<number> {
-    const seq = this.#within(
-      { signal },
-      async deadline => (await this.#inOrder(() => this.#view(deadline)))?.seq ?? 0,
-    )
+  #viewNow(signal: AbortSignal | undefined): Promise<ActorView | undefined> {
+    const view = this.#within({ signal }, deadline => this.#inOrder(() => this.#view(deadline)))
     // The stream may never be read.
-    seq.catch(() => {})
-    return seq
+    view.catch(() => {})
+    return view
   }
 
   #firstFromNow(until: Condition, wait: Wait): Promise<ActorView> {
@@ -289,12 +291,15 @@ export class FetchHandle {
     { signal }: Deadline,
   ): Promise<ActorView> {
     if (from !== undefined && test(from)) return from
-    for await (const view of this.#follow('changes', from?.seq ?? 0, signal, item => item as ActorView))
+    for await (const view of this.#follow('changes', from, signal, item => item as ActorView))
       if (test(view)) return view
     throw signal.reason
   }
 
-  /** Resumes after the last item, for as long as an outage lasts. Items without an id are not stored, and are left out. */
+  /**
+   * Resumes after the last item, for as long as an outage lasts. Items without an id are not stored, and are left out.
+   * @param start an id or a state
+   */
   async *#follow<Item>(
     route: string,
     start: unknown,
@@ -302,14 +307,21 @@ export class FetchHandle {
     convert: (item: Fields, id: string) => Item,
   ): AsyncGenerator<Item> {
     const { connection } = this.shared
-    let after = await Promise.resolve(start).catch(error => signal?.aborted || Promise.reject(error))
+    const from = await Promise.resolve(start).catch(error => signal?.aborted || Promise.reject(error))
+    const view = (atSeq?: number) => this.#within({ signal }, deadline => this.#view(deadline, atSeq))
+    let seen: SeenState | undefined | null = typeof from === 'object' ? (from as SeenState) : null
+    let after = seen?.seq ?? from ?? 0
     for (let failures = 0; !signal?.aborted; await pause(failures++, signal)) {
       try {
+        if (seen && failures > 0) await assertSameActor(this.id, seen, view)
         for await (const { id, json } of connection.events(
           { path: `${this.#path}/${route}`, query: { after } },
           signal,
         )) {
           if (id === undefined) continue
+          // An event has no time. A caller may have access to nothing but the events.
+          if (route === 'changes') seen = json as ActorView
+          else if (seen === null) seen = await view().catch(() => undefined)
           after = id
           failures = 0
           yield convert(connection.revive(json), id)

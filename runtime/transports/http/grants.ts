@@ -40,7 +40,7 @@ const INPUTS: Readonly<Record<string, readonly string[]>> = {
   select: ['address', 'selector'],
   selectWith: ['address', 'selector', 'argument'],
   send: ['address', 'event', 'id', 'trace', 'isCall'],
-  call: ['address', 'event', 'id', 'trace', 'timeoutMs'],
+  call: ['address', 'event', 'id', 'trace', 'timeoutMs', 'isRepeat'],
 }
 
 /** Undefined for a valid grant. */

@@ -7,6 +7,7 @@
 import { type Input, type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { assertMayResend } from '../../../actors/model/command-id.js'
+import { assertSameActor, type SeenState } from '../../handle/same-actor.js'
 import { callByName } from '../../views/forwarding-api.js'
 import { isAway, type Reconnecting } from './reconnecting.js'
 import type { Transport } from './transport.js'
@@ -68,25 +69,34 @@ function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncI
   const { address, after, signal } = input
   const idField = verbOf(name).stream!.id
   const start =
-    after !== undefined || address === undefined
-      ? Promise.resolve(after)
-      : reconnecting
-          .retry(() => transport.get({ address }))
-          .then(view => (idField === 'seq' ? (view?.seq ?? 0) : String(view?.seq ?? 0)))
-  start.catch(() => {})
+    after === undefined && address !== undefined
+      ? reconnecting.retry(() => transport.get({ address }))
+      : undefined
+  start?.catch(() => {})
   return read()
 
   async function* read(): AsyncGenerator<object> {
-    let cursor: unknown = await start
+    let seen: SeenState | undefined = await start
+    const seq = seen?.seq ?? 0
+    let cursor: unknown = after ?? (address && (idField === 'seq' ? seq : String(seq)))
+    let openings = 0
     const onId = (id: string) => {
       if (idField === undefined) cursor = id
       input.onId?.(id)
     }
-    const open = (opening: object) =>
-      callByName(transport, name, { ...input, ...opening, after: cursor, onId }) as AsyncIterable<object>
+    async function* open(opening: object): AsyncGenerator<object> {
+      if (address !== undefined && seen !== undefined && openings > 0)
+        await assertSameActor(address, seen, atSeq => transport.get({ address, atSeq }))
+      openings++
+      const request = { ...input, ...opening, after: cursor, onId }
+      yield* callByName(transport, name, request) as AsyncIterable<object>
+    }
     const outage = transport.isCluster === true ? reconnecting.endless() : reconnecting.outage()
     for await (const item of reconnecting.stream(open, signal, outage)) {
       if (idField !== undefined) cursor = Reflect.get(item, idField)
+      if (idField === 'seq') seen = item as SeenState
+      // An event has no time.
+      else if (address !== undefined) seen ??= await transport.get({ address }).catch(() => undefined)
       yield item
     }
   }

@@ -14,6 +14,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { StateView } from '../../handle/encoded-state.js'
+import { assertSameActor } from '../../handle/same-actor.js'
 import type { CommittedState, StateListener, StateSource, Watch } from '../../handle/service.js'
 import { nothing } from '../../handle/wait.js'
 import type { HostLogger } from '../../util/default-logger.js'
@@ -170,6 +171,8 @@ class SharedFeed {
   readonly #subscribers = new Set<Subscriber>()
   /** `seq` of the last state that has arrived, 0 if the actor does not exist; undefined before the first message. */
   #after: number | undefined
+  /** `at` of that state. */
+  #at = 0
   /** The first message: the state with which the feed has begun. */
   #first: Promise<CommittedState | undefined> | undefined
   #resolveFirst: (committed?: CommittedState) => void = nothing
@@ -221,11 +224,21 @@ class SharedFeed {
     subscriber.after = 0
     this.#first = new Promise(resolve => (this.#resolveFirst = resolve))
     const outage = this.#newOutage()
+    let wasLost = false
     const recover = async (error: unknown) => {
+      wasLost = error !== FEED_ENDED
       if (error === FEED_ENDED || this.#isClosed) return
       return isRemoved(error, this.#after) ? this.#receive(undefined) : outage.waitOut(error)
     }
-    this.#deps.reconnecting.retry(() => this.#follow(outage), recover).catch(why => this.#fail(why))
+    const follow = async () => {
+      const { address } = this.#request
+      if (wasLost && this.#after && !this.#isClosed)
+        await assertSameActor(address, { seq: this.#after, at: this.#at }, atSeq =>
+          this.#deps.transport.get({ address, atSeq }),
+        )
+      return this.#follow(outage)
+    }
+    this.#deps.reconnecting.retry(follow, recover).catch(why => this.#fail(why))
     return this.#first
   }
 
@@ -257,6 +270,7 @@ class SharedFeed {
     if (this.#isClosed) return
     const isFirst = this.#after === undefined
     this.#after = view?.seq ?? 0
+    this.#at = view?.at ?? 0
     const committed = view && this.#deps.stateIn(view)
     if (isFirst) this.#resolveFirst(committed)
     // A listener may know of an actor that was removed before the feed began.

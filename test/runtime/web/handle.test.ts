@@ -56,6 +56,18 @@ test('a handle over fetch', async t => {
     assert.equal(await inside.getSnapshot(), undefined)
   })
 
+  await t.test('does not apply a call to the next actor with its key', async () => {
+    const inside = runtime.actor(account, 'replaced')
+    const handle = clientWith({
+      async fetch(url, init) {
+        if (String(url).includes('/call?')) await inside.erase().then(() => inside.start([]))
+        return fetch(url, init)
+      },
+    }).actor('account', 'replaced')
+    await assert.rejects(handle.call({ type: 'ADD', n: 1 }), { code: 'NotFound' })
+    assert.equal((await inside.select('view')).total, 0)
+  })
+
   await t.test('gives up with the reason and the id', async () => {
     const handle = clientWith({ fetch: () => Promise.reject(new Error('no route')), timeoutMs: 5 }).actor(
       'account',

@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { test } from 'node:test'
+import { connect, type Runtime } from '../../../runtime/index.js'
+import { createClient } from '../../../runtime/web/index.js'
+import { add, counter } from '../../contracts/client.contract.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { createRuntime } from '../../support/runtime-here.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+
+test('a stream fails if the next actor with its key has passed its position during an outage', async t => {
+  const { path, remove } = temporaryDirectory()
+  const options = { actors: [counter], path, limits: { ...testLimits, controlCloseMsMax: 50 } }
+  let runtime = await createRuntime(options)
+  const server = createServer((request, response) => runtime.handler(request, response))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const remote = await connect(options)
+  const ending = new AbortController()
+  t.after(async () => {
+    ending.abort()
+    server.close().closeAllConnections()
+    await remote.close()
+    await runtime.stop().finally(remove)
+  })
+  const addTo = async (host: Runtime, times: number) => {
+    for (let n = 0; n < times; n++) await host.actor(counter, 'c').send(add(1))
+  }
+  await addTo(runtime, 1)
+  const { signal } = ending
+  const web = createClient<[typeof counter]>({ url, timeoutMs: TIMEOUT_MS })
+  const streams = [remote.actor(counter, 'c'), web.actor('counter', 'c')]
+    .flatMap((handle): AsyncIterable<unknown>[] => [
+      handle.changes({ afterSeq: 1, signal }),
+      handle.events({ after: '0', signal }),
+    ])
+    .map(stream => stream[Symbol.asyncIterator]())
+  for (const stream of streams) await stream.next()
+
+  await runtime.stop()
+  const unreachable = await createRuntime({ ...options, control: false })
+  await unreachable.actor(counter, 'c').erase()
+  await addTo(unreachable, 3)
+  await unreachable.stop()
+  runtime = await createRuntime(options)
+  for (const stream of streams) await assert.rejects(stream.next(), { code: 'NotFound' })
+})
