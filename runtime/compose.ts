@@ -145,6 +145,8 @@ export interface RuntimeOptions extends Hooks, AccessOptions {
   readonly outbox?: Outbox
   /** Back up each second to an object store or another disk, by running Litestream. Embedded only. Default: off. */
   readonly litestream?: LitestreamOptions
+  /** For a Litestream that you run yourself: stop it, await `rewrite()`, and start it again. Called for each compaction and erasure. Embedded only. */
+  readonly aroundCompaction?: (rewrite: () => Promise<void>) => Promise<void>
   /** Show selected actors in Stately's inspector. Default: off. */
   readonly inspect?: InspectOptions
   /**
@@ -174,6 +176,7 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   cluster: CLUSTER_OPTIONS,
   outbox: true,
   litestream: LITESTREAM_OPTIONS,
+  aroundCompaction: true,
   inspect: INSPECT_OPTIONS,
   time: true,
 })
@@ -216,7 +219,14 @@ function assertOutbox({ outbox, time }: RuntimeOptions): void {
   if (time !== undefined) refuseOption('outbox', 'a runtime on the system clock', "time: 'event'")
 }
 
-function assertLitestream({ litestream, cluster }: RuntimeOptions): void {
+function assertLitestream({ litestream, aroundCompaction, cluster }: RuntimeOptions): void {
+  if (aroundCompaction !== undefined && typeof aroundCompaction !== 'function')
+    refuseOption('aroundCompaction', 'a function', aroundCompaction)
+  if (aroundCompaction !== undefined && (litestream ?? cluster) !== undefined)
+    throw new SetupError(
+      'InvalidDefinition',
+      "'aroundCompaction' cannot be combined with 'litestream' or 'cluster'",
+    )
   if (litestream === undefined) return
   const replica = litestream?.replica
   if (typeof replica === 'string' ? !URL.canParse(replica) : Object(replica) !== replica)
@@ -365,6 +375,9 @@ export async function createEmbeddedRuntime(
   let journal: SqliteJournal | undefined
   const openJournal = () => {
     journal = openDataDirectory({ path, clock, limits, logger, holder: thisProcess(), ownThread, acceptLoss })
+    const { aroundCompaction } = options
+    journal.aroundCompaction =
+      aroundCompaction && (rewrite => inEmptyContext(() => aroundCompaction(rewrite)))
     return journal
   }
   const relay = await relayFor(options, engine)

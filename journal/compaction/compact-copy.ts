@@ -156,7 +156,7 @@ function replaceClosed(source: Connection, copy: string): void {
 }
 
 export function inUse(file: string): SetupError {
-  const message = `${file} cannot be compacted while another program has it open: close that program and try again. If it is Litestream, let the runtime run it, with the option 'litestream'`
+  const message = `${file} cannot be compacted while another program has it open: close that program and try again. If it is Litestream, let the runtime run it, with the option 'litestream', or stop it in 'aroundCompaction'`
   return new SetupError('DirectoryHeld', message, { file })
 }
 

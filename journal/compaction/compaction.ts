@@ -24,6 +24,9 @@ import { releaseFile, syncWhileWriting } from './paced-io.js'
 const PREFIX = 'compacting-'
 const RETRY_MS = 60_000
 
+/** Calls `rewrite` while no other program has the journal open. */
+export type AroundCompaction = (rewrite: () => Promise<void>) => Promise<void>
+
 export interface CompactionDeps {
   readonly files: JournalFiles
   readonly limits: JournalLimits
@@ -41,7 +44,7 @@ export interface CompactionDeps {
   /** Opens new connections, which have the locks that the host may have dropped. */
   reopen(): void
   /** What else has the file open, and must be stopped while that is replaced. */
-  replication(): { restartAround(work: () => Promise<void>): Promise<void> } | undefined
+  around(): AroundCompaction | undefined
   onFailed(error: unknown): void
 }
 
@@ -201,23 +204,41 @@ export class Compaction {
       async () => {},
       () => {
         if (writing.run({ kind: 'vacuum', upTo }) === 0) throw inUse(files.journal)
-        if (this.#deps.replication() !== undefined) this.#deps.reopen()
+        if (this.#deps.around() !== undefined) this.#deps.reopen()
       },
     )
   }
 
   /** Replication continues during the first `prepare`, which is the long one. */
   async #exclusively(prepare: () => Promise<void>, finish: () => void): Promise<void> {
-    const replication = this.#deps.replication()
-    if (replication === undefined)
-      return this.#afterReaders(prepare, () => {
+    const around = this.#deps.around()
+    const rewrite = () =>
+      this.#afterReaders(prepare, () => {
         finish()
-        // Left by a Litestream that was killed, or that runs by itself and is stopped now. They may hold erased data.
+        // As `litestream reset` does. They describe the old file, and may hold erased data.
         rmSync(this.#deps.files.litestreamPages, { recursive: true, force: true })
       })
+    if (around === undefined) return rewrite()
     await prepare()
     await Promise.allSettled(readingThreads(this.#deps.files.directory))
-    await replication.restartAround(() => this.#afterReaders(prepare, finish))
+    let rewritten: Promise<void> | undefined
+    let isOver = false
+    const once = async () => {
+      if (!isOver) rewritten ??= rewrite()
+      await rewritten
+    }
+    try {
+      await around(once)
+    } finally {
+      isOver = true
+      // A hook may swallow its error, or not wait for it.
+      await rewritten
+    }
+    if (rewritten === undefined)
+      throw new SetupError(
+        'InvalidDefinition',
+        "'aroundCompaction' has returned without calling its argument",
+      )
   }
 
   /** Calls `finish` right after a `prepare` at whose end no thread reads the journal. Queries wait only from the second try on. */

@@ -140,8 +140,18 @@ export class Replication {
     clearTimeout(this.#checkTimer)
     return this.#inTurn(async () => {
       await this.#stop()
+      if (this.#failures > 0 && this.#deps.hasFiles())
+        await this.#runOnce().catch(({ message }: Error) =>
+          this.#report(`the last commits were not uploaded: ${message}`),
+        )
       this.#litestream.close()
     })
+  }
+
+  /** For a Litestream that was waiting for its restart. */
+  async #runOnce(): Promise<void> {
+    if (!this.#deps.lockAgain()) throw new Error(BUSY)
+    await this.#start().finally(() => this.#stop())
   }
 
   #inTurn(change: () => Promise<void>): Promise<void> {

@@ -47,6 +47,7 @@ import { noteBackup } from '../backup/last-backup.js'
 import { checkCommit, emptyMetadata, type JournalMetadata, metadataAfter } from '../common/commits.js'
 import { runToCompletion } from '../common/query.js'
 import { replaceByCopy } from '../compaction/compact-copy.js'
+import type { AroundCompaction } from '../compaction/compaction.js'
 import { Compaction } from '../compaction/compaction.js'
 import { type Connection, translating } from '../files/database.js'
 import { directoryBytes, type JournalFiles } from '../files/directory.js'
@@ -126,6 +127,7 @@ export class SqliteJournal implements Journal {
   readonly #copy: CopyWriter | undefined
   readonly #compaction: Compaction | undefined
   #replication: Replication | undefined
+  aroundCompaction: AroundCompaction | undefined
   #readers: Readers
   #end: Omit<HighWaterMark, 'hash'> = endOf(undefined)
   #pendingCommit: PendingCommit | undefined
@@ -173,7 +175,7 @@ export class SqliteJournal implements Journal {
           this.flush()
           this.#reopen(() => {})
         },
-        replication: () => this.#replication,
+        around: () => this.aroundCompaction,
         onFailed: error => onDamage({ what: 'compaction', reason: (error as Error).message }),
       })
     if (this.hasErasure) this.#compaction?.runIfDue()
@@ -531,6 +533,7 @@ export class SqliteJournal implements Journal {
       lockAgain: () => this.#lockAgain(),
       hasFiles: () => this.#isOpen && this.#finds(() => true),
     })
+    this.aroundCompaction = this.#replication.restartAround.bind(this.#replication)
     return this.#replication
   }
 

@@ -1,7 +1,8 @@
 /** Continuous backup by the real Litestream, to a replica on the disk. */
 
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import {
   copyFileSync,
   existsSync,
@@ -226,6 +227,55 @@ test('Litestream starts again only on a journal that is locked, although the hos
   await report('restore', await download(), fixture.path('restored'))
   assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'compacted')
 })
+
+test('a stop uploads all although Litestream waits for its restart', async t => {
+  const { fixture, options, pid, download } = await setUp(t)
+  const runtime = await fixture.start('data', { ...options, limits: { ...LIMITS, replicaSyncMs: 1_000 } })
+  process.kill(pid(), 'SIGKILL')
+  await note(runtime, 'ann', 'last')
+  await until(() => fixture.errors[0])
+  await fixture.stopAll()
+  await report('restore', await download(), fixture.path('restored'))
+  assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'last')
+})
+
+for (const compactInPlaceBytesMax of [1, 2 ** 30])
+  test(`a hook stops the operator's own Litestream for an erasure (in place up to ${compactInPlaceBytesMax} bytes)`, async t => {
+    const { fixture, options, download } = await setUp(t)
+    const { program, replica } = options.litestream
+    let stop = async () => {}
+    const start = () => {
+      const child = spawn(program, ['replicate', fixture.path('data/journal.db'), replica], {
+        stdio: 'ignore',
+      })
+      const ended = once(child, 'exit')
+      stop = async () => void (await Promise.all([child.kill(), ended]))
+    }
+    let hook = async (_: () => Promise<void>) => {}
+    const runtime = await fixture.start('data', {
+      limits: { compactInPlaceBytesMax },
+      aroundCompaction: rewrite => hook(rewrite),
+    })
+    await assert.rejects(runtime.compact(), /without calling its argument/)
+    hook = rewrite => stop().then(rewrite).finally(start)
+    const uploaded = (key: string) =>
+      until(async () => {
+        const file = await download().catch(() => undefined)
+        return file && readFileSync(file).includes(key) ? file : undefined
+      })
+    try {
+      await note(runtime, 'secret-key', 'secret-text')
+      start()
+      await uploaded('secret-key')
+      await runtime.actor(person, 'secret-key').erase()
+      await note(runtime, 'afterwards', 'kept')
+      await report('restore', await uploaded('afterwards'), fixture.path('restored'))
+    } finally {
+      await stop()
+    }
+    assert.deepEqual(filesWith(fixture.path('restored'), 'secret-'), [])
+    assert.equal((await contextOf(await fixture.start('restored'), 'afterwards'))?.text, 'kept')
+  })
 
 test('a runtime that has lost its directory ends its Litestream', async t => {
   const { fixture, options, pid } = await setUp(t)
