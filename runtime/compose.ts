@@ -55,6 +55,7 @@ import { hasRuntime, noteStarted, reload } from './util/hot-reload.js'
 import { packageVersion } from './util/package-version.js'
 import { assertSupportedPlatform } from './util/platform.js'
 import { SystemClock } from './util/system-clock.js'
+import { redactingLogger } from './views/redacting-logger.js'
 
 const CLUSTER_OPTIONS = new OptionNames<ClusterSettings>('cluster', {
   ...CONNECTION_NAMES,
@@ -109,6 +110,8 @@ export interface RuntimeOptions extends Hooks, AccessOptions {
   readonly limits?: LimitOptions
   /** A pino-compatible logger for warnings, errors and the `log` of activities. Default: pino, writing JSON lines to stderr. */
   readonly logger?: HostLogger
+  /** Applies `redact` to what is logged, too. Default: false. */
+  readonly redactLogs?: boolean
   /** Start even if the journal has lost its last commits, and continue without them. */
   readonly acceptLoss?: boolean
   /**
@@ -162,6 +165,7 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   ifHeld: true,
   limits: true,
   logger: true,
+  redactLogs: true,
   acceptLoss: true,
   acceptBrokenRuns: true,
   paused: true,
@@ -197,6 +201,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   assertLitestream(options)
   if (typeof (options.paused ?? false) !== 'boolean') refuseOption('paused', 'true or false', options.paused)
   const { authorize, redact = [] } = accessOf(options)
+  const logging = redactedLogging(options, logger)
   warnOfIgnoredOptions(options.actors, options.queues, logger)
   const inspect = options.inspect && {
     ...options.inspect,
@@ -204,12 +209,22 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   }
   // The process may change its working directory later.
   const path = resolve(options.path ?? DEFAULT_PATH)
-  const runtime = await inEmptyContext(() => startRuntime({ ...options, path, inspect }))
+  const runtime = await inEmptyContext(() => startRuntime({ ...options, path, inspect, ...logging }))
   // Programs without the hook read through their handler what they hide from the inspector.
   const all = inspect?.redact ?? redact
   return Object.assign(runtime, {
     access: { authorize, redact: authorize ? all : redact, redactInConsole: all },
   })
+}
+
+function redactedLogging(
+  { redactLogs = false, redact = [] }: RuntimeOptions,
+  logger: HostLogger,
+): Pick<RuntimeOptions, 'logger'> {
+  if (typeof redactLogs !== 'boolean') refuseOption('redactLogs', 'true or false', redactLogs)
+  if (!redactLogs) return {}
+  if (redact.length === 0) refuseOption('redact', "the names of the fields that 'redactLogs' hides", redact)
+  return { logger: redactingLogger(logger, new Set(redact)) }
 }
 
 function assertOutbox({ outbox, time }: RuntimeOptions): void {

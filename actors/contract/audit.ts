@@ -36,4 +36,6 @@ export interface CallerView {
   /** Absent without the hook `authorize`. */
   readonly caller?: string
   readonly roles: readonly Role[]
+  /** The types whose actors it may list, unless it may list all. */
+  readonly types?: readonly string[]
 }

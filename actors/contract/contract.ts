@@ -206,6 +206,10 @@ export const contract = {
       {},
       {
         ...filter,
+        problem: described(
+          string,
+          'Only actors that have the problem with this id, or whose children do. Not with an order.',
+        ),
         orderBy: described(
           string,
           "An attribute of `type`; '-total' for descending. Actors without it are left out.",
@@ -249,7 +253,7 @@ export const contract = {
     role: 'view',
     input: object(
       { id: string },
-      { after: afterName('an address; for a dead letter also a comma and its id'), limit },
+      { type: filter.type, after: afterName('an address; for a dead letter also a comma and its id'), limit },
     ),
     response: array(ProblemMember),
     http: get('/problems/:id/members', { id: 'id', reply: 'members' }),

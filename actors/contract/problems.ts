@@ -1,5 +1,6 @@
 /** Responses of the verbs that summarize many actors: `problems`, `problemMembers`, `states` and `suggest`. */
 
+import type { TracedErrorValue } from '../errors/errors.js'
 import { array, boolean, type Described, integer, number, object, oneOf, string, typed } from './schema.js'
 
 /** An actor or a dead letter that has a problem. */
@@ -11,8 +12,13 @@ export const ProblemMember = object(
     at: number,
   },
   {
-    /** Absent if it is not recorded. Only the example of a group has the stack. */
-    error: object({ name: string, message: string }, { code: string, stack: string }),
+    /** Absent if it is not recorded. Only the example of a group has the stack, an HTTP status and the causes. */
+    error: typed<TracedErrorValue>(
+      object(
+        { name: string, message: string },
+        { code: string, stack: string, cause: typed({ type: 'object' }) },
+      ),
+    ),
     /** The entry that has the error. */
     seq: integer,
     /** Id of the dead letter. */
@@ -48,6 +54,8 @@ export const ProblemView = object(
     activity: string,
     /** The error's message with `*` for ids and numbers. Absent if the group has many different ones. */
     message: string,
+    /** What tells it from other groups with that message: an HTTP status, the codes of the error and its causes, or the innermost cause. */
+    detail: string,
   },
 )
 export type ProblemView = Described<typeof ProblemView>
@@ -89,6 +97,9 @@ export const StateCount = object(
   {
     /** The earliest `enteredAt` of the active actors. */
     oldestAt: number,
+    /** Actors with an activity that awaits its next attempt, and actors that have failed in this state. Absent if none. */
+    retrying: integer,
+    failed: integer,
   },
 )
 export type StateCount = Described<typeof StateCount>

@@ -1,9 +1,9 @@
 /**
- * Problems: retrying activities, failed actors and dead letters, grouped by kind, type, activity, error name and message pattern.
+ * Problems: retrying activities, failed actors and dead letters, grouped by kind, type, activity, error name, message pattern and detail.
  *
- * A group's id depends on nothing else, so all shards and journals agree on it. It is `<kind>-<family>-<message>`, the last two
- * being hashes. The id without its last part names the family: all groups that differ only in their message. A family with too many
- * messages is shown as one group, which bounds the number of groups.
+ * A group's id depends on nothing else, so all shards and journals agree on it. It is `<kind>-<family>-<message>-<detail>`, the
+ * last three being hashes. Without its last part it names all groups with that message, as ids did before format 6; without two, the
+ * family. Such a wider group is shown in place of its parts if they are too many, or if the part of some member is not known.
  */
 
 import { createHash } from 'node:crypto'
@@ -26,6 +26,8 @@ export interface Cause {
   readonly name: string
   /** Pattern of the message. Absent for a family. */
   readonly message?: string
+  /** What tells errors with one message apart, if there is anything: `detailOf`. */
+  readonly detail?: string
 }
 
 /** An actor or dead letter in a group. */
@@ -60,25 +62,66 @@ export interface Problems<Example = Occurrence> {
 
 /** Groups in a response. */
 export const PROBLEMS_MAX = 100
-/** Groups of one family. */
+/** Groups of one family, and of one message. */
 export const FAMILY_MESSAGES_MAX = 25
 
 const PATTERN_CHARS_MAX = 200
 const NAME_CHARS_MAX = 100
 const HASH_CHARS = 12
+const DETAIL_HASH_CHARS = 8
 
 export function causeOf(
   kind: ProblemKind,
   address: Address,
   activity: string | undefined,
-  error: Pick<ErrorValue, 'name' | 'message'>,
+  error: AnyError,
 ): Cause {
   const { type, key } = idOf(address)
   const name = namePattern(error.name)
   const named = activity === undefined ? {} : { activity: namePattern(activity) }
   const message = messagePattern(error.message, key)
-  const id = `${kind}-${hashOf([type, named.activity, name])}-${hashOf([message])}`
-  return { id, kind, type, ...named, name, message }
+  const detail = detailOf(error, key)
+  const id = `${kind}-${hashOf([type, named.activity, name])}-${hashOf([message])}-${hashOf([detail]).slice(0, DETAIL_HASH_CHARS)}`
+  return { id, kind, type, ...named, name, message, ...(detail !== '' && { detail }) }
+}
+
+type AnyError = Pick<ErrorValue, 'name' | 'message'> &
+  Partial<Record<'code' | 'status' | 'statusCode' | 'cause', unknown>>
+
+const CAUSES_MAX = 8
+/** Not every such number is a status: "order 503 is unknown". */
+const STATUS_IN_TEXT = [
+  /\b(?:status(?:[ _]?code)?|code|http(?:\/[\d.]+)?|error|(?:responded|answered|replied|failed|returned)(?: with)?)\W{1,3}([45]\d\d)(?![\w-]|[.,]\d)/i,
+  /(?<![\w.-])([45]\d\d)\W{1,3}(?:Bad [RG]|Unauthorized|Payment R|Forbidden|Not [AFI]|Conflict|Unprocessable|Too Many|Internal S|Service U|Gateway T)/,
+]
+
+/** The HTTP status and the codes of an error and its causes, and the message of the innermost cause if that has no code. */
+function detailOf(error: AnyError, key: string): string {
+  const parts = new Set<string>()
+  let last = error
+  for (let depth = 0; ; depth++) {
+    const status = statusOf(last)
+    if (status !== undefined) parts.add(`status ${status}`)
+    // Databases have codes of five digits.
+    if (typeof last.code === 'string')
+      parts.add(
+        /^\w{1,6}$|^[A-Z][A-Z\d_]{1,63}$/.test(last.code) ? last.code : messagePattern(last.code, key),
+      )
+    if (depth === CAUSES_MAX || typeof Object(last.cause).message !== 'string') break
+    last = last.cause as AnyError
+  }
+  if (last !== error && last.code === undefined) parts.add(messagePattern(last.message, key))
+  return [...parts]
+    .filter(part => part !== '')
+    .join(', ')
+    .slice(0, PATTERN_CHARS_MAX)
+}
+
+function statusOf({ status, statusCode, message }: AnyError): unknown {
+  const text = String(message).slice(0, PATTERN_CHARS_MAX)
+  return [status, statusCode, ...STATUS_IN_TEXT.map(pattern => pattern.exec(text)?.[1])].find(
+    one => typeof one !== 'object' && /^[3-5]\d\d$/.test(String(one)),
+  )
 }
 
 function hashOf(parts: readonly unknown[]): string {
@@ -111,7 +154,7 @@ function messagePattern(message: string, key: string): string {
     .trim()
 }
 
-const PROBLEM_ID = /^(retrying|failed|deadLetter)-[0-9a-f]{12}(?:-[0-9a-f]{12})?$/
+const PROBLEM_ID = /^(retrying|failed|deadLetter)-[0-9a-f]{12}(?:-[0-9a-f]{12}(?:-[0-9a-f]{8})?)?$/
 
 export const A_PROBLEM_ID = "the id of a problem, as printed by 'perdure problems'"
 
@@ -134,20 +177,40 @@ export function isOfTasks({ kind, activity }: Pick<Cause, 'kind' | 'activity'>):
   return kind === 'failed' && activity === BACKGROUND_TASK
 }
 
-export function familyOf<Of extends Cause>(cause: Of): Of {
-  const { message, ...rest } = cause
-  return message === undefined ? cause : ({ ...rest, id: cause.id.slice(0, -HASH_CHARS - 1) } as Of)
+export function familyOf<Of extends Cause>({ message: _, ...cause }: Of): Of {
+  return { ...messageGroupOf(cause), id: cause.id.split('-', 2).join('-') } as Of
 }
 
-/** Adds up parts of groups, and replaces groups by their families where there are too many. */
-export function joinedProblems<Example>(parts: Iterable<ProblemGroup<Example>>): Problems<Example> {
-  const families = new Map<string, ProblemGroup<Example>[]>()
-  for (const group of added(parts)) {
-    const { id } = familyOf(group)
-    if (!families.has(id)) families.set(id, [])
-    families.get(id)!.push(group)
+/** The group of all errors with its message. A family stays as it is. */
+export function messageGroupOf<Of extends Cause>({ detail: _, ...cause }: Of): Of {
+  return { ...cause, id: cause.id.split('-', 3).join('-') } as Of
+}
+
+/** Whether the id has all its parts. */
+export function isDetailed(id: string): boolean {
+  return id.split('-').length === 4
+}
+
+/** The groups, in one list for each wider group. */
+function within<Of extends Cause>(wider: (group: Of) => Of, groups: readonly Of[]): Of[][] {
+  const lists = new Map<string, Of[]>()
+  for (const group of groups) {
+    const { id } = wider(group)
+    const list = lists.get(id) ?? []
+    list.push(group)
+    lists.set(id, list)
   }
-  const all = [...families.values()].sort((a, b) => b.length - a.length || compare(a[0]!.id, b[0]!.id))
+  return [...lists.values()]
+}
+
+/** Adds up parts of groups, and replaces groups by wider ones where there are too many, or where a part is of the wider one. */
+export function joinedProblems<Example>(parts: Iterable<ProblemGroup<Example>>): Problems<Example> {
+  const narrowest = within(messageGroupOf, added(parts)).flatMap(groups =>
+    groups.length <= FAMILY_MESSAGES_MAX && groups.every(({ id }) => isDetailed(id))
+      ? groups
+      : added(groups.map(messageGroupOf)),
+  )
+  const all = within(familyOf, narrowest).sort((a, b) => b.length - a.length || compare(a[0]!.id, b[0]!.id))
   let count = all.reduce((sum, { length }) => sum + length, 0)
   const problems = all.flatMap(groups => {
     const isOne =

@@ -16,17 +16,28 @@ export interface StateTotal {
   readonly active: number
   /** The earliest `enteredAt` of the active actors. */
   readonly oldestAt?: number
+  /** Absent if none. */
+  readonly retrying?: number
+  readonly failed?: number
 }
 
 /** Sums counts by state. Negative ones take actors away. */
 export class StateTotals {
-  readonly #totals = new Map<string, { count: number; active: number; oldestAt: number }>()
+  readonly #totals = new Map<string, Record<Exclude<keyof StateTotal, 'state'>, number>>()
 
   add(states: readonly string[], part: Omit<StateTotal, 'state'>): void {
     for (const state of states) {
-      const total = this.#totals.get(state) ?? { count: 0, active: 0, oldestAt: Number.POSITIVE_INFINITY }
+      const total = this.#totals.get(state) ?? {
+        count: 0,
+        active: 0,
+        retrying: 0,
+        failed: 0,
+        oldestAt: Number.POSITIVE_INFINITY,
+      }
       total.count += part.count
       total.active += part.active
+      total.retrying += part.retrying ?? 0
+      total.failed += part.failed ?? 0
       total.oldestAt = Math.min(total.oldestAt, part.oldestAt ?? Number.POSITIVE_INFINITY)
       this.#totals.set(state, total)
     }
@@ -37,9 +48,11 @@ export class StateTotals {
     return [...this.#totals]
       .filter(([, { count }]) => count > 0)
       .sort(([a], [b]) => compareStrings(a, b))
-      .map(([state, { oldestAt, ...counts }]) => ({
+      .map(([state, { oldestAt, retrying, failed, ...counts }]) => ({
         state,
         ...counts,
+        ...(retrying > 0 && { retrying }),
+        ...(failed > 0 && { failed }),
         ...(Number.isFinite(oldestAt) && { oldestAt }),
       }))
   }

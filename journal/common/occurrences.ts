@@ -11,6 +11,7 @@ import {
   type CausedOccurrence,
   causeOf,
   familyOf,
+  isInProblem,
   isOfTasks,
 } from '../../actors/model/problem.js'
 import type { ActorRecord, Invocation, Task } from '../../actors/model/record.js'
@@ -67,7 +68,7 @@ function taskOccurrence(address: Address, failure: TaskFailure, past: Past): Cau
     }
     return undefined
   }
-  const known = past.known().find(one => one.cause.id === cause.id && one.lastAt === at)
+  const known = past.known().find(one => isInProblem(cause, one.cause.id) && one.lastAt === at)
   const seq = known?.seq ?? seqIn(past.recent()) ?? seqIn(past.older()) ?? 0
   return { cause, address, letter: '', firstAt: at, lastAt: at, seq }
 }
@@ -102,7 +103,9 @@ function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
     }
   }
   search(past.recent)
-  if (open.size > 0) for (const { cause, lastAt, seq } of past.known()) take(cause.id, lastAt, seq)
+  if (open.size > 0)
+    for (const { cause, lastAt, seq } of past.known())
+      take([...open.values()].find(one => isInProblem(one.cause, cause.id))?.cause.id, lastAt, seq)
   search(past.older)
   return [...found, ...open.values()]
 }

@@ -8,12 +8,14 @@ import { InvalidEventError, NoActorsOfTypeError, UnknownTypeError } from '../../
 import type { Limits } from '../../actors/limits/limits.js'
 import { whereProblem } from '../../actors/model/attributes.js'
 import { orderOf, startBounds } from '../../actors/model/list.js'
+import { kindOfProblem } from '../../actors/model/problem.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal, ListFilter, TimeSliced } from '../../actors/ports/journal.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { listedView } from '../views/views.js'
+import { rootsWithProblem } from './problem-roots.js'
 
-type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy' | 'order'>
+type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy' | 'order' | 'problem'>
 
 export interface ListingDeps {
   readonly journal: Journal
@@ -29,19 +31,26 @@ export interface ListingDeps {
 
 /** A page. @throws UnknownTypeError, NoActorsOfTypeError, InvalidEventError for invalid conditions */
 export async function listed(
-  { after, limit, ...filter }: Input<'list'>,
+  { after, limit, problem, ...filter }: Input<'list'>,
   deps: ListingDeps,
 ): Promise<readonly ListedView[]> {
   assertKnownType(filter, deps)
   const order = orderOf(filter, after)
   if (filter.orderBy !== undefined && filter.type === undefined)
     throw new InvalidEventError("'orderBy'", `the type that has '${order!.attribute}'`, 'no type')
+  if (problem !== undefined) {
+    kindOfProblem(problem)
+    if (order !== undefined)
+      throw new InvalidEventError("'problem'", 'a list in the order of addresses', 'another order')
+  }
   const { pageRowsMax } = deps.limits
   const rows = Math.min(limit ?? pageRowsMax, pageRowsMax)
   const query = { ...rootsOf(filter, deps.clock), after, withTimes: true, limit: rows }
   // Otherwise a reader of many pages would block all other work.
   if (after !== undefined) await deps.turn?.()
-  const found = await deps.scan(deps.journal.listing(query))
+  const found = await deps.scan(
+    problem === undefined ? deps.journal.listing(query) : rootsWithProblem(problem, query, deps.journal),
+  )
   return found.map(listedView)
 }
 

@@ -19,6 +19,7 @@ import { publishedPage } from '../views/published-page.js'
 import { actorView, letterView, typeView } from '../views/views.js'
 import { assertKnown, operationVerbs, root, sendingVerbs, workerVerbs } from './changing-verbs.js'
 import { journalVerbs } from './journal-verbs.js'
+import { withProblemsOfFormat } from './legacy-problems.js'
 import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
 import { FILES_NOT_CHECKED, findingsOf, pauseFindings, replicaFindings } from './system/findings.js'
 import { storedSystem } from './system/shard-system.js'
@@ -56,7 +57,7 @@ export function liveApi(deps: LiveDeps): Api {
     format: () => deps.shard().host.format,
     owners: () => deps.owners ?? api,
   })
-  const fromJournal = journalVerbs(service)
+  const fromJournal = withProblemsOfFormat(journalVerbs(service), () => deps.shard().host.format)
   const api: Api = {
     ...fromJournal,
     ...statusVerbs(deps, () => api),

@@ -3,6 +3,7 @@
 import type { Input } from '../../actors/contract/contract.js'
 import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '../../actors/contract/problems.js'
 import { SetupError, type TracedErrorValue } from '../../actors/errors/errors.js'
+import { typeOf } from '../../actors/model/address.js'
 import {
   isInProblem,
   kindOfProblem,
@@ -35,13 +36,14 @@ export async function problemsOf({ type }: Input<'problems'>, deps: ListingDeps)
 
 /** @throws InvalidEventError for a malformed id */
 export async function problemMembersOf(
-  { id, after, limit }: Input<'problemMembers'>,
+  { id, type, after, limit }: Input<'problemMembers'>,
   { journal, scan, limits: { pageRowsMax } }: ListingDeps,
 ): Promise<ProblemMember[]> {
   kindOfProblem(id)
   const page = { after: readMemberPosition(after), limit: Math.min(limit ?? pageRowsMax, pageRowsMax) }
   const members = await scan(journal.problemMembers({ problem: id, ...page }))
-  return scan(mapped(members, member => memberView(id, member, journal, false)))
+  const wanted = members.filter(({ address }) => type === undefined || typeOf(address) === type)
+  return scan(mapped(wanted, member => memberView(id, member, journal, false)))
 }
 
 /** @throws as `listed` */
@@ -79,14 +81,27 @@ function memberView(id: string, member: Occurrence, journal: Journal, withStack:
   try {
     const { error, ...attempt } = detailsOf(id, member, journal, withStack)
     if (error === undefined) return view
-    const { name, message, code } = error
     const stack = withStack ? error.stack?.slice(0, STACK_CHARS_MAX) : undefined
-    const shown = { name, message: message.slice(0, MESSAGE_CHARS_MAX), ...defined({ code, stack }) }
-    return { ...view, ...attempt, error: shown }
+    return { ...view, ...attempt, error: { ...shortened(error, withStack), ...defined({ stack }) } }
   } catch (error) {
     // The journal has reported the damage, which must not hide the other members.
     if (error instanceof SetupError && error.code === 'JournalCorrupt') return view
     throw error
+  }
+}
+
+/** @param withDetail keeps what the detail of a group is made of */
+function shortened(error: TracedErrorValue, withDetail: boolean): TracedErrorValue {
+  const { name, message, code, cause } = error
+  const short = { name, message: message.slice(0, MESSAGE_CHARS_MAX), ...defined({ code }) }
+  if (!withDetail) return short
+  const statuses = Object.entries(error).filter(
+    ([field, value]) => /^status(Code)?$/.test(field) && typeof value !== 'object',
+  )
+  return {
+    ...short,
+    ...Object.fromEntries(statuses),
+    ...(typeof cause?.message === 'string' && { cause: shortened(cause, true) }),
   }
 }
 

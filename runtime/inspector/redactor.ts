@@ -8,7 +8,7 @@ import { toErrorValue, toJson } from '../../actors/codec/codec.js'
 import { type Address, Reference } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { HostLogger } from '../util/default-logger.js'
-import { redacted } from '../views/redaction.js'
+import { redacted } from '../views/redacted-value.js'
 import type { Inspection } from './options.js'
 import { MESSAGE_BYTES_MAX, type Message } from './protocol.js'
 

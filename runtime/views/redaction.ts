@@ -5,21 +5,26 @@
  * Invariant: what cannot be searched, such as an encoded state, is left out.
  */
 
-import { isOpaque, opaqueFormOf } from '../../actors/codec/classes.js'
 import { toErrorValue } from '../../actors/codec/codec.js'
-import { isRestored } from '../../actors/codec/error-class.js'
 import { type Api, type VerbName, verbOf } from '../../actors/contract/contract.js'
+import { ProblemView } from '../../actors/contract/problems.js'
 import { NO_USER_DATA, type Schema } from '../../actors/contract/schema.js'
 import { STATE_FIELD } from '../../actors/contract/views.js'
 import { type ErrorValue, PerdureError } from '../../actors/errors/errors.js'
 import { AccessError, errorOf } from '../../actors/errors/wire-error.js'
-import { Reference } from '../../actors/model/address.js'
+import { isBuiltIn } from '../../actors/model/address.js'
+import { causeOf } from '../../actors/model/problem.js'
 import { callByName, forwardingApi } from './forwarding-api.js'
-
-const REDACTED = '[redacted]'
-
-type Names = ReadonlySet<string>
-type Fields = Readonly<Record<string, unknown>>
+import {
+  type Fields,
+  inStack,
+  inText,
+  isPlain,
+  mapFields,
+  type Names,
+  REDACTED,
+  redacted,
+} from './redacted-value.js'
 
 /** The verbs of workers are not redacted: an activity needs its real input. */
 export function redactingApi(api: Api, names: Names): Api {
@@ -45,9 +50,16 @@ async function* redactedItems(items: AsyncIterable<unknown>, schema: Schema, nam
   }
 }
 
-/** A filter, an order or a completion would reveal the values of a hidden attribute. @throws AccessError */
-function assertNoHiddenName(verb: VerbName, { where, orderBy, attribute }: Fields, names: Names): void {
-  const used = [...Object.keys(Object(where)), String(orderBy ?? '').replace(/^-/, ''), attribute]
+/** A filter, an order, a completion or the counts of a batch would reveal the values of a hidden attribute. @throws AccessError */
+function assertNoHiddenName(verb: VerbName, input: Fields, names: Names): void {
+  const { where, orderBy, attribute, address } = input
+  const inBatches = typeof address === 'string' && isBuiltIn(address) ? queriedAttributes(input) : []
+  const used = [
+    ...Object.keys(Object(where)),
+    String(orderBy ?? '').replace(/^-/, ''),
+    attribute,
+    ...inBatches,
+  ]
   const hidden = used.find(name => names.has(name as string))
   if (hidden !== undefined)
     throw new AccessError(
@@ -57,6 +69,15 @@ function assertNoHiddenName(verb: VerbName, { where, orderBy, attribute }: Field
         attribute: hidden,
       },
     )
+}
+
+/** At any depth, since a schedule may start batches, and a batch may change schedules. */
+function queriedAttributes(value: unknown): string[] {
+  if (!isPlain(value)) return []
+  return [
+    ...Object.keys(Object(Object(value.query).where)),
+    ...Object.values(value).flatMap(queriedAttributes),
+  ]
 }
 
 /** The error of a failed step repeats what the actor's code has thrown. */
@@ -86,10 +107,22 @@ function along(schema: Schema, value: unknown, names: Names): unknown {
     if (name === STATE_FIELD && field instanceof Uint8Array) return []
     if (name === 'stack') return [[name, inStack(field, names)]]
     if (name === 'command') return [[name, inCommand(field, names)]]
-    const isError = (name === 'error' || name === 'failure') && declared.properties === undefined
+    const isError = name === 'error' || name === 'failure'
     return [[name, isError ? inError(field, names) : along(declared, field, names)]]
   })
-  return Object.fromEntries(fields)
+  const shown = Object.fromEntries(fields)
+  return schema === ProblemView ? withPatternsOfExample(shown as ProblemView) : shown
+}
+
+/** A pattern has lost the names of the fields in its message, but not always their values. So it is made again of the redacted example. */
+function withPatternsOfExample(group: ProblemView): ProblemView {
+  const { address, error } = group.example
+  const cause = error && causeOf('failed', address, undefined, error)
+  return {
+    ...group,
+    ...(group.message !== undefined && { message: cause?.message ?? REDACTED }),
+    ...(group.detail !== undefined && { detail: cause?.detail ?? REDACTED }),
+  }
 }
 
 /** Fields of a command, and of the objects in it, whose values come from users. */
@@ -118,69 +151,5 @@ function inCommand(part: unknown, names: Names): unknown {
 function inError(error: unknown, names: Names): unknown {
   const hidden = redacted(error, names)
   if (!isPlain(error) || typeof error.name !== 'string' || typeof error.message !== 'string') return hidden
-  const stack = error.stack === undefined ? {} : { stack: inStack(error.stack, names) }
-  return { ...(hidden as object), name: error.name, ...stack }
-}
-
-/** A stack repeats the message of its error. */
-function inStack(stack: unknown, names: Names): unknown {
-  const reveals = (name: string) =>
-    name === 'stack' || name === 'message' || String(stack).includes(JSON.stringify(name))
-  return stack !== undefined && [...names].some(reveals) ? REDACTED : stack
-}
-
-/** A copy of a user's value, with the fields of those names replaced at every depth. */
-export function redacted(value: unknown, names: Names): unknown {
-  if (typeof value === 'string') return inText(value, names)
-  if (typeof value !== 'object' || value === null || value instanceof Reference) return value
-  const field = (name: unknown, item: unknown) =>
-    names.has(name as string) ? REDACTED : redacted(item, names)
-  if (Array.isArray(value)) return value.map(item => redacted(item, names))
-  if (isPlain(value)) return mapFields(withoutToolInput(value), field)
-  if (value instanceof Map)
-    return new Map([...value].map(([key, item]) => [redacted(key, names), field(key, item)]))
-  if (value instanceof Set) return new Set([...value].map(item => redacted(item, names)))
-  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return REDACTED
-  const opaque = isRestored(value) ? undefined : opaqueFormOf(value)
-  if (opaque !== undefined) return redacted(opaque, names)
-  return value instanceof Error ? redacted({ ...toErrorValue(value) }, names) : value
-}
-
-/** An agent streams the input of a tool call as pieces of JSON, which cannot be searched (machines/agent/live-text.ts). */
-function withoutToolInput(value: Fields): Fields {
-  if (value.type === 'tool-input-delta') return { ...value, inputTextDelta: REDACTED }
-  return value.type === 'tool' && typeof value.text === 'string' ? { ...value, text: REDACTED } : value
-}
-
-/** A field of JSON, with its value unless that is an object or an array. The text may be cut off, or escaped inside other JSON. */
-const JSON_FIELD = /"([^"\\]{1,256})(\\*)"\s*:\s*(?=("(?:[^"\\]|\\.)*"|[\w.+-]+)?)/g
-
-/** JSON in a string, such as the body of a response in the message of an error. */
-function inText(text: string, names: Names): string {
-  let shown = ''
-  let end = 0
-  for (const { 0: field, 1: name, 2: escapes, 3: value, index } of text.includes('"')
-    ? text.matchAll(JSON_FIELD)
-    : []) {
-    if (index < end || !names.has(name!)) continue
-    shown += `${text.slice(end, index + field.length)}"${REDACTED}"`
-    if (value === undefined || escapes !== '') return shown
-    end = index + field.length + value.length
-  }
-  return shown + text.slice(end)
-}
-
-function mapFields(value: Fields, map: (name: string, field: unknown) => unknown): Fields {
-  const entries = Object.entries(value)
-  const isInstance = isOpaque(value)
-  const copy = Object.fromEntries(
-    entries.map(([name, field], index) => [name, isInstance && index !== 1 ? field : map(name, field)]),
-  )
-  return Object.setPrototypeOf(copy, Object.getPrototypeOf(value))
-}
-
-function isPlain(value: unknown): value is Fields {
-  if (typeof value !== 'object' || value === null) return false
-  const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === Object.prototype || prototype === null
+  return { ...(hidden as object), name: error.name }
 }

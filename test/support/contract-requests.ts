@@ -1,8 +1,10 @@
 /**
  * A runtime in which a secret is in every place that holds a user's value, and an HTTP request to it for each verb of the contract.
  */
+
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import { inspect } from 'node:util'
 import { pino } from 'pino'
 import { assign, emit, raise, setup } from 'xstate'
 import { encode } from '../../actors/codec/codec.js'
@@ -22,7 +24,8 @@ import { temporaryDirectory } from './journal-files.js'
 import { NEVER_MS, testLimits } from './timeouts.js'
 import { until } from './until.js'
 
-export const SECRET = '4111-1111-1111'
+/** Letters alone, since the pattern of a problem has no numbers. */
+export const SECRET = 'opensesame'
 
 class Wallet {
   card: string
@@ -37,15 +40,19 @@ defineClass('Wallet', {
 })
 
 const card = SECRET
-const planted = () => ({
+export const planted = () => ({
   card,
   deep: [{ byName: new Map([['card', card]]), set: new Set([{ card }]) }],
   wallet: new Wallet(card),
   body: JSON.stringify({ card }),
+  form: `amount=3&card=${card}`,
+  printed: inspect({ amount: 3, card }),
 })
-const declined = () =>
+export const declined = () =>
   Object.assign(
-    new Error(`declined: ${JSON.stringify({ amount: 3, card, body: JSON.stringify({ card }) })}`),
+    new Error(`declined: ${JSON.stringify({ amount: 3, body: JSON.stringify({ card }) })}`, {
+      cause: Object.assign(new Error(`refused ${JSON.stringify([JSON.stringify({ card })])}`), { card }),
+    }),
     { details: planted() },
   )
 

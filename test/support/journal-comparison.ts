@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { joined } from '../../actors/codec/split-bytes.js'
 import type { Address } from '../../actors/model/address.js'
 import { positionOf } from '../../actors/model/list.js'
-import { familyOf, readMemberPosition } from '../../actors/model/problem.js'
+import { familyOf, messageGroupOf, readMemberPosition } from '../../actors/model/problem.js'
 import { plainRecord } from '../../actors/model/record.js'
 import type { Journal, ListFilter } from '../../actors/ports/journal.js'
 import { runToCompletion } from '../../journal/index.js'
@@ -101,7 +101,11 @@ export function assertSameSummaries(journal: Journal, model: Journal): void {
     }))
   same(problems)
   same(one => problems(one, 'stock'))
-  for (const { id: problem } of problems(model).flatMap(group => [group, familyOf(group)]))
+  for (const { id: problem } of problems(model).flatMap(group => [
+    group,
+    messageGroupOf(group),
+    familyOf(group),
+  ]))
     for (const after of [undefined, 'order/1'])
       same(one =>
         runToCompletion(one.problemMembers({ problem, after: readMemberPosition(after), limit: 2 })),

@@ -267,14 +267,20 @@ export class MemoryJournal implements Journal {
   states({ withTags, ...of }: StatesQuery) {
     return inOneShare(() => {
       const totals = new StateTotals()
-      for (const { value, tags, status, enteredAt } of this.#listed({
+      for (const { value, tags, status, retrying, enteredAt } of this.#listed({
         ...of,
         roots: true,
         withTimes: true,
       })) {
         const active = status === 'active' ? 1 : 0
         const paths = [...statePaths(value), ...(withTags ? tags.map(tag => `#${tag}`) : [])]
-        totals.add(paths, { count: 1, active, oldestAt: active ? enteredAt : undefined })
+        totals.add(paths, {
+          count: 1,
+          active,
+          retrying: retrying ? 1 : 0,
+          failed: status === 'error' ? 1 : 0,
+          oldestAt: active ? enteredAt : undefined,
+        })
       }
       return totals.list()
     })

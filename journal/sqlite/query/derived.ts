@@ -5,13 +5,14 @@
 
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
-import type { Cause, CausedOccurrence, Occurrence } from '../../../actors/model/problem.js'
+import { type CausedOccurrence, isInProblem, type Occurrence } from '../../../actors/model/problem.js'
 import type { ActorTimes } from '../../../actors/ports/journal.js'
 import { failedOccurrence, type Past, runningOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
 import { changesValue, entryTime, incarnationIn, recordWithError } from '../../segment/heads.js'
 import { entryAt, entryBytesAt } from '../../segment/segment.js'
 import type { EntryLocation, MemTableActor } from '../memtable/memtable.js'
+import { type CauseRow, causeIn } from '../tables/problem-rows.js'
 import type { SegmentTable } from '../tables/segment-table.js'
 
 /** Entries that are searched from the end of a stored history: for times in its pages, for an error in its segments. */
@@ -100,14 +101,15 @@ export class Derived {
     return problemsOf({ address, status, at }, actor.bytesWithLists, past)
   }
 
-  /** The problems of an actor that the tables have. */
+  /** The problems of an actor that the tables have, each with its narrowest group. */
   known(address: Address): CausedOccurrence[] {
     const rows = this.#db.all(
-      `SELECT cause, ${OCCURRENCE_COLUMNS} FROM problem_member JOIN problem ON id = problem
+      `SELECT id, cause, ${OCCURRENCE_COLUMNS} FROM problem_member JOIN problem ON id = problem
        WHERE address = ? AND letter = '' AND NOT is_family`,
       address,
-    ) as (Occurrence & { readonly cause: string })[]
-    return rows.map(row => ({ ...row, cause: JSON.parse(row.cause) as Cause }))
+    ) as (Occurrence & CauseRow)[]
+    const all = rows.map(({ id, cause, ...row }) => ({ ...row, cause: causeIn({ id, cause }) }))
+    return all.filter(one => !all.some(other => other !== one && isInProblem(other.cause, one.cause.id)))
   }
 
   /** Newest first. Ends at a damaged page, which is reported when the history is read. */

@@ -115,7 +115,13 @@ export class Lists {
     const add = (actor: ListedActor) => {
       const active = actor.status === 'active' ? 1 : 0
       const oldestAt = active === 1 ? this.#times.of(actor).enteredAt : undefined
-      totals.add(pathsOf(actor.value, actor.tags), { count: 1, active, oldestAt })
+      totals.add(pathsOf(actor.value, actor.tags), {
+        count: 1,
+        active,
+        oldestAt,
+        retrying: actor.retrying ? 1 : 0,
+        failed: actor.status === 'error' ? 1 : 0,
+      })
       return true
     }
     const kinds = this.#times.isComplete ? this.#index.kindsByState(filter) : undefined
@@ -133,11 +139,17 @@ export class Lists {
       if (!memTables.isRemoved(actor.address)) hide(this.#index.kindOf(actor.address))
       if (matches(filter, listed)) add(listed)
     }
-    for (const { id, value, tags, status, count: rows } of kinds) {
+    for (const { id, value, tags, status, retrying, count: rows } of kinds) {
       const count = rows - (shadowed.get(id) ?? 0)
       const active = status === 'active' ? count : 0
       const oldestAt = active > 0 ? this.#times.oldest(id) : undefined
-      totals.add(pathsOf(JSON.parse(value ?? 'null'), JSON.parse(tags ?? '[]')), { count, active, oldestAt })
+      totals.add(pathsOf(JSON.parse(value ?? 'null'), JSON.parse(tags ?? '[]')), {
+        count,
+        active,
+        oldestAt,
+        retrying: retrying ? count : 0,
+        failed: status === 'error' ? count : 0,
+      })
     }
     return totals.list()
   }

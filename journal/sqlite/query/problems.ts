@@ -24,6 +24,7 @@ import type { Connection } from '../../files/database.js'
 import type { MemTableActor } from '../memtable/memtable.js'
 import type { MemTables } from '../memtable/memtables.js'
 import { inFamilies } from '../tables/actor-table.js'
+import { type CauseRow, causeIn, DETAILED, problemKey } from '../tables/problem-rows.js'
 import type { Letters } from './dead-letters.js'
 import { type Derived, OCCURRENCE_COLUMNS } from './derived.js'
 import { scanProblems } from './legacy-problems.js'
@@ -32,9 +33,7 @@ import { scanProblems } from './legacy-problems.js'
 const SLICE_MEM_TABLE_ACTORS = 512
 const SLICE_PROBLEMS = 32
 
-interface GroupRow {
-  readonly id: string
-  readonly cause: string
+interface GroupRow extends CauseRow {
   readonly count: number
 }
 
@@ -62,7 +61,7 @@ export class ProblemIndex {
     const visible = (rows: unknown[]) =>
       (rows as GroupRow[])
         .map(({ id, cause, count }) => ({
-          ...(JSON.parse(cause) as Cause),
+          ...causeIn({ id, cause }),
           count: count - (shadowed.get(id) ?? 0),
         }))
         .filter(group => group.count > 0 && isWanted(group))
@@ -70,11 +69,16 @@ export class ProblemIndex {
     const recent = new Set(parts.map(part => familyOf(part).id))
     const wanted = families.sort(bySize).filter(({ id }, rank) => rank < PROBLEMS_MAX || recent.has(id))
     const groupsIn = "SELECT id, cause, count FROM problem WHERE id > ? || '-' AND id < ? || '.' LIMIT ?"
+    const below = (key: string) =>
+      visible(this.#db.all(groupsIn, key, key, FAMILY_MESSAGES_MAX + 1 + shadowed.size))
+    // Members that an earlier release has written are in no detailed group.
+    const split = (whole: (typeof families)[number]) => {
+      const groups = below(DETAILED + whole.id)
+      return groups.reduce((sum, { count }) => sum + count, 0) === whole.count ? groups : [whole]
+    }
     for (const family of wanted) {
-      const groups = visible(
-        this.#db.all(groupsIn, family.id, family.id, FAMILY_MESSAGES_MAX + 1 + shadowed.size),
-      )
-      for (const group of groups.length > FAMILY_MESSAGES_MAX ? [family] : groups) {
+      const groups = below(family.id)
+      for (const group of groups.length > FAMILY_MESSAGES_MAX ? [family] : groups.flatMap(split)) {
         const example = this.#members(group.id, 'ORDER BY last_at DESC', 1)[0]!
         const { firstAt } = this.#members(group.id, 'ORDER BY first_at', 1)[0]!
         parts.push({ ...group, firstAt, lastAt: example.lastAt, example })
@@ -99,7 +103,7 @@ export class ProblemIndex {
   #members(problem: string, order: string, limit: number, ...values: unknown[]): Occurrence[] {
     const members: Occurrence[] = []
     const sql = `SELECT ${OCCURRENCE_COLUMNS} FROM problem_member WHERE problem = ? ${order}`
-    for (const row of this.#db.iterate<Occurrence>(sql, problem, ...values))
+    for (const row of this.#db.iterate<Occurrence>(sql, problemKey(problem), ...values))
       if (!this.#isShadowed(row) && members.push(row) >= limit) break
     return members
   }

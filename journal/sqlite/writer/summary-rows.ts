@@ -6,13 +6,14 @@
  */
 
 import type { Address } from '../../../actors/model/address.js'
-import { type CausedOccurrence, familyOf } from '../../../actors/model/problem.js'
+import { type CausedOccurrence, familyOf, messageGroupOf } from '../../../actors/model/problem.js'
 import type { ActorTimes, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { required } from '../../../actors/util/invariant.js'
 import { letterOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
 import type { MemTableActor } from '../memtable/memtable.js'
 import { Derived } from '../query/derived.js'
+import { causeRow } from '../tables/problem-rows.js'
 import type { SegmentTable } from '../tables/segment-table.js'
 import { GroupedInsert } from './grouped-insert.js'
 
@@ -79,13 +80,14 @@ export class SummaryRows {
     this.#start.run([no, kind, status === 'active' ? 1 : 0, startedAt, enteredAt, address])
   }
 
-  /** Each is a member of its group and of its family. */
+  /** Each is a member of its group and of the wider ones. */
   addProblems(occurrences: readonly CausedOccurrence[]): void {
     for (const { cause: own, address, letter, firstAt, lastAt, seq } of occurrences)
-      for (const cause of [own, familyOf(own)]) {
+      for (const cause of [own, messageGroupOf(own), familyOf(own)]) {
+        const row = causeRow(cause)
         const sql = 'INSERT OR IGNORE INTO problem VALUES (?, ?, ?, 0)'
-        this.#db.run(sql, cause.id, cause === own ? 0 : 1, JSON.stringify(cause))
-        const member = [cause.id, address, letter, firstAt, lastAt, seq]
+        this.#db.run(sql, row.id, cause.message === undefined ? 1 : 0, row.cause)
+        const member = [row.id, address, letter, firstAt, lastAt, seq]
         this.#db.run('INSERT OR IGNORE INTO problem_member VALUES (?, ?, ?, ?, ?, ?)', member)
       }
   }

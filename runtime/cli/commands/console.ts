@@ -12,6 +12,7 @@ import { controlApi } from '../../transports/control/control-api.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { forwardingApi } from '../../views/forwarding-api.js'
 import { currentOrLast } from '../../views/last-described.js'
+import { BLOBS } from '../../views/redacted-value.js'
 import { redactingApi } from '../../views/redaction.js'
 import { each, port } from '../input/arguments.js'
 import { formatServers } from '../input/cluster-flags.js'
@@ -101,6 +102,8 @@ async function serve(
     logger: quietLogger(),
     onEnd: () => () => {},
     blobs: () => blobs,
+    withholdsBlobs: async () =>
+      [flags.redact, (await api.describe()).redact].some(names => names?.includes(BLOBS)),
   })
   const server = await serveConsole(consoleHandler(handler), '--port', flags.port, listening)
   printLine(`the console of ${name} is at ${server.url}`)

@@ -8,6 +8,7 @@ import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.j
 import { addressOf, typeOf } from '../../../actors/model/address.js'
 import { isOfTasks, kindOfProblem, memberPositionOf } from '../../../actors/model/problem.js'
 import { BATCH_TYPE, type BatchInput } from '../../features/batches/batch-workflow.js'
+import { ownFramesFirst } from '../../util/stack-frames.js'
 import { parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import {
@@ -90,8 +91,8 @@ async function listProblems(flags: Flags): Promise<void> {
     )
 }
 
-function causeText({ name, message = '(various messages)' }: ProblemView): string {
-  return `${name}: ${message}`
+function causeText({ name, message = '(various messages)', detail }: ProblemView): string {
+  return `${name}: ${message}${detail === undefined ? '' : ` (${detail})`}`
 }
 
 async function showProblem(id: string, flags: Flags): Promise<void> {
@@ -131,7 +132,7 @@ function problemText(problem: ProblemView): string {
     ['first', formatTime(firstAt)],
     ['last', formatTime(lastAt)],
     ['example', example.address],
-    ['stack', example.error?.stack?.split('\n')],
+    ['stack', example.error?.stack && ownFramesFirst(example.error.stack)],
   ])
 }
 

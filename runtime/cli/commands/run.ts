@@ -53,6 +53,7 @@ interface Flags extends ClusterFlags, AccessFlags {
   readonly stately?: number | true
   readonly inspect?: InspectOptions['actors']
   readonly redact?: readonly string[]
+  readonly redactLogs?: boolean
   readonly dev?: boolean
 }
 
@@ -142,6 +143,7 @@ export function withRuntimeOptions(command: Command): Command {
       'a field whose values the console, HTTP, --stately and exports hide; repeatable',
       each(String),
     )
+    .option('--redact-logs', 'hide those fields in the log too')
     .option('--paused', "pause the runtime, or its whole cluster, until 'perdure resume'")
     .option('--accept-broken-runs', 'join a cluster even if waiting runs do not replay with this code')
   return withAccessOptions(command)
@@ -173,6 +175,7 @@ async function run(module: string, flags: Flags): Promise<void> {
       onFailed: error => failed(error),
       authorize: listening.authorize,
       redact: flags.redact,
+      redactLogs: flags.redactLogs,
       ...inspectOptions(flags, listening, actors),
     })
     return { runtime, actors }

@@ -8,6 +8,7 @@ import type {
   Suggestions,
 } from '../../../actors/contract/problems.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { typeOf } from '../../../actors/model/address.js'
 import { byMember, joinedProblems } from '../../../actors/model/problem.js'
 import { joinedSuggestions, StateTotals, SUGGESTIONS_DEFAULT } from '../../../actors/model/summaries.js'
 import type { ShardRequests } from './shard-requests.js'
@@ -32,13 +33,17 @@ export function summariesOfAllShards(
       const leftOut = Math.max(...replies.map(reply => reply.more))
       return leftOut === 0 ? { problems, more } : { problems, more: Math.max(more, leftOut), isPartial: true }
     },
-    problemMembers: async ({ id, after, limit: wanted = pageRowsMax }) => {
+    problemMembers: async ({ id, type, after, limit: wanted = pageRowsMax }) => {
       const limit = Math.min(wanted, pageRowsMax)
       // All dead letters of an address are in one shard.
       const request = { id, limit, after: after?.replace(/,\d+\./, ',') }
       const pages = await requests.ofAll<readonly ProblemMember[]>('problemMembers', request)
       const members = pages.flatMap((page, shard) => page.map(member => inShard(shard, member)))
-      return members.sort(byMember).slice(0, limit)
+      // Older members do not know `type`.
+      return members
+        .filter(({ address }) => type === undefined || typeOf(address) === type)
+        .sort(byMember)
+        .slice(0, limit)
     },
     states: async request => {
       const totals = new StateTotals()

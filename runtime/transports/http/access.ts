@@ -25,7 +25,7 @@ export interface AccessOptions {
    * Throwing refuses too. Default: all requests are allowed.
    */
   authorize?(request: IncomingMessage | Request, permission: Permission): Decision | Promise<Decision>
-  /** Names of fields whose values are replaced by `[redacted]` in the console, the HTTP API, the inspector and exports. */
+  /** Names of fields whose values are replaced by `[redacted]` in the console, the HTTP API, the inspector and exports. `$blob` stands for all blobs. */
   readonly redact?: readonly string[]
 }
 
@@ -99,7 +99,33 @@ export class Guard {
     )
     const caller = answers.find(one => typeof one === 'string')
     if (caller === undefined) throw answers[0]
-    return { caller, roles: ROLES.filter((_, index) => typeof answers[index] === 'string') }
+    const types =
+      scope.type === undefined ? await this.onlyTypes(request, 'list', await this.#typesIfKnown()) : undefined
+    return {
+      caller,
+      roles: ROLES.filter((_, index) => typeof answers[index] === 'string'),
+      ...(types && { types }),
+    }
+  }
+
+  /** Those of the types that the caller may view with the verb. Undefined if it may view all actors. */
+  async onlyTypes(
+    request: HttpRequest,
+    verb: VerbName,
+    among: readonly { readonly type: string }[],
+  ): Promise<string[] | undefined> {
+    const types = [...new Set(among.map(({ type }) => type))]
+    const scopes = [...types.map(type => ({ type })), {}]
+    const answers = await Promise.all(
+      scopes.map(scope => this.#ask(request, { verb, role: 'view', ...scope })),
+    )
+    const allowed = answers.map(answer => typeof answer === 'string')
+    return allowed.includes(false) ? types.filter((_, index) => allowed[index]) : undefined
+  }
+
+  /** For what must respond during an outage, as `system` does. */
+  #typesIfKnown(): Promise<readonly TypeView[]> {
+    return currentOrLast('system', this.#knownTypes(), this.#lastTypes, this.#deps.clock).catch(() => [])
   }
 
   async #ask(request: HttpRequest, permission: Permission): Promise<string | Grant | Error> {

@@ -27,6 +27,7 @@ import { parseEventId } from '../../handle/events.js'
 import { isErased } from '../../handle/first-state.js'
 import type { StateSource } from '../../handle/service.js'
 import { callByName } from '../../views/forwarding-api.js'
+import { BLOBS } from '../../views/redacted-value.js'
 import { redactingApi } from '../../views/redaction.js'
 import { type AccessOptions, Guard } from './access.js'
 import { replyBlob, serveBlob } from './blobs.js'
@@ -48,6 +49,7 @@ import {
 import { bodyOf, one, oneOf, type RequestParts, readInput, unexpectedBodyOf } from './read-input.js'
 import { HttpRefusal, reply, replyDocument, replyError, replyMetrics, SAFE_HEADERS } from './replies.js'
 import { type StreamDeps, stream } from './stream.js'
+import { statsOfTypes } from './type-stats.js'
 import { serveWatches } from './watch.js'
 
 export interface HandlerDeps {
@@ -98,6 +100,8 @@ export interface HandlerOptions extends HandlerDeps {
   readonly isLocal?: boolean
   /** How the audit log says that requests came. Default: `http`. */
   readonly via?: Caller['via']
+  /** Whether only workers may read blobs. Default: if `redact` says so. */
+  withholdsBlobs?(): Promise<boolean>
 }
 
 export function httpHandler(whole: Api, options: HandlerOptions): HttpHandler {
@@ -106,7 +110,7 @@ export function httpHandler(whole: Api, options: HandlerOptions): HttpHandler {
   const guard = authorize && new Guard(authorize, whole, options)
   const unexpected = (error: unknown) =>
     options.logger.error({ error: toErrorValue(error) }, 'an HTTP request failed unexpectedly')
-  const deps = { ...options, unexpected, guard }
+  const deps = { withholdsBlobs: async () => redact?.includes(BLOBS) === true, ...options, unexpected, guard }
   return (request, response) => {
     response.on('error', () => response.destroy())
     serve(api, request, response, deps).catch(error => {
@@ -126,6 +130,20 @@ const BLOB_ROLES: Readonly<Record<string, readonly [Role, ...Role[]]>> = {
   GET: ['view', 'work'],
   HEAD: ['view', 'act', 'work'],
   PUT: ['act', 'work'],
+}
+
+/** Without the hook, whoever reaches the API may be a worker. @throws AccessError */
+async function assertBlobAccess(
+  method: string,
+  request: HttpRequest,
+  { guard, via, withholdsBlobs }: HandlerContext,
+): Promise<void> {
+  const [role, ...others] = BLOB_ROLES[method]!
+  await guard?.any(request, { verb: 'blob', role }, others)
+  if (method !== 'GET' || !(await withholdsBlobs?.())) return
+  if (via === 'console')
+    throw new AccessError('Forbidden', `the console withholds blobs, because 'redact' has '${BLOBS}'`)
+  await guard?.any(request, { verb: 'blob', role: 'work' })
 }
 
 async function serve(
@@ -153,12 +171,11 @@ async function serve(
   }
   if (what === 'openapi' || what === 'metrics') await deps.guard?.any(request, { verb: what, role: 'view' })
   if (what === 'openapi') return replyDocument(response, openApiDocument(await api.describe()))
-  if (what === 'metrics') return replyMetrics(response, await metricsOf(deps))
+  if (what === 'metrics') return replyMetrics(response, await metricsOf(request, deps))
   if (what === 'healthz' || what === 'readyz')
     return reply(request, response, 200, { ok: true, status: await healthStatus(what, deps) })
   if (what === 'blob') {
-    const [role, ...others] = BLOB_ROLES[method]!
-    await deps.guard?.any(request, { verb: what, role }, others)
+    await assertBlobAccess(method, request, deps)
     return serveBlob(params.hash!, request, response, { store: blobsOf(deps), limits: deps.limits })
   }
   if (what === 'watch') return serveWatches(api, request, response, deps)
@@ -179,7 +196,8 @@ async function serve(
   if (hasBody) await deps.admit?.(input)
   const ids: string[] = []
   if (verb.stream !== undefined) input.onId = (id: string) => ids.push(id)
-  const result = callByName(api, what, input)
+  const result =
+    what === 'stats' && deps.guard ? statsOfTypes(api, deps.guard, request) : callByName(api, what, input)
   if (verb.stream !== undefined) {
     const isPacked = oneOf("'encoding'", one(query, 'encoding') ?? 'json', ['json', 'msgpack']) === 'msgpack'
     const { event, id } = verb.stream
@@ -262,9 +280,13 @@ async function healthStatus(route: 'healthz' | 'readyz', deps: HandlerContext): 
   return 'ready'
 }
 
-function metricsOf(deps: HandlerContext): Promise<string> {
+/** The caller needs the permission for each type that they count. They are served during an outage, so no shard is asked for the types. */
+async function metricsOf(request: HttpRequest, deps: HandlerContext): Promise<string> {
   if (deps.metrics === undefined) throw new UnavailableError('this server has no metrics', undefined, false)
-  return deps.metrics()
+  const text = await deps.metrics()
+  const types = Array.from(text.matchAll(/^perdure_\w+\{(?:.*,)?type="([^"]+)"/gm), ([, type]) => type)
+  for (const type of new Set(types)) await deps.guard?.any(request, { verb: 'metrics', role: 'view', type })
+  return text
 }
 
 /**

@@ -112,7 +112,13 @@ async function* onActor(
 ): AsyncGenerator<Permission> {
   const { role } = verbOf(name)
   const own = { verb: name, role, ...idOf(rootOf(address)) }
-  if (!isBuiltIn(own.type) || role === 'view' || STOPPING.has(name)) return yield own
+  if (!isBuiltIn(own.type) || STOPPING.has(name)) return yield own
+  if (role === 'view') {
+    yield own
+    for (const type of await subjectsOf(rootOf(address), deps.api))
+      yield { verb: name, role, ...defined({ type }) }
+    return
+  }
   const isCommand = role === 'act' && parentOf(address) === undefined
   const { types, alsoVerbs = [], ...effect } = isCommand ? await effectOf(address, input, deps.api) : ANYTHING
   yield { ...own, role: effect.role }
@@ -127,6 +133,17 @@ function isBuiltIn(type: string): boolean {
   return type === BATCH_TYPE || type === SCHEDULE_TYPE || type === GROUP_TYPE
 }
 
+/** The type whose actors a built-in actor counts, if it exists. Undefined where its history does not say. */
+async function subjectsOf(address: Address, api: Api): Promise<(string | undefined)[]> {
+  const actor = await api.get({ address })
+  if (actor === undefined) return []
+  const { plan, source } = Object(actor.context)
+  if (idOf(address).type !== BATCH_TYPE) return [(plan ?? source)?.type]
+  const [first] = await api.history({ address, limit: 1 }).catch(() => [])
+  const { input, start } = Object(first?.command)
+  return [(input ?? start?.input)?.query?.type]
+}
+
 async function effectOf(address: Address, request: Fields, api: Api): Promise<Effect> {
   const input = Object(request.input ?? Object(request.start).input)
   const event = Object(request.event)
@@ -136,7 +153,12 @@ async function effectOf(address: Address, request: Fields, api: Api): Promise<Ef
     if (request.event !== undefined || verb === undefined || others.length > 0) return ANYTHING
     const alsoVerbs =
       verb === 'retry' && input.query?.problem !== undefined ? ['reset', 'retryDeadLetter'] : []
-    return { verb, alsoVerbs, role: verb === 'send' ? 'act' : 'operate', types: [input.query?.type] }
+    return {
+      verb,
+      alsoVerbs,
+      role: verb === 'send' ? 'act' : 'operate',
+      types: [input.query?.type, ...(await subjectsOf(address, api))],
+    }
   }
   const stored = Object((await api.get({ address }))?.context)
   const typesIn = (...holders: unknown[]) =>

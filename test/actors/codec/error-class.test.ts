@@ -6,7 +6,7 @@ import { decode, encode, toErrorValue, toJson } from '../../../actors/codec/code
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { errorOf } from '../../../actors/errors/wire-error.js'
 import { activity, defineActor, defineClass, each, workflow } from '../../../runtime/index.js'
-import { redacted } from '../../../runtime/views/redaction.js'
+import { redacted } from '../../../runtime/views/redacted-value.js'
 import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 
 class Declined extends Error {

@@ -179,6 +179,48 @@ suite('problems', () => {
     assert.deepEqual([await fixture.problems(), traces()], [[], []])
   })
 
+  test('are split by the status, the code and the cause', () => {
+    const failed = (cause: object) => ({
+      message: 'fetch failed',
+      cause: { name: 'Error', message: 'no', ...cause },
+    })
+    const details: [object, string?][] = [
+      [{ message: 'Request failed with status code 503' }, 'status 503'],
+      [{ message: 'GET /a/1: 401 Unauthorized' }, 'status 401'],
+      [{ statusCode: 429, code: 'rate_limit' }, 'status 429, rate_limit'],
+      [{ code: '23505' }, '23505'],
+      [failed({ code: 'ECONNREFUSED' }), 'ECONNREFUSED'],
+      [failed({ message: 'bad port 25' }), 'bad port *'],
+      [{ message: 'order 503 is unknown' }],
+    ]
+    for (const [error, detail] of details)
+      assert.equal(
+        causeOf('failed', 'order/a', undefined, { name: 'Error', message: '', ...error }).detail,
+        detail,
+      )
+  })
+
+  test('list their roots in order, also where the keys of other roots lie between a root and its child', async () => {
+    await using fixture = open()
+    const keys = ['o1', ...Array.from({ length: 101 }, (_, at) => `o1-${at}`)].sort()
+    await Promise.all(
+      [...keys, 'stolen'].map(async key => {
+        await fixture.start(key)
+        await fixture.runtime.actor(order, key).send({ type: 'PAY' })
+      }),
+    )
+    await fixture.runtime.advance(1_000)
+    const [{ id }] = (await fixture.problems()) as [ProblemView]
+    const listed = async (query: string) =>
+      ((await fixture.request(`/actors?problem=${id}&${query}`)).actors! as { key: string }[]).map(
+        one => one.key,
+      )
+    assert.deepEqual(await listed('limit=200'), keys)
+    assert.deepEqual(await listed('after=order/o1&limit=2'), keys.slice(1, 3))
+    assert.deepEqual(await listed('prefix=o1-10'), ['o1-10', 'o1-100'])
+    assert.deepEqual([await listed('status=done'), await listed('type=refund')], [[], []])
+  })
+
   test('are not split by ids and numbers', () => {
     const idOf = (message: string) => causeOf('failed', 'order/abc', undefined, { name: 'Error', message }).id
     for (const values of [

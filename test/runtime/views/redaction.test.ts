@@ -1,12 +1,19 @@
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { tool } from 'ai'
+import { pino } from 'pino'
 import { z } from 'zod'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import { callsTools, modelAt, startModelServer } from '../../../examples/agents/model-server.js'
 import { agent } from '../../../machines/agent/index.js'
+import { activity, workflow } from '../../../runtime/index.js'
+import { inStack, inText } from '../../../runtime/views/redacted-value.js'
+import { perdure } from '../../scenarios/cli/terminal.js'
 import {
+  declined,
   payment,
+  planted,
   plantedRuntime,
   requestFor,
   SECRET,
@@ -88,6 +95,21 @@ test('redaction', async t => {
     },
   )
 
+  await t.test(
+    'refuses a batch whose counts would reveal an attribute, also through a schedule',
+    async () => {
+      const status = async (...given: Parameters<typeof requestFor>) =>
+        (await runtime.fetch(requestFor(...given))).status
+      const by = (where: object) => ({ query: { type: 'payment', where }, operation: { retry: true } })
+      const [address, input] = ['perdure:batch/b', by({ card: { gt: 'o' } })]
+      assert.equal(await status('start', { address, input }), 403)
+      assert.equal(await status('send', { address, event: { type: 'X' }, start: { input } }), 403)
+      const event = { type: 'SET', plan: { type: 'perdure:batch', input } }
+      assert.equal(await status('send', { address: 'perdure:schedule/s', event }), 403)
+      assert.equal(await status('start', { address, input: by({ shop: 'south' }) }), 201)
+    },
+  )
+
   await t.test("hides the encoded state in a reset's entry, and an actor's output", async () => {
     const actor = runtime.actor(payment, 'p')
     await runtime.fetch(requestFor('reset', sampleInput('reset', 'p', '')))
@@ -139,4 +161,92 @@ test("an agent's tool calls are redacted in its messages, and hidden while they 
     const text = await (await runtime.fetch(requestFor(name, { address }, {}, true))).text()
     assert.deepEqual([text.includes('[redacted]'), text.includes(SECRET)], [true, false], name)
   }
+})
+
+test('a failed workflow shows a redacted field by no route, in no export, and on request in no line of the log', async t => {
+  const check = activity(async ({ input, log }) => {
+    log.child({ card: SECRET }).info({ input }, 'checking %o', input)
+    log.error(declined())
+    return planted()
+  })
+  const charge = activity(async (_: { input: unknown }) => Promise.reject(declined()), {
+    retry: { attempts: 2, initialMs: 1 },
+  })
+  const failing = workflow({
+    type: 'payment',
+    version: '1',
+    actors: { check, charge },
+    *run({ check, charge }, input: unknown) {
+      yield* charge(yield* check(input))
+    },
+  })
+  let logged = ''
+  const logger = pino(
+    {},
+    {
+      write(line) {
+        logged += line
+      },
+    },
+  )
+  const { runtime, path } = await plantedRuntime(t, {
+    actors: [failing],
+    redact: ['card'],
+    redactLogs: true,
+    logger,
+  })
+  await runtime.actor(failing, 'p').start(planted())
+  await assert.rejects(runtime.actor(failing, 'p').output(), new RegExp(SECRET))
+  const get = async (path: string) => (await runtime.fetch(new Request(`http://localhost${path}`))).text()
+  const [problem] = JSON.parse(await get('/problems')).problems
+  assert.match(problem.example.error.stack, /\[redacted\]"\n {4}at declined/)
+
+  const shown: Record<string, string> = {
+    logged,
+    exported: (await perdure(path, 'export', 'payment')).stdout,
+  }
+  assert.match(logged, /checking .*\[redacted\]/)
+  assert.match(shown.exported!, /refused .*\[redacted\]/)
+  for (const name of servedVerbs.filter(one => verbOf(one).role === 'view' && !verbOf(one).stream)) {
+    const input = { ...sampleInput(name, 'p', 'none'), ...(name === 'problemMembers' && { id: problem.id }) }
+    shown[name] = await (await runtime.fetch(requestFor(name, input, {}, true))).text()
+  }
+  for (const route of JSON.parse(await get('/no-route')).error.details.known)
+    if (/^GET [^:]+$/.test(route)) shown[route] = await get(route.slice('GET '.length))
+  assert.deepEqual(
+    Object.entries(shown).filter(([, text]) => text.includes(SECRET)),
+    [],
+  )
+})
+
+test('a text loses the value of a field, and its rest only where that value has no certain end', () => {
+  const names = new Set(['pin'])
+  for (const [text, shown = text] of [
+    ['{"pin":"a\\"b","n":1}', '{"pin":"[redacted]","n":1}'],
+    ['{"pin":{"a":1},"n":1}', '{"pin":"[redacted]"'],
+    ['{"pin":"cut o', '{"pin":"[redacted]"'],
+    ["{ pin: 'a\\n' +\n 'b', n: 1 }", '{ pin: "[redacted]"'],
+    ['{ pin: Set(1) { 7 } }', '{ pin: "[redacted]"'],
+    ['GET /a?pin=7&n=1&user[pin]=8 failed', 'GET /a?pin=[redacted]&n=1&user[pin]=[redacted] failed'],
+    ['wrong pin: try again, spin=3'],
+  ] as [string, string?][])
+    assert.equal(inText(text, names), shown)
+  assert.equal(inStack('E: {"pin":[\n7]}\n    at f', names), 'E: {"pin":"[redacted]"\n    at f')
+})
+
+test("with '$blob' only workers get blobs", async t => {
+  let held = 'view'
+  const { runtime } = await plantedRuntime(t, {
+    redact: ['$blob'],
+    authorize: (_, { role }) => role === held && 'ann',
+  })
+  await runtime.actor(payment, 'p').start({ scan: new Blob([SECRET]) } as never)
+  const history = await runtime.fetch(requestFor('history', { address: 'payment/p' }))
+  assert.match(await history.text(), /"scan":"\[redacted\]"/)
+  const path = `blobs/${createHash('sha256').update(SECRET).digest('hex')}`
+  const read = () => runtime.fetch(new Request(`http://localhost/${path}`))
+  assert.equal((await read()).status, 403)
+  held = 'work'
+  assert.equal(await (await read()).text(), SECRET)
+  assert.equal((await runtime.console.fetch(new Request(`http://localhost/-/api/${path}`))).status, 403)
 })

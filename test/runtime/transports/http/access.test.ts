@@ -146,6 +146,37 @@ test('authorize', async t => {
     assert.equal(await status('complete', { token, output: ['payment/p'] }), 403)
   })
 
+  await t.test('a caller of one type gets no counts of others', async () => {
+    const get = async (path: string) =>
+      Object(await (await runtime.fetch(new Request(`http://localhost${path}`))).json())
+    const batch = (type: string) =>
+      status('start', {
+        address: 'perdure:batch/counted',
+        input: { query: { type, prefix: 'none' }, order: { retry: true } },
+      })
+    allow(() => true)
+    assert.equal(await status('send', { address: 'note/n', event: { type: 'EDIT' }, start: {} }), 200)
+    assert.equal(await batch('payment'), 201)
+    const [{ id }] = (await get('/problems?type=payment')).problems
+    for (const [own, sees] of [
+      ['payment', true],
+      ['note', false],
+    ] as const) {
+      allow(({ type = own }) => type === own || type.startsWith('perdure:'))
+      const { actors, deadLetters, live } = await get('/stats')
+      assert.deepEqual(
+        [JSON.stringify(actors).includes('payment'), deadLetters > 0, live],
+        [sees, sees, undefined],
+      )
+      assert.equal((await get('/caller')).types.includes('payment'), sees)
+      assert.equal((await get(`/problems/${id}/members?type=${own}`)).members.length > 0, sees)
+      for (const address of ['perdure:batch/counted', 'perdure:schedule/pay'])
+        assert.equal(await status('get', { address }), sees ? 200 : 403)
+    }
+    assert.equal(await batch('note'), 403, 'a repeated start responds with the state')
+    assert.equal((await get('/metrics')).error.code, 'Forbidden')
+  })
+
   await t.test('a refusal says what is missing, and a hook that fails refuses', async () => {
     const refusal = async (
       hook: () => unknown,

@@ -1,0 +1,25 @@
+/** The response to `stats`, without the counts of types that the caller may not count. */
+
+import type { Api } from '../../../actors/contract/contract.js'
+import type { Stats } from '../../../actors/contract/views.js'
+import { defined } from '../../../actors/util/defined.js'
+import type { Guard } from './access.js'
+import type { HttpRequest } from './exchange.js'
+
+export async function statsOfTypes(api: Api, guard: Guard, request: HttpRequest): Promise<Stats> {
+  const stats = await api.stats()
+  const types = await guard.onlyTypes(request, 'count', stats.actors)
+  if (types === undefined) return stats
+  const { position, bytes, paused } = stats
+  let deadLetters = 0
+  for (const type of stats.deadLetters === 0 ? [] : types)
+    for (const { kind, count } of (await api.problems({ type })).problems)
+      if (kind === 'deadLetter') deadLetters += count
+  return {
+    position,
+    bytes,
+    actors: stats.actors.filter(({ type }) => types.includes(type)),
+    deadLetters,
+    ...defined({ paused }),
+  }
+}
