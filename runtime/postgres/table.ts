@@ -1,4 +1,7 @@
-/** The table of an outbox in PostgreSQL, and every statement about it. Numbers are cast, since an application may have its own type parsers. */
+/**
+ * The table of an outbox in PostgreSQL, and every statement about it. Results are read as text, since the application's pool may
+ * have its own parsers for other types.
+ */
 
 import { refuseOption } from '../../actors/contract/queues.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
@@ -72,6 +75,25 @@ function msSince(time: string): string {
   return `(extract(epoch FROM clock_timestamp() - ${time}) * 1000)::float8`
 }
 
+/** Makes each row of a SELECT one text, for `parsed`. */
+function asJson(select: string): string {
+  return `SELECT row_to_json(result)::text AS json FROM (${select}) AS result`
+}
+
+function parsed<Row>(row: unknown): Row {
+  return JSON.parse((row as { json: string }).json)
+}
+
+interface HexRow extends Omit<OutboxRow, keyof EncodedCommand> {
+  readonly command: string
+  readonly blobs: readonly string[]
+  readonly bytes: number
+}
+
+function fromHex({ command, blobs, ...fields }: HexRow): OutboxRow & { readonly bytes: number } {
+  return { command: Buffer.from(command, 'hex'), blobs: blobs.map(hex => Buffer.from(hex, 'hex')), ...fields }
+}
+
 interface NewRow {
   readonly address: Address
   readonly version: string
@@ -141,7 +163,11 @@ export class OutboxTable implements OutboxStore {
   }
 
   async fetch({ relay, shards, shardCount }: RowQuery): ReturnType<OutboxStore['fetch']> {
-    const rows = await this.#query<OutboxRow & { bytes: number }>(
+    const select = `SELECT id::text, address, address_hash % $1 AS shard, version, encode(command, 'hex') AS command,
+        ARRAY(SELECT encode(blob, 'hex') FROM unnest(blobs) AS blob) AS blobs, bytes, ${msSince('created_at')} AS "ageMs",
+        attempts > 1 AS "isRepeat", had_no_effect AS "hadNoEffect", coalesce(postponed_until > now(), true) AS "mayWait"
+      FROM fetched`
+    const fetched = await this.#query(
       `WITH oldest AS (
          SELECT id, bytes FROM ${this.#name}
          WHERE delivered_at IS NULL AND address_hash % $1 = ANY ($2) AND address NOT IN (
@@ -153,11 +179,10 @@ export class OutboxTable implements OutboxStore {
          UPDATE ${this.#name} SET attempts = attempts + 1
          WHERE id = ANY (ARRAY(SELECT id FROM sized WHERE bytes_before < ${FETCHED_BYTES_MAX})) RETURNING *
        )
-       SELECT id::text, address, (address_hash % $1)::int AS shard, version, command, blobs, bytes, ${msSince('created_at')} AS "ageMs",
-         attempts > 1 AS "isRepeat", had_no_effect AS "hadNoEffect", coalesce(postponed_until > now(), true) AS "mayWait"
-       FROM fetched ORDER BY fetched.id`,
+       ${asJson(select)} ORDER BY id::bigint`,
       [shardCount, shards, relay],
     )
+    const rows = fetched.map(row => fromHex(parsed(row)))
     const bytes = rows.reduce((sum, row) => sum + row.bytes, 0)
     return { rows, isAll: rows.length < FETCHED_ROWS_MAX && bytes < FETCHED_BYTES_MAX }
   }
@@ -211,21 +236,21 @@ export class OutboxTable implements OutboxStore {
 
   async status(): Promise<OutboxStatus> {
     const [status] = await this.#query(
-      `SELECT count(*)::int AS pending, coalesce(${msSince('min(created_at)')}, 0) AS "oldestMs"
-       FROM ${this.#name} WHERE delivered_at IS NULL`,
+      asJson(`SELECT count(*) AS pending, coalesce(${msSince('min(created_at)')}, 0) AS "oldestMs"
+       FROM ${this.#name} WHERE delivered_at IS NULL`),
       [],
     )
-    return status as OutboxStatus
+    return parsed(status)
   }
 
   /** One statement without a time limit, so that a relay sees all of the rows or none. */
   async redeliver(since: Date): Promise<number> {
     const { rows } = await this.#pool.query(
       `WITH changed AS (UPDATE ${this.#name} SET delivered_at = NULL WHERE delivered_at >= $1 RETURNING 1)
-       SELECT count(*)::int FROM changed`,
+       SELECT count(*)::text FROM changed`,
       [since.toISOString()],
     )
-    return (rows[0] as { count: number }).count
+    return Number((rows[0] as { count: string }).count)
   }
 
   async #change(statement: string, ids: readonly string[], ...values: unknown[]): Promise<void> {
@@ -233,9 +258,9 @@ export class OutboxTable implements OutboxStore {
   }
 
   /** By default `pg` waits for ever on a connection that was lost in silence. */
-  async #query<Row>(text: string, values: unknown[]): Promise<readonly Row[]> {
+  async #query(text: string, values: unknown[]): Promise<readonly unknown[]> {
     const result = this.#pool.query(text, values)
-    if (await within(this.#clock, QUERY_MS_MAX, () => result)) return (await result).rows as Row[]
+    if (await within(this.#clock, QUERY_MS_MAX, () => result)) return (await result).rows
     throw new UnavailableError(`PostgreSQL has not responded within ${QUERY_MS_MAX / 1_000} s`)
   }
 }

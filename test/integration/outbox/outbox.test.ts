@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import type pg from 'pg'
+import pg from 'pg'
 import { z } from 'zod'
 import { activity, createRuntime, type RuntimeOptions, workflow } from '../../../runtime/index.js'
 import {
@@ -61,8 +61,7 @@ const visit = workflow({
   },
 })
 
-async function fixture(t: TestContext, options: PostgresOutboxOptions = {}) {
-  const { pool } = postgres
+async function fixture(t: TestContext, options: PostgresOutboxOptions = {}, pool = postgres.pool) {
   const table = `outbox_${++tables}`
   const path = join(directory.path, table)
   const outbox = await postgresOutbox(pool, { table, pollMs: 10, ...options })
@@ -223,6 +222,25 @@ suite('writing', () => {
     await assert.rejects(start({ outbox: Promise.resolve(outbox) as never }), /await postgresOutbox/)
     await assert.rejects(start({ time: 'event' }), /system clock/)
   })
+
+  for (const [name, config] of Object.entries({
+    'its own type parsers': { types: { getTypeParser: () => String } },
+    'binary results': { binary: true },
+  }))
+    test(`the pool may have ${name}`, async t => {
+      const pool = new pg.Pool({ connectionString: postgres.url, ...config }).on('error', () => {})
+      const { outbox, start, write, delivered } = await fixture(t, {}, pool)
+      const runtime = await start()
+      t.after(() => pool.end())
+      assert.deepEqual(await outbox.status(), { pending: 0, oldestMs: 0 })
+      await runtime.actor(list, 'a').start(OWNER)
+      await write(tx => tx.actor(list, 'a').send(add(new Blob(['text']))))
+      await delivered()
+      assert.equal(await outbox.redeliver({ since: new Date(0) }), 1)
+      await delivered()
+      const blobs = (await itemsOf(runtime, 'a')) as Blob[]
+      assert.deepEqual(await Promise.all(blobs.map(blob => blob.text())), ['text'])
+    })
 
   test('the table comes from a migration, or from processes that start together', async () => {
     const { pool } = postgres
