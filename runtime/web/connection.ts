@@ -179,6 +179,9 @@ export class Connection {
       }
       const response = await heard(() => send(url.replace(/\/+$/, '') + path + searchOf(query), init))
       const { ok, status } = response
+      // A 301 or 302 turns a POST into a GET. Other routes refuse that, but a selector would run without its argument.
+      if (response.redirected && body !== undefined && path.split('/')[4] === 'select')
+        throw this.#lost("the request was redirected: set 'url' to where it leads", false)
       const type = response.headers.get('content-type') ?? ''
       if (!ok && type.startsWith(TAGGED_JSON))
         throw errorIn(this.revive(this.#parsed(await heard(() => response.text()))))

@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { createClient } from '../../../runtime/web/index.js'
 import { add, counter } from '../../contracts/client.contract.js'
@@ -66,6 +69,17 @@ test('a handle over fetch', async t => {
     }).actor('account', 'replaced')
     await assert.rejects(handle.call({ type: 'ADD', n: 1 }), { code: 'NotFound' })
     assert.equal((await inside.select('view')).total, 0)
+  })
+
+  await t.test("returns no value if a redirect may have dropped a selector's argument", async t => {
+    const proxy = createServer((request, response) =>
+      response.writeHead(301, { location: url + request.url }).end(),
+    )
+    await once(proxy.listen(0, '127.0.0.1'), 'listening')
+    t.after(() => proxy.close().closeAllConnections())
+    const moved = clientWith({ url: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` })
+    await runtime.actor(account, 'moved').start([])
+    await assert.rejects(moved.actor('account', 'moved').select('times', 2n), /was redirected/)
   })
 
   await t.test('gives up with the reason and the id', async () => {
