@@ -10,15 +10,20 @@ export interface SeenState {
   readonly at: number
 }
 
+/** A lasting error gives undefined: the entry may be pruned, or the caller may have access to nothing but the events. */
+export function ifReadable(state: Promise<SeenState | undefined>): Promise<SeenState | undefined> {
+  return state.catch(error => (error.retryable ? Promise.reject(error) : undefined))
+}
+
 /** @throws PerdureError `NotFound` if another actor has the address; an error of `read` that may pass */
 export async function assertSameActor(
   actorId: string,
   { seq, at }: SeenState,
-  read: (atSeq: number) => Promise<SeenState | undefined>,
+  read: (atSeq?: number) => Promise<SeenState | undefined>,
 ): Promise<void> {
-  // The entry may be pruned. Other lasting errors are those of the stream too.
-  const then = await read(seq).catch(error => (error.retryable ? Promise.reject(error) : undefined))
-  if (then?.seq === seq && then.at > at)
+  // The next actor may not have reached that entry yet.
+  const then = (await ifReadable(read(seq))) ?? (await ifReadable(read()))
+  if (then !== undefined && then.seq <= seq && then.at > at)
     throw new PerdureError('NotFound', `${actorId} was removed, and another actor has its key`, {
       actorId,
       details: { atSeq: seq },

@@ -19,7 +19,7 @@ import {
 import { addressOf } from '../../actors/model/address.js'
 import type { Duration } from '../../actors/options/duration.js'
 import { defined } from '../../actors/util/defined.js'
-import { assertSameActor, type SeenState } from '../handle/same-actor.js'
+import { assertSameActor, ifReadable, type SeenState } from '../handle/same-actor.js'
 import type { Wait } from '../handle/types.js'
 import { type Connection, hexOf, isRetryable, repeated, type WebRequest } from './connection.js'
 import { type Deadline, pause, within } from './deadline.js'
@@ -314,6 +314,7 @@ export class FetchHandle {
     for (let failures = 0; !signal?.aborted; await pause(failures++, signal)) {
       try {
         if (seen && failures > 0) await assertSameActor(this.id, seen, view)
+        if (!seen && Number(after) !== 0) seen = await ifReadable(view())
         for await (const { id, json } of connection.events(
           { path: `${this.#path}/${route}`, query: { after } },
           signal,

@@ -7,7 +7,7 @@
 import { type Input, type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { assertMayResend } from '../../../actors/model/command-id.js'
-import { assertSameActor, type SeenState } from '../../handle/same-actor.js'
+import { assertSameActor, ifReadable, type SeenState } from '../../handle/same-actor.js'
 import { callByName } from '../../views/forwarding-api.js'
 import { isAway, type Reconnecting } from './reconnecting.js'
 import type { Transport } from './transport.js'
@@ -87,6 +87,7 @@ function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncI
     async function* open(opening: object): AsyncGenerator<object> {
       if (address !== undefined && seen !== undefined && openings > 0)
         await assertSameActor(address, seen, atSeq => transport.get({ address, atSeq }))
+      if (address !== undefined && Number(cursor) !== 0) seen ??= await ifReadable(transport.get({ address }))
       openings++
       const request = { ...input, ...opening, after: cursor, onId }
       yield* callByName(transport, name, request) as AsyncIterable<object>

@@ -9,6 +9,8 @@ import { add, counter } from '../../contracts/client.contract.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { createRuntime } from '../../support/runtime-here.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+import { account, webFixture } from '../../support/web-fixture.js'
 
 test('a stream fails if the next actor with its key has passed its position during an outage', async t => {
   const { path, remove } = temporaryDirectory()
@@ -46,4 +48,34 @@ test('a stream fails if the next actor with its key has passed its position duri
   await unreachable.stop()
   runtime = await createRuntime(options)
   for (const stream of streams) await assert.rejects(stream.next(), { code: 'NotFound' })
+})
+
+test('so does one that began at an id, and has had no item', async t => {
+  const { runtime, server, clientWith } = await webFixture(t)
+  const inside = runtime.actor(account, 'a')
+  const note = async (times: number) => {
+    for (let n = 0; n < times; n++) await inside.send({ type: 'NOTE' })
+  }
+  let opened = 0
+  let outage: Promise<void> | undefined
+  const handle = clientWith({
+    async fetch(url, init) {
+      await outage
+      const response = await fetch(url, init)
+      if (url.includes('after=')) opened++
+      return response
+    },
+  }).actor('account', 'a')
+  const failure = (stream: AsyncIterable<unknown>) =>
+    assert.rejects(stream[Symbol.asyncIterator]().next(), { code: 'NotFound' })
+  await note(1)
+  const failures = [failure(handle.events({ after: '2', signal: t.signal }))]
+  await until(() => opened === 1 || undefined)
+  // The next actor passes the position of this stream, but not the entry that its own actor has reached.
+  await note(5)
+  failures.push(failure(handle.events({ after: '2', signal: t.signal })))
+  await until(() => opened === 2 || undefined)
+  server.closeAllConnections()
+  outage = inside.erase().then(() => note(3))
+  await Promise.all(failures)
 })
