@@ -24,20 +24,20 @@ export function attemptToken(token: InvocationToken, idempotencyKey?: string): s
   const { actor, incarnation, id, epoch, task, attempt } = token
   const position = `${incarnation}.${epoch}.${task}`
   const key = idempotencyKey === undefined ? (token.key ?? position) : numbersOfKey(idempotencyKey)
-  if (key === position && !ID_WITH_POSITION.test(id))
-    return textOf([actor, incarnation, id, epoch, task, attempt])
-  const [first, second, third] = key.split('.').map(Number)
-  return textOf([actor, first, id + POSITION_MARK + position, second, third, attempt])
+  const named = key === position && !ID_WITH_POSITION.test(id) ? id : id + POSITION_MARK + position
+  const [first, second, third] = key.split('.')
+  const json = `[${JSON.stringify(actor)},${first},${JSON.stringify(named)},${second},${third},${attempt}]`
+  return Buffer.from(json).toString('base64url')
 }
 
-/** @throws InvalidKeyError for an invalid token. */
-export function readAttemptToken(text: string): InvocationToken {
+/** @param isFromRuntime spares the check of its spelling. @throws InvalidKeyError for an invalid token. */
+export function readAttemptToken(text: string, isFromRuntime = false): InvocationToken {
   const [actor, incarnation, id, epoch, task, attempt] = listIn(text)
   const numbers = [incarnation, epoch, task, attempt]
   const isToken = typeof actor === 'string' && typeof id === 'string' && numbers.every(Number.isSafeInteger)
   const token = isToken && withPosition({ actor, incarnation, id, epoch, task, attempt } as InvocationToken)
   // There is only one way to write a token, so a misspelled one is refused.
-  if (!token || !rootOf(token.actor).includes('/') || attemptToken(token) !== text)
+  if (!token || !rootOf(token.actor).includes('/') || (!isFromRuntime && attemptToken(token) !== text))
     throw new InvalidKeyError(
       'attempt token',
       'the token that the activity received',
@@ -58,10 +58,6 @@ function withPosition(written: InvocationToken): InvocationToken {
     attempt: written.attempt,
     key: `${written.incarnation}.${written.epoch}.${written.task}`,
   }
-}
-
-function textOf(list: readonly unknown[]): string {
-  return Buffer.from(JSON.stringify(list)).toString('base64url')
 }
 
 function listIn(text: string): readonly unknown[] {

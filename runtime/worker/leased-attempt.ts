@@ -205,7 +205,7 @@ class LeasedRequest implements AttemptRequest {
       once,
       nonRetryable,
     } = task
-    this.token = readAttemptToken(task.token)
+    this.token = readAttemptToken(task.token, true)
     this.task = { input, attempt, state: 'elsewhere', heartbeat }
     this.source = { ...source, policy: { ...source.policy, attemptMs, heartbeatMs, once, nonRetryable } }
     this.idempotencyKey = task.idempotencyKey
