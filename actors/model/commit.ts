@@ -192,7 +192,7 @@ export interface StateAt {
 }
 
 /** Returns an actor's state after the commit before; undefined when there is none or it cannot be read. */
-export type StatesBefore = (address: Address) => StateAt | undefined
+export type StatesBefore = (address: Address, estimatedBytes?: number) => StateAt | undefined
 
 /**
  * A commit as it is read from the log of a cluster. The record of a large state may hold only a patch against the state after the previous

@@ -5,6 +5,7 @@
  * Every table must be listed as copied or omitted; an unlisted one is an error, so a schema change cannot silently lose
  * data. A damaged record is an error too, because a checkpoint has no snapshot to fall back on.
  */
+
 import { createHash } from 'node:crypto'
 import { createReadStream, createWriteStream, rmSync } from 'node:fs'
 import { PassThrough } from 'node:stream'
@@ -17,6 +18,7 @@ import { journalFiles } from '../files/directory.js'
 import { endOf } from '../sqlite/memtable/load.js'
 import { FACT, readMetadata, writeFact } from '../sqlite/tables/facts.js'
 import { migrate } from '../sqlite/tables/migrate.js'
+import { wholeRecord } from '../sqlite/tables/record-chunks.js'
 import { schemaVersion } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 
@@ -47,6 +49,7 @@ const COPIED = [
   'blob_chunk',
   'blob_hold',
   'command_id',
+  'record_chunk',
 ]
 /** Row filters by table. `@materialized` is the number of the last materialized commit. */
 const COPIED_FILTERED: Readonly<Record<string, string>> = {
@@ -118,7 +121,7 @@ function copyState(db: Connection, file: string): JournalSummary {
   const tables = listedTables(db, 'live', listed, 'create a checkpoint')
   db.function('checksum_of', { deterministic: true }, bytes => crc32(bytes as Buffer))
   const damaged = db.value<string>(
-    'SELECT address FROM live.actor WHERE checksum_of(record) <> checksum LIMIT 1',
+    `SELECT address FROM live.actor WHERE checksum_of(${wholeRecord(db, 'live')}) <> checksum LIMIT 1`,
   )
   if (damaged !== undefined)
     throw new SetupError(
@@ -128,7 +131,7 @@ function copyState(db: Connection, file: string): JournalSummary {
     )
   const materialized = db.value<number>('SELECT value FROM live.fact WHERE name = ?', FACT.materialized) ?? 0
   withoutTriggers(db, () => {
-    // The table of ids may not be there yet.
+    // The tables of ids and chunks may not be there yet.
     for (const table of COPIED.filter(name => tables.includes(name)))
       db.exec(`INSERT INTO main.${table} SELECT * FROM live.${table}`)
   })

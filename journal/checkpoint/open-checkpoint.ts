@@ -4,6 +4,7 @@
  * Size, checksum, chain hash, entry position and log position are all verified. An older schema is migrated, a newer
  * one refused. Each active actor without a history gets a base record, onto which later entries can be folded.
  */
+
 import { createHash } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
 import { Transform } from 'node:stream'
@@ -19,6 +20,7 @@ import { endOf, unmaterializedSegments } from '../sqlite/memtable/load.js'
 import { readMetadata } from '../sqlite/tables/facts.js'
 import { SCHEMA_WITHOUT_BLOBS } from '../sqlite/tables/legacy-schemas.js'
 import { migrate } from '../sqlite/tables/migrate.js'
+import { wholeRecord } from '../sqlite/tables/record-chunks.js'
 import { schemaVersion } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 
@@ -73,7 +75,7 @@ function assertReadable(schema: number, { journal }: JournalFiles): void {
 function keepBases(db: Connection): void {
   db.exec(
     `INSERT OR IGNORE INTO history_base (actor, seq, checksum, record)
-     SELECT no, seq, checksum, record FROM actor
+     SELECT no, seq, checksum, ${wholeRecord(db)} FROM actor
      WHERE status = 'active' AND NOT EXISTS (SELECT 1 FROM page WHERE page.actor = no)`,
   )
 }

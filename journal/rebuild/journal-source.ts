@@ -25,6 +25,7 @@ import { ActorTable, type StoredRow } from '../sqlite/tables/actor-table.js'
 import { AuditTable } from '../sqlite/tables/audit-table.js'
 import type { FingerprintRow } from '../sqlite/tables/facts.js'
 import { type IdRow, IdTable } from '../sqlite/tables/id-table.js'
+import { wholeRecord } from '../sqlite/tables/record-chunks.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import type { KindOf } from '../sqlite/writer/kind-rows.js'
 
@@ -40,6 +41,7 @@ const READ = [
   'dead_letter',
   'audit',
   'command_id',
+  'record_chunk',
   'blob',
   'blob_chunk',
   'blob_hold',
@@ -138,7 +140,9 @@ export class JournalSource {
     const db = this.#db
     const times = 'SELECT started_at AS startedAt, entered_at AS enteredAt FROM actor_time WHERE no = ?'
     const derived = new Derived(this.#db, this.#segments)
-    for (const row of this.#db.iterate<SourceActor['row']>('SELECT * FROM actor ORDER BY no'))
+    for (const row of this.#db.iterate<SourceActor['row']>(
+      `SELECT *, ${wholeRecord(db)} AS record FROM actor ORDER BY no`,
+    ))
       yield {
         row,
         snapshots: db.all('SELECT seq, checksum, record FROM snapshot WHERE actor = ?', row.no),

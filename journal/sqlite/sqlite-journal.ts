@@ -79,6 +79,7 @@ import {
   readMetadata,
   readRemovalMark,
 } from './tables/facts.js'
+import { CHUNKED_BYTES_MIN } from './tables/record-chunks.js'
 import type { BlobJob } from './writer/blob-rows.js'
 import { CopyWriter } from './writer/copy-writer.js'
 import type { JournalLimits, JournalWriter, MaintenanceJob, Report } from './writer/journal-writer.js'
@@ -231,7 +232,10 @@ export class SqliteJournal implements Journal {
   #prepare(commit: Commit, at: LogPosition | undefined): PreparedCommit {
     if (this.#failure !== undefined) throw this.#failure
     checkCommit(commit, this.#end.position, id => this.#readers.letters.find(id) !== undefined)
-    const before = (address: Address) => this.#readers.memTables.find(address)?.stateAt
+    const { memTables } = this.#readers
+    // Reading a small record from its row would cost more than writing it whole.
+    const before = (address: Address, bytes = 0) =>
+      bytes < CHUNKED_BYTES_MIN ? memTables.find(address)?.stateAt : this.stateOf(address)
     const segment = packSegment(this.#end.number + 1, commit, before)
     return { segment, commit, metadata: metadataAfter(this.#metadata, commit, at) }
   }

@@ -44,7 +44,7 @@ it('a new journal or backup directory has mode 0700; an existing one keeps its m
 for (const { name, ownThread } of writers)
   describe(`a journal without space, ${name}`, () => {
     it('refuses a commit beyond bytesMax, keeps its data, and continues with a higher limit', async () => {
-      const journal = openForTest(path, { ownThread, bytesMax: 600_000 })
+      const journal = openForTest(path, { ownThread, bytesMax: 700_000 })
       const maker = new CommitMaker()
       const made = Array.from({ length: 40 }, () => maker.make([{ address: 'order/1', event: filler }]))
       let kept = 0

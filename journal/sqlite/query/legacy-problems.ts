@@ -11,7 +11,7 @@ import { letterOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
 import type { MemTableActor } from '../memtable/memtable.js'
 import type { MemTables } from '../memtable/memtables.js'
-import { recordIn, type StoredRow } from '../tables/actor-table.js'
+import { recordIn, type StoredRow, withChunks } from '../tables/actor-table.js'
 import type { Letters } from './dead-letters.js'
 import { type Derived, type Head, problemsOf } from './derived.js'
 
@@ -39,7 +39,7 @@ export function storedProblems(db: Connection, derived: Derived, address: Addres
     older: () => derived.storedEntries(address),
   }
   // A damaged record is reported when the actor is read.
-  return row === undefined ? [] : problemsOf(row, recordIn(row), past)
+  return row === undefined ? [] : problemsOf(row, recordIn(withChunks(db, row, address) ?? row), past)
 }
 
 export function* scanProblems(

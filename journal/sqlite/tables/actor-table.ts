@@ -19,6 +19,7 @@ import { decompressed } from '../../segment/compression.js'
 import { baseIn } from '../../segment/patched-record.js'
 import { unpackRecord } from '../../segment/rows.js'
 import { readAttributes } from './attribute-text.js'
+import { isChunked, wholeRecord } from './record-chunks.js'
 
 /** Damage that was detected and worked around. */
 export interface Damage {
@@ -145,7 +146,10 @@ export class ActorTable {
       after,
       limit,
     ) as (RecordRow & { readonly address: Address })[]
-    return rows.map(row => ({ address: row.address, read: () => this.#open(row, row.address) }))
+    return rows.map(row => ({
+      address: row.address,
+      read: () => this.#open(withChunks(this.#db, row, row.address) ?? row, row.address),
+    }))
   }
 
   /** Root actors of a type that ended at or before `until`, oldest first, without shadowed rows. */
@@ -267,7 +271,22 @@ function decodeRow(row: StoredRow, address: Address): ActorRecord | string {
 }
 
 function recordRow(db: Connection, address: Address): RecordRow | undefined {
-  return db.get('SELECT no, seq, checksum, record FROM actor WHERE address = ?', address)
+  const row = db.get<RecordRow>('SELECT no, seq, checksum, record FROM actor WHERE address = ?', address)
+  return row && withChunks(db, row, address)
+}
+
+/** Reads a chunked row again, since the writer may have replaced its chunks. Undefined if it has removed the actor. */
+export function withChunks<Row extends StoredRow>(
+  db: Connection,
+  row: Row,
+  address: Address,
+): Row | undefined {
+  if (!isChunked(row.record)) return row
+  const whole = db.get<RecordRow>(
+    `SELECT no, seq, checksum, ${wholeRecord(db)} AS record FROM actor WHERE address = ?`,
+    address,
+  )
+  return whole && { ...row, ...whole }
 }
 
 /** The state in an actor's row, as the base of its first patch in a memtable. Undefined if there is none, or it is damaged. */

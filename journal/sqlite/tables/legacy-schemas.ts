@@ -5,7 +5,7 @@
  * A file's mark, its `user_version`, is the oldest schema whose release may still get it. It can have later tables.
  */
 import type { Connection } from '../../files/database.js'
-import { commandIds, hasWorkColumn, summaries } from './schema.js'
+import { migrations, summaries } from './schema.js'
 
 /** The schema of the first release. */
 const SCHEMA_WITHOUT_LISTS = 9
@@ -78,7 +78,7 @@ export function hasIdTable(db: Connection): boolean {
 /** Completes a migration that `migrate` has left open for a downgrade, within the caller's transaction. */
 export function addIdTable(db: Connection): void {
   if (!hasIdTable(db))
-    db.exec(`${commandIds} ${hasWorkColumn} PRAGMA user_version = ${SCHEMA_WITHOUT_IDS + 1}`)
+    db.exec(`${migrations[SCHEMA_WITHOUT_IDS]} PRAGMA user_version = ${SCHEMA_WITHOUT_IDS + 1}`)
 }
 
 /** The schema whose tables the file has. */

@@ -186,9 +186,11 @@ const quarantine = `
 const losses = ''
 
 const minuteOf = (row: 'new' | 'old') => `CAST(${row}.at / 60000 AS INTEGER)`
-/** Selects the index rows for an actor's attributes. A date is indexed as its ISO string. */
+/** The columns of the index for a row of `json_each` over an actor's attributes. A date is indexed as its ISO string. */
+export const attributeColumns = (row: string): string =>
+  `${typeOf(`${row}.address`)} || '/' || key, iif(type = 'object', value ->> '$."$date"', value), ${row}.no, ${row}.address`
 const attributesOf = (row: 'new' | 'old') => `
-  SELECT ${typeOf(`${row}.address`)} || '/' || key, iif(type = 'object', value ->> '$."$date"', value), ${row}.no, ${row}.address
+  SELECT ${attributeColumns(row)}
   FROM json_each(${row}.attributes)`
 
 /**
@@ -447,7 +449,7 @@ const shortEntries = `
 export const IS_RARE_LETTER = `instr(error, '"CommandHeldError"') OR instr(error, '"Poisonous"') OR instr(command, '"$unreadable"')`
 
 /** The index of ids (id-table.ts), and that of rare dead letters. */
-export const commandIds = `
+const commandIds = `
   CREATE TABLE command_id (
     address TEXT NOT NULL,
     id ANY NOT NULL, -- a short id, or the hash of a long one
@@ -460,7 +462,7 @@ export const commandIds = `
 `
 
 /** Adds `has_work` to the view, beside its former name. */
-export const hasWorkColumn = `
+const hasWorkColumn = `
   DROP VIEW actors;
   CREATE VIEW actors AS
     SELECT address, status, version, seq, position,
@@ -470,6 +472,39 @@ export const hasWorkColumn = `
       ${iso('retry_due_at')} AS retry_due_at,
       owes, quarantined, retrying, attributes, owes AS has_work
     FROM actor;
+`
+
+/** As the length of a record's fields, it would be over 2 GB. */
+export const CHUNKED_MARK: Buffer = Buffer.from('Pch\xff', 'latin1')
+export const isChunkedIn = (row: string): string =>
+  `substr(${row}.record, 1, 4) = x'${CHUNKED_MARK.toString('hex')}'`
+/** None for a row that is not chunked, or is damaged. */
+export function chunksNamedIn(row: string): string {
+  const list = `CAST(substr(${row}.record, 5) AS TEXT)`
+  return `json_each(iif(${isChunkedIn(row)} AND json_valid(${list}), ${list}, '[]'))`
+}
+
+/** The chunks of large records (record-chunks.ts). */
+const recordChunks = `
+  CREATE TABLE record_chunk (actor INTEGER NOT NULL, hash TEXT NOT NULL, bytes BLOB NOT NULL) STRICT;
+  CREATE UNIQUE INDEX record_chunk_by_actor ON record_chunk (actor, hash);
+  CREATE TRIGGER actor_chunks_replaced AFTER UPDATE OF record ON actor WHEN ${isChunkedIn('old')} BEGIN
+    DELETE FROM record_chunk WHERE actor = old.no AND hash NOT IN (SELECT value FROM ${chunksNamedIn('new')});
+  END;
+  CREATE TRIGGER actor_chunks_removed AFTER DELETE ON actor BEGIN
+    DELETE FROM record_chunk WHERE actor = old.no;
+  END;
+`
+
+/** The name of the fact with which writer/attribute-rows.ts takes over the indexing of new actors. */
+export const INDEXED_UP_TO = 'indexedUpTo'
+const sortedAttributes = `
+  DROP TRIGGER actor_added_attributes;
+  CREATE TRIGGER actor_added_attributes AFTER INSERT ON actor
+    WHEN new.attributes IS NOT NULL AND NOT EXISTS (SELECT 1 FROM fact WHERE name = '${INDEXED_UP_TO}')
+  BEGIN
+    INSERT INTO actor_by_attribute ${attributesOf('new')};
+  END;
 `
 
 /** The migration at index n takes a database from version n to n + 1. */
@@ -486,7 +521,7 @@ export const migrations: readonly string[] = [
   lists,
   removals,
   blobs + newSegments + audit + summaries + shortEntries,
-  commandIds + hasWorkColumn,
+  commandIds + hasWorkColumn + recordChunks + sortedAttributes,
 ]
 
 /** The schema this code reads and writes. */

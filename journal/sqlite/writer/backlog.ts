@@ -143,7 +143,6 @@ class Materialization {
   readonly memTable: MemTable
   readonly #materializer: Materializer
   readonly #actors: readonly MemTableActor[]
-  /** The first `#stepsBeforeActors` are the removals. */
   readonly #steps: readonly Step[]
   readonly #stepsBeforeActors: number
   #stepsDone = 0
@@ -159,12 +158,12 @@ class Materialization {
   #entry = 0
 
   constructor(memTable: MemTable, materializer: Materializer) {
-    const removals = materializer.removal.removals(memTable)
     this.memTable = memTable
     this.#materializer = materializer
     this.#actors = memTable.keptActors()
-    this.#steps = [...removals, ...materializer.stepsAfterActors(memTable)]
-    this.#stepsBeforeActors = removals.length
+    const { before, after } = materializer.stepsAround(memTable, this.#actors)
+    this.#steps = [...before, ...after]
+    this.#stepsBeforeActors = before.length
   }
 
   /** Whether less than that fraction of the actors and steps is written. */

@@ -14,7 +14,7 @@ import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import type { Connection } from '../../files/database.js'
 import { type PackedSegment, pendingBytes } from '../../segment/segment.js'
 import { blobReferencesIn } from '../memtable/blob-references.js'
-import type { MemTable } from '../memtable/memtable.js'
+import type { MemTable, MemTableActor } from '../memtable/memtable.js'
 import { deleteLetter, insertLetter } from '../query/dead-letters.js'
 import { rowNumberOf } from '../tables/actor-table.js'
 import { writeAttributes } from '../tables/attribute-text.js'
@@ -28,7 +28,9 @@ import {
 } from '../tables/facts.js'
 import { DELETED_IDS_MAX, IdTable } from '../tables/id-table.js'
 import { mayCompress } from '../tables/legacy-schemas.js'
+import { hasChunkTable, writeChunks } from '../tables/record-chunks.js'
 import type { SegmentTable } from '../tables/segment-table.js'
+import { attributeSteps } from './attribute-rows.js'
 import { writeBlobReferences } from './blob-rows.js'
 import { GroupedInsert } from './grouped-insert.js'
 import type { JournalLimits } from './journal-writer.js'
@@ -66,7 +68,7 @@ export class Materializer {
     this.removal = new RowRemoval(db)
     this.kinds = new KindRows(db)
     this.summaries = new SummaryRows(db, segments)
-    this.preparer = new RowPreparer(mayCompress(db))
+    this.preparer = new RowPreparer(mayCompress(db), () => hasChunkTable(db))
     this.keepsRecords = keepsRecords
     this.#db = db
     this.#segments = segments
@@ -80,8 +82,17 @@ export class Materializer {
     )
   }
 
-  stepsAfterActors(memTable: MemTable): Step[] {
-    return [...this.removal.prunings(memTable), ...this.#idSteps(memTable), ...this.#segmentSteps(memTable)]
+  stepsAround(memTable: MemTable, actors: readonly MemTableActor[]): { before: Step[]; after: Step[] } {
+    const { before, after } = attributeSteps(this.#db, actors)
+    return {
+      before: [...this.removal.removals(memTable), ...before],
+      after: [
+        ...after,
+        ...this.removal.prunings(memTable),
+        ...this.#idSteps(memTable),
+        ...this.#segmentSteps(memTable),
+      ],
+    }
   }
 
   /** Steps that update the index of ids. Removed actors come first, since their addresses may be in use again. */
@@ -162,7 +173,7 @@ export class Materializer {
         finite(index.retryDueAt),
         index.hasWork ? 1 : 0,
         columns.checksum,
-        columns.record,
+        columns.chunked?.list ?? columns.record,
         columns.quarantined,
         kind,
         columns.retrying,
@@ -170,6 +181,13 @@ export class Materializer {
       )
     }
     const numbers = new Map(this.#actors.run(values) as [Address, number][])
+    for (const { actor, columns } of rows)
+      if (columns?.chunked !== undefined)
+        writeChunks(
+          this.#db,
+          required(numbers.get(actor.address), 'a written actor has a row'),
+          columns.chunked.chunks,
+        )
     for (const { actor } of written) {
       if (actor.snapshots.length === 0) continue
       const no = required(numbers.get(actor.address), 'a written actor has a row')

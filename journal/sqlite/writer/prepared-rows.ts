@@ -2,6 +2,7 @@
  * Computes what an actor's rows hold: columns, the compressed record, history as JSON. It needs no transaction, so it
  * can be done while the writer waits for commits, and interrupted after any row.
  */
+
 import { crc32 } from 'node:zlib'
 import { parentOf } from '../../../actors/model/address.js'
 import type { ActorTimes } from '../../../actors/ports/journal.js'
@@ -11,6 +12,7 @@ import { entryBytesAt } from '../../segment/segment.js'
 import type { EntryLocation, MemTableActor } from '../memtable/memtable.js'
 import { timesIn } from '../query/derived.js'
 import { writeAttributes } from '../tables/attribute-text.js'
+import { CHUNKED_BYTES_MIN, type ChunkedRecord, chunked } from '../tables/record-chunks.js'
 import { HistoryJson } from './history-json.js'
 import type { KindOf } from './kind-rows.js'
 
@@ -37,6 +39,8 @@ export interface ActorColumns extends KindOf {
   readonly attributes: string | null
   readonly record: Buffer
   readonly checksum: number
+  /** Stored in place of `record`. */
+  readonly chunked: ChunkedRecord | undefined
   /** Undefined for a child. */
   readonly times: Partial<ActorTimes> | undefined
 }
@@ -59,10 +63,12 @@ const CACHED_VALUE_CHARS_MAX = 1_000
 
 export class RowPreparer {
   readonly #mayCompress: boolean
+  readonly #mayChunk: () => boolean
   readonly #json: HistoryJson
   readonly #columnsByValue = new Map<string, ValueColumns>()
 
-  constructor(mayCompress: boolean) {
+  constructor(mayCompress: boolean, mayChunk: () => boolean) {
+    this.#mayChunk = mayChunk
     this.#mayCompress = mayCompress
     this.#json = new HistoryJson({ isShort: mayCompress })
   }
@@ -87,6 +93,7 @@ export class RowPreparer {
     const { index, address, status, version } = actor
     const { value, states } = this.#valueColumns(index.value)
     const record = this.#stored(actor)
+    const isLarge = record !== undefined && record.length >= CHUNKED_BYTES_MIN && status === 'active'
     return {
       address,
       status,
@@ -100,6 +107,7 @@ export class RowPreparer {
       // An unrecoverable record is stored as damaged, so that the next read rebuilds it from a snapshot.
       record: record ?? NO_RECORD,
       checksum: record === undefined ? NO_CHECKSUM : crc32(record),
+      chunked: isLarge && this.#mayChunk() ? chunked(record) : undefined,
       times: parentOf(address) === undefined ? timesIn(actor, entries) : undefined,
     }
   }

@@ -248,7 +248,7 @@ const INTERVAL_MS_MAX = 2_000
 
 /**
  * Decides how long a pause must be for commits to be materialized in it. A commit holds only what has changed in a large
- * record, but the tables get all of it. So the larger the records, the more time must pass between two materializations.
+ * record, but all of it is compared with the tables. So the larger the records, the more time must pass between two materializations.
  */
 export class MaterializationPace {
   #lastAt = Number.NEGATIVE_INFINITY

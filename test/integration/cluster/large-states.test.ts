@@ -3,12 +3,13 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { crc32 } from 'node:zlib'
-import Database from 'better-sqlite3'
 import { LogMismatchError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
+import { openDatabase } from '../../../journal/files/database.js'
 import { openJournal } from '../../../journal/index.js'
+import { wholeRecord } from '../../../journal/sqlite/tables/record-chunks.js'
 import { connectionFor, memberFor } from '../../support/cluster-log.js'
 import { archive } from '../../support/faulty-actors.js'
 import { FaultyMembers } from '../../support/faulty-members.js'
@@ -140,8 +141,11 @@ class Standing {
       await this.fixture.start(this.standby, {}, this.#limits)
       return undefined
     })
-    const db = new Database(join(this.fixture.shard(this.standby), 'journal.db'))
-    const row = db.prepare('SELECT record, checksum FROM actor').get() as { record: Buffer; checksum: number }
+    const db = openDatabase(join(this.fixture.shard(this.standby), 'journal.db'), {})
+    const row = db.prepare(`SELECT ${wholeRecord(db)} AS record, checksum FROM actor`).get() as {
+      record: Buffer
+      checksum: number
+    }
     const { record, checksum } = how(row.record, row.checksum)
     db.prepare('UPDATE actor SET record = ?, checksum = ?').run(record, checksum)
     db.close()

@@ -177,6 +177,7 @@ const WITHOUT_LISTS = `
   DROP TABLE actor_time; DROP TABLE problem_member; DROP TABLE problem; DROP TABLE summary_backfill;
   DROP TRIGGER dead_letter_blobs_released; DROP TABLE blob_hold; DROP TABLE blob_chunk; DROP TABLE blob;
   DROP TABLE new_segment; DROP TABLE audit; DROP TABLE command_id;
+  DROP TRIGGER actor_chunks_replaced; DROP TRIGGER actor_chunks_removed; DROP TABLE record_chunk;
   DROP TRIGGER dead_letter_removed; DROP TABLE removed_entry; DROP TABLE segment_to_check; DROP TABLE history_base;
   ALTER TABLE segment DROP COLUMN kept_hash;
   DROP VIEW actors;

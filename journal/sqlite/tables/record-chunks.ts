@@ -1,0 +1,76 @@
+/**
+ * Stores the large record of an active actor in chunks, so that a step writes only those that it has changed. The content decides where
+ * a chunk ends, so an insertion moves no other boundary.
+ *
+ * The actor's row then holds `CHUNKED_MARK` and the hashes of the chunks as JSON, with the checksum of the whole record. Triggers delete
+ * the chunks that a row no longer names (schema.ts).
+ */
+
+import { hash } from 'node:crypto'
+import type { Connection } from '../../files/database.js'
+import { CHUNKED_MARK, chunksNamedIn, isChunkedIn } from './schema.js'
+
+export const CHUNKED_BYTES_MIN = 64 * 1024
+const CHUNK_BYTES_MIN = 4 * 1024
+const CHUNK_BYTES_MAX = 32 * 1024
+/** After its minimum, a chunk ends at one in 2 ** 12 bytes. */
+const BOUNDARY_SHIFT = 32 - 12
+/** The rolling hash depends on that many bytes. */
+const WINDOW_BYTES = 32
+const HASH_CHARS = 16
+
+export interface ChunkedRecord {
+  /** For the column `record`. */
+  readonly list: Buffer
+  readonly chunks: ReadonlyMap<string, Buffer>
+}
+
+export function chunked(record: Buffer): ChunkedRecord {
+  const chunks: [string, Buffer][] = []
+  for (let at = 0; at < record.length; ) {
+    const chunk = record.subarray(at, endOfChunk(record, at))
+    chunks.push([hash('sha256', chunk, 'base64url').slice(0, HASH_CHARS), chunk])
+    at += chunk.length
+  }
+  const names = JSON.stringify(chunks.map(([name]) => name))
+  return { list: Buffer.concat([CHUNKED_MARK, Buffer.from(names)]), chunks: new Map(chunks) }
+}
+
+/** At the first boundary; in uniform content that has none, at the lowest hash. */
+function endOfChunk(record: Buffer, from: number): number {
+  const first = from + CHUNK_BYTES_MIN
+  const last = Math.min(record.length, from + CHUNK_BYTES_MAX)
+  let [rolling, lowest, lowestAt] = [0, Number.POSITIVE_INFINITY, last]
+  for (let at = first - WINDOW_BYTES; at < last; at++) {
+    rolling = ((rolling << 1) + Math.imul(record[at]! + 1, 0x9e3779b1)) | 0
+    if (at < first || rolling >>> 0 >= lowest) continue
+    if (rolling >>> BOUNDARY_SHIFT === 0) return at
+    lowest = rolling >>> 0
+    lowestAt = at
+  }
+  return last === record.length ? last : lowestAt
+}
+
+/** Also repairs a chunk that was damaged. */
+export function writeChunks(db: Connection, actor: number, chunks: ChunkedRecord['chunks']): void {
+  const sql = `INSERT INTO record_chunk (actor, hash, bytes) VALUES (?, ?, ?)
+    ON CONFLICT DO UPDATE SET bytes = excluded.bytes WHERE bytes <> excluded.bytes`
+  for (const [name, bytes] of chunks) db.run(sql, actor, name, bytes)
+}
+
+export function isChunked(record: Buffer): boolean {
+  return record.length > CHUNKED_MARK.length && record.readUInt32LE(0) === CHUNKED_MARK.readUInt32LE(0)
+}
+
+/** False while an earlier release may get the journal back. */
+export function hasChunkTable(db: Connection, schema = 'main'): boolean {
+  return db.has(`SELECT 1 FROM ${schema}.sqlite_schema WHERE name = 'record_chunk'`)
+}
+
+/** SQL for the whole record of a row of `actor`. With a chunk missing, it fails its checksum. */
+export function wholeRecord(db: Connection, schema = 'main'): string {
+  if (!hasChunkTable(db, schema)) return 'record'
+  return `iif(${isChunkedIn('actor')}, (
+    SELECT CAST(coalesce(group_concat(bytes, '' ORDER BY named.key), '') AS BLOB) FROM ${chunksNamedIn('actor')} AS named
+    CROSS JOIN ${schema}.record_chunk AS chunk ON chunk.actor = actor.no AND chunk.hash = named.value), record)`
+}

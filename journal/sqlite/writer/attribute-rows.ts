@@ -1,0 +1,51 @@
+/**
+ * Indexes the attributes of a memtable's new actors after their rows, in the order of the index. In the order of the actors, each slice
+ * would write a page for nearly every attribute; so each page is written once.
+ *
+ * Invariant: while the fact `indexedUpTo` is set, the trigger leaves new actors out, and all rows after that number are shadowed by a
+ * memtable. The next materialization indexes them, also after a crash.
+ */
+
+import type { Connection } from '../../files/database.js'
+import type { MemTableActor } from '../memtable/memtable.js'
+import { hasIdTable } from '../tables/legacy-schemas.js'
+import { attributeColumns, INDEXED_UP_TO } from '../tables/schema.js'
+import type { Step } from './row-removal.js'
+
+/** Fewer share too few pages. */
+const ATTRIBUTES_MIN = 256
+/** The pace counts a step like an actor, so it should cost about as much. */
+const STEP_ROWS = 4
+
+const BEGIN = `INSERT INTO fact (name, value) VALUES ('${INDEXED_UP_TO}', (SELECT coalesce(max(no), 0) FROM actor))
+  ON CONFLICT DO UPDATE SET value = min(value, excluded.value)`
+const UP_TO = `SELECT value FROM fact WHERE name = '${INDEXED_UP_TO}'`
+const SORT = `INSERT INTO temp.new_attribute SELECT ${attributeColumns('actor')}, attributes
+  FROM (SELECT no, address, attributes FROM actor WHERE no > (${UP_TO})) AS actor, json_each(attributes) ORDER BY 1, 2, 3`
+/** A backfill may have replaced the attributes meanwhile, and has indexed them then. */
+const INDEX = `INSERT OR IGNORE INTO actor_by_attribute SELECT name, sorted.value, no, actor.address
+  FROM temp.new_attribute AS sorted CROSS JOIN actor USING (no, attributes) WHERE sorted.rowid > ? AND sorted.rowid <= ?`
+
+/** The steps right before and after the actors' rows. */
+export function attributeSteps(
+  db: Connection,
+  actors: readonly MemTableActor[],
+): { before: Step[]; after: Step[] } {
+  let count = 0
+  for (const { index, seq, entryCount } of actors)
+    if (index.attributes !== undefined && seq === entryCount) count += Object.keys(index.attributes).length
+  if (count < ATTRIBUTES_MIN ? !db.has(UP_TO) : !hasIdTable(db)) return { before: [], after: [] }
+  const run =
+    (sql: string, ...values: number[]): Step =>
+    () => ({ rows: db.run(sql, ...values).changes, isDone: true })
+  const parts = Math.floor(count / STEP_ROWS)
+  const after = [
+    run('CREATE TEMP TABLE IF NOT EXISTS new_attribute (name, value, no, address, attributes)'),
+    run(SORT),
+    ...Array.from({ length: parts }, (_, part) => run(INDEX, part * STEP_ROWS, (part + 1) * STEP_ROWS)),
+    run(INDEX, parts * STEP_ROWS, Number.MAX_SAFE_INTEGER),
+    run('DELETE FROM temp.new_attribute'),
+    run(`DELETE FROM fact WHERE name = '${INDEXED_UP_TO}'`),
+  ]
+  return { before: [run(BEGIN)], after }
+}
