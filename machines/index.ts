@@ -40,6 +40,7 @@ export {
   type RetryOptions,
 } from './invoke/activity-policy.js'
 export { type AskOptions, asks, type Question, ref, type Start, starts } from './invoke/other-actors.js'
+export { invokingStates } from './statechart/invoking-states.js'
 export { machineLogic, referenceLogic } from './statechart/machine-logic.js'
 export { machineWithContextOf, type Relocated, relocateMachine } from './statechart/migration/relocate.js'
 export type { StoreActorLogic, StoreActorSnapshot, StoreConfig } from './store/store-actor.js'

@@ -381,7 +381,14 @@ export const contract = {
   retry: {
     summary: 'Retries the failed activities of the actor now.',
     role: 'operate',
-    input: object({ address }, why),
+    input: object(
+      { address },
+      {
+        ...why,
+        commandId: described(string, 'A retry that is repeated with the same id begins nothing.'),
+        resume: described(boolean, 'Instead, resume the failed actor where it has failed.'),
+      },
+    ),
     response: RetryReply,
     http: post(`${ACTOR}/retry`, withChild),
     servedBy: 'owner',

@@ -5,6 +5,9 @@ import { array, boolean, type Described, described, object, oneOf, string, typed
 /** A JSON Schema of draft 2020-12. */
 export type JsonSchema = Readonly<Record<string, unknown>>
 
+/** In the schema of a `Date` or a `bigint`, for which JSON Schema has no type: `date` or `bigint`. */
+export const TAG_KEYWORD = 'x-perdure-tag'
+
 export interface ChartState {
   /** Keys from the root, joined by dots, as the filter `state` takes them. Empty for the root. */
   readonly path: string

@@ -72,6 +72,10 @@ const TimelineRow = object(
   {
     ...span,
     id: described(string, 'The id of the invocation, child or timer.'),
+    invokedIn: described(
+      string,
+      'While a machine is in parallel states: the state that has this step or timer.',
+    ),
     task: described(integer, 'Index of the item, within an `each`.'),
     actor: described(string, 'The child, the actor that was started or asked, or the sender of an event.'),
     dueAt: described(number, 'When the timer or the next attempt is due.'),

@@ -10,6 +10,11 @@ import type { Caller } from './caller.js'
 /** The reason with which an erasure terminates its actor. */
 export const ERASED = 'erased'
 
+/** Whether the event approves or denies an agent's tool call. */
+export function isApproval({ type, approved }: Readonly<Record<string, unknown>>): boolean {
+  return type === 'TOOL_APPROVAL' && typeof approved === 'boolean'
+}
+
 export interface AuditRecord {
   /** Milliseconds since 1970. */
   readonly at: number

@@ -1,6 +1,11 @@
 /** Describes a definition, or a child that it invokes, for the verb `definition`. */
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec'
-import type { DefinitionView, JsonSchema, SourceView } from '../../actors/contract/definition.js'
+import {
+  type DefinitionView,
+  type JsonSchema,
+  type SourceView,
+  TAG_KEYWORD,
+} from '../../actors/contract/definition.js'
 import { queueName } from '../../actors/contract/queues.js'
 import type { Behavior, Outline } from '../../actors/model/definition.js'
 import type { ActorLogic, DeclaredSchemas, Source } from '../../actors/model/logic.js'
@@ -43,11 +48,20 @@ function eventTypesOf(machine: AnyStateMachine | undefined): string[] {
 function jsonSchemaOf(schema: unknown): JsonSchema | undefined {
   try {
     // Without the option, Zod refuses a whole schema for one field that JSON cannot represent.
-    const options = { target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any' } }
+    const options = { target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any', override: addTag } }
     return JSON.parse(JSON.stringify((schema as StandardJSONSchemaV1)['~standard'].jsonSchema.input(options)))
   } catch {
     return undefined
   }
+}
+
+/** Zod calls this for each part of a schema. */
+function addTag(part: {
+  zodSchema?: { _zod: { def: { type: string } } }
+  jsonSchema: Record<string, unknown>
+}): void {
+  const type = part.zodSchema?._zod.def.type
+  if (type === 'date' || type === 'bigint') part.jsonSchema[TAG_KEYWORD] = type
 }
 
 /** A schema of an event may list its `type`. */

@@ -1,5 +1,6 @@
 /** The verbs that change actors in this process. Their commands are checked, sent and awaited like those of handles. */
 
+import { hash } from 'node:crypto'
 import { callerOf } from '../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import type { AskReply, ReceiptReply } from '../../actors/contract/views.js'
@@ -9,11 +10,14 @@ import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { Caller } from '../../actors/model/caller.js'
 import type { Command, Operation } from '../../actors/model/command.js'
 import type { Behavior } from '../../actors/model/definition.js'
+import { FORMAT_OF } from '../../actors/model/formats.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { defined } from '../../actors/util/defined.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Relay } from '../engine/ports/shard-options.js'
+import { rememberedCommand } from '../engine/step/recent-commands.js'
 import { assertKnownState, versionedChild } from '../engine/step/until.js'
+import { retryCommand } from '../features/batches/retry-problem.js'
 import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features/queues/worker-verbs.js'
 import { admitReason, endCommand, messageCommand, startCommand } from '../handle/admission.js'
 import { completed, recordHeartbeat } from '../handle/completing.js'
@@ -22,6 +26,7 @@ import { afterReplies, inOrder, STORED, submitInOrder } from '../handle/send-ord
 import type { CommittedState, Recipient } from '../handle/service.js'
 import { Deadline } from '../handle/wait.js'
 import { eraseActor } from '../shard/erasure.js'
+import type { Retries } from '../shard/retry/retries.js'
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import { actorView } from '../views/views.js'
 
@@ -117,8 +122,30 @@ function conditionOf(
   return condition
 }
 
+/** The number of attempts that it has begun; 1 for a resumed actor. */
+async function retried(deps: CommandDeps, retries: Retries, request: Input<'retry'>): Promise<number> {
+  const { service } = deps
+  const { address, commandId, resume = false } = request
+  const { host } = deps.shard()
+  const instance = host.read(address)
+  if (instance === undefined) throw new NotStartedError(address)
+  const caller = callerOf(request) ?? PROGRAM
+  // Of a fixed length, and apart from the ids of other commands.
+  const id = commandId ? `retry-${hash('sha256', `${resume} ${commandId}`, 'hex').slice(0, 24)}` : undefined
+  const isRepeat = id !== undefined && rememberedCommand(service, address, id) !== undefined
+  if (resume) {
+    if (!isRepeat) await retries.resume(address, id ?? service.mintId(), caller)
+    return 1
+  }
+  const attempts = isRepeat ? [] : earlyRetries(instance)
+  if (id !== undefined && attempts.length > 0 && host.format >= FORMAT_OF.conditions)
+    await service.submit(retryCommand(address, id, caller))
+  else await Promise.all(attempts.map(attempt => service.submit({ ...attempt, caller })))
+  return attempts.length
+}
+
 /** What operators do to an actor. */
-export function operationVerbs(deps: CommandDeps) {
+export function operationVerbs(deps: CommandDeps, retries: Retries) {
   const { service } = deps
   const { revisions } = service
   const operate = async ({ address }: Recipient, order: Operation, caller: Caller | undefined) => {
@@ -138,16 +165,9 @@ export function operationVerbs(deps: CommandDeps) {
         { type: 'release' },
         callerOf(request),
       ),
-    async retry({ address, ...request }) {
-      assertKnown(service, address)
-      return ordered({ address }, async () => {
-        const instance = deps.shard().host.read(address)
-        if (instance === undefined) throw new NotStartedError(address)
-        const attempts = earlyRetries(instance)
-        const caller = callerOf(request) ?? PROGRAM
-        await Promise.all(attempts.map(attempt => service.submit({ ...attempt, caller })))
-        return { begun: attempts.length }
-      })
+    async retry(request) {
+      assertKnown(service, request.address)
+      return { begun: await ordered(request, () => retried(deps, retries, request)) }
     },
     reset: async request =>
       askReply(deps, request.address, await ordered(request, () => revisions.reset(request))),

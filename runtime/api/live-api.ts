@@ -63,7 +63,7 @@ export function liveApi(deps: LiveDeps): Api {
     ...statusVerbs(deps, () => api),
     ...readingVerbs(service),
     ...sendingVerbs(deps),
-    ...operationVerbs(deps),
+    ...operationVerbs(deps, retries),
     ...workerVerbs(deps),
     ...pauseVerbs(deps),
     async timeline(request) {

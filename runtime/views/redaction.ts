@@ -6,6 +6,7 @@
  */
 
 import { toErrorValue } from '../../actors/codec/codec.js'
+import { AuditView } from '../../actors/contract/audit.js'
 import { type Api, type VerbName, verbOf } from '../../actors/contract/contract.js'
 import { ProblemView } from '../../actors/contract/problems.js'
 import { NO_USER_DATA, type Schema } from '../../actors/contract/schema.js'
@@ -106,6 +107,9 @@ function along(schema: Schema, value: unknown, names: Names): unknown {
       ]
     if (name === STATE_FIELD && field instanceof Uint8Array) return []
     if (name === 'stack') return [[name, inStack(field, names)]]
+    // The reason of an approval is a field of its event.
+    if (schema === AuditView && name === 'reason' && value.operation === 'send' && names.has(name))
+      return [[name, REDACTED]]
     if (name === 'command') return [[name, inCommand(field, names)]]
     const isError = name === 'error' || name === 'failure'
     return [[name, isError ? inError(field, names) : along(declared, field, names)]]

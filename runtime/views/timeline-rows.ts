@@ -15,7 +15,7 @@ import type { ActorLogic } from '../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../actors/model/record.js'
 import { defined } from '../../actors/util/defined.js'
 import { itemsOf } from '../../actors/util/shared-list.js'
-import { readerOf } from '../../machines/index.js'
+import { invokingStates, readerOf } from '../../machines/index.js'
 import type { Writable } from '../engine/step/application.js'
 import { rulesOf } from '../engine/step/apply-operation.js'
 import { linkedAddress } from '../engine/step/linked-actors.js'
@@ -99,6 +99,10 @@ export class TimelineRows {
     for (const { number, id, event, dueAt, to } of record.timers) {
       const row = this.#row(`timer.${number}`, 'timer', event.type, event)
       present.add(Object.assign(row, { id }, defined({ actor: to }), Number.isFinite(dueAt) && { dueAt }))
+    }
+    if (this.#hasStates && known.logic !== undefined && stateLeaves(value).length > 1) {
+      const states = invokingStates(known.logic, value)
+      for (const row of present) Object.assign(row, defined({ invokedIn: states.get(row.id ?? '') }))
     }
     for (const sent of known.sends ?? []) this.#sent(sent)
     for (const row of this.#open.values())

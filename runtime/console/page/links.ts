@@ -18,6 +18,8 @@ export const href = {
   types: () => '#/types',
   type: (type: string, parameters: Parameters = {}) =>
     linkTo(`/types/${encodeURIComponent(type)}`, parameters),
+  schedules: () => '#/schedules',
+  batches: () => '#/batches',
   system: () => '#/system',
   audit: (parameters: Parameters = {}) => linkTo('/audit', parameters),
 }

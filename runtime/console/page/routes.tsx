@@ -1,37 +1,38 @@
-/** Which view each path shows. A view's code is loaded when it is first shown. */
-import type { FunctionComponent } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+/** Which view each path shows. All views are loaded with the page, so that each opens while the server restarts. */
+import { useEffect } from 'preact/hooks'
 import { Route, Router, Switch } from 'wouter-preact'
 import { useProblems } from './api/runtime.js'
-import { href, navigate, path } from './links.js'
-import { Empty, Failed, Loading } from './ui/states.js'
+import { href, navigate, parameters, path } from './links.js'
+import { Empty, Loading } from './ui/states.js'
 import { decoded } from './ui/text.js'
 import { View } from './ui/view.js'
-
-const Actor = lazy(async () => (await import('./views/actor/actor.js')).ActorView)
-const Find = lazy(async () => (await import('./views/find/find.js')).FindView)
-const Problems = lazy(async () => (await import('./views/problems/problems.js')).ProblemsView)
-const Audit = lazy(async () => (await import('./views/audit/audit.js')).AuditView)
-
-const Types = lazy(async () => (await import('./views/types/types.js')).TypesView)
-const Type = lazy(async () => (await import('./views/types/type.js')).TypeView)
-const System = lazy(async () => (await import('./views/system/system.js')).SystemView)
+import { ActorView } from './views/actor/actor.js'
+import { AuditView } from './views/audit/audit.js'
+import { BatchesView, BatchView } from './views/batches/batches.js'
+import { FindView } from './views/find/find.js'
+import { ProblemsView } from './views/problems/problems.js'
+import { SchedulesView, ScheduleView } from './views/schedules/schedules.js'
+import { SystemView } from './views/system/system.js'
+import { TypeView } from './views/types/type.js'
+import { TypesView } from './views/types/types.js'
 
 export function Routes() {
   return (
     <Router hook={useLocation}>
       <Switch>
         <Route path="/" component={Home} />
-        <Route path="/problems" component={Problems} />
-        <Route path="/find" component={Find} />
+        <Route path="/problems" component={ProblemsView} />
+        <Route path="/find" component={FindView} />
 
         <Route path="/actors/*">{({ '*': address }) => <Actor key={address} address={address!} />}</Route>
 
-        <Route path="/types" component={Types} />
-        <Route path="/types/:type">{({ type }) => <Type key={type} type={decoded(type)} />}</Route>
-        <Route path="/system" component={System} />
+        <Route path="/types" component={TypesView} />
+        <Route path="/types/:type">{({ type }) => <TypeView key={type} type={decoded(type)} />}</Route>
+        <Route path="/schedules" component={SchedulesView} />
+        <Route path="/batches" component={BatchesView} />
+        <Route path="/system" component={SystemView} />
 
-        <Route path="/audit" component={Audit} />
+        <Route path="/audit" component={AuditView} />
 
         <Route>
           <View title="Not found">
@@ -43,6 +44,13 @@ export function Routes() {
       </Switch>
     </Router>
   )
+}
+
+/** Schedules and batches are shown as the actors that they are only if the link asks for their history. */
+function Actor({ address }: { address: string }) {
+  const kind = /^perdure:(schedule|batch)\/[^/]+$/.exec(address)?.[1]
+  if (kind === undefined || parameters.value.has('history')) return <ActorView address={address} />
+  return kind === 'schedule' ? <ScheduleView address={address} /> : <BatchView address={address} />
 }
 
 /** Leads to Problems if there are any, or if that is not known; otherwise to Find. */
@@ -58,24 +66,4 @@ function Home() {
 /** The router decodes the path once, and parameters must stay as they are in the link. */
 function useLocation(): [string, (to: string) => void] {
   return [path.value.replaceAll('%', '%25'), to => navigate(`#${to}`)]
-}
-
-function lazy<Props extends object>(load: () => Promise<FunctionComponent<Props>>): FunctionComponent<Props> {
-  let Loaded: FunctionComponent<Props> | undefined
-  return props => {
-    const [outcome, setOutcome] = useState<{ error?: unknown }>()
-    useEffect(() => {
-      if (Loaded !== undefined) return
-      load().then(
-        view => {
-          Loaded = view
-          setOutcome({})
-        },
-        error => setOutcome({ error }),
-      )
-    }, [])
-    if (Loaded !== undefined) return <Loaded {...props} />
-    if (outcome?.error === undefined) return <Loading />
-    return <Failed title="This view cannot be loaded" error={outcome.error} retry={() => location.reload()} />
-  }
 }

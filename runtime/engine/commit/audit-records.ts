@@ -1,7 +1,7 @@
 /** Decides which commands the audit log records, and what it says about them. */
 
 import { type Address, typeOf } from '../../../actors/model/address.js'
-import { type AuditRecord, auditKeyOf, ERASED } from '../../../actors/model/audit.js'
+import { type AuditRecord, auditKeyOf, ERASED, isApproval } from '../../../actors/model/audit.js'
 import { CALLER_REASON_CHARS_MAX, type Caller } from '../../../actors/model/caller.js'
 import type { Command, Operation } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
@@ -20,18 +20,29 @@ interface Action {
 
 export const auditLog: Extension = {
   tookEffect(command, seq, open) {
-    const record = open.format < FORMAT_OF.audit ? undefined : auditRecordOf(command, open.now, seq)
+    const isApplied = seq === undefined || open.entries.at(-1)?.outcome === 'applied'
+    const record =
+      open.format < FORMAT_OF.audit ? undefined : auditRecordOf(command, open.now, seq, isApplied)
     if (record !== undefined && !isSameRetry(open.audit.at(-1), record)) open.audit.push(record)
   },
 }
 
 /** The record of a command that has taken effect; undefined if it needs none. */
-export function auditRecordOf(command: Command, at: number, seq?: number): AuditRecord | undefined {
+export function auditRecordOf(
+  command: Command,
+  at: number,
+  seq?: number,
+  isApplied = true,
+): AuditRecord | undefined {
   const caller = command.caller ?? (isIntervention(command) ? PROGRAM : undefined)
   // The redrive of a dead letter has its own record.
   if (caller === undefined || command.redriven !== undefined) return undefined
   const { target } = command
-  return { ...recordOf(target, actionOf(command), caller, at), address: target, ...defined({ seq }) }
+  return {
+    ...recordOf(target, actionOf(command, isApplied), caller, at),
+    address: target,
+    ...defined({ seq }),
+  }
 }
 
 /** Names the type of the actor, but not its key. */
@@ -66,12 +77,15 @@ function recordOf(address: Address, action: Action, caller: Caller, at: number):
   }
 }
 
-function actionOf(command: Command): Action {
+function actionOf(command: Command, isApplied: boolean): Action {
   const isBuiltIn = command.target.startsWith('perdure:')
   if (command.kind === 'start') return { operation: 'start', ...(isBuiltIn && planIn(command.input)) }
   if (command.kind === 'message') {
-    const { type, reason } = command.event
-    return { operation: 'send', detail: type, ...(isBuiltIn && typeof reason === 'string' && { reason }) }
+    const { type, reason, approved } = command.event
+    const why = typeof reason === 'string' && { reason }
+    if (!isApproval(command.event)) return { operation: 'send', detail: type, ...(isBuiltIn && why) }
+    const decision = `${approved ? 'approved' : 'denied'}${isApplied ? '' : ', without effect'}`
+    return { operation: 'send', detail: `${type}: ${decision}`, ...why }
   }
   return command.kind === 'operator' ? operationOf(command.order) : { operation: command.kind }
 }

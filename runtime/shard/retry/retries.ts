@@ -59,7 +59,8 @@ export class Retries {
     const operation: Operation = {
       type: 'reset',
       toSeq: point.seq,
-      reason: `retried by ${id}`,
+      reason:
+        caller === undefined || caller.via === 'batch' ? `retried by ${id}` : caller.reason || 'retried',
       rerun: true,
       incarnation: record.incarnation,
       version: point.version,

@@ -17,6 +17,7 @@ import {
 } from '../../../actors/errors/errors.js'
 import { AccessError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { isApproval } from '../../../actors/model/audit.js'
 import { type Caller, callerIn } from '../../../actors/model/caller.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -224,7 +225,8 @@ async function authorizedInput(
     const allowed = guard && (await guard.verb(request, name, input))
     const [known, grant] = typeof allowed === 'object' ? [allowed.caller, allowed] : [allowed]
     const isOperation = role === 'operate' || (role === 'act' && parts.params.type?.startsWith('perdure:'))
-    const remote = known === undefined ? isOperation && { via } : { name: known, via }
+    const isDecision = via === 'console' && isApproval(Object(input.event))
+    const remote = known === undefined ? (isOperation || isDecision) && { via } : { name: known, via }
     const caller = isLocal === true ? callerIn(headers[CALLER_HEADER]) : remote
     // Consumers acknowledge events all the time.
     const isRoutine = parts.params.type === GROUP_TYPE && Object(input.event).type === 'SYNC'

@@ -48,6 +48,7 @@ export async function* permissionsFor(
   if (name === 'poll') return yield* onQueue({ ...asked, queue: String(input.queue) }, deps)
   const actors = await actorsOf(name, input, deps.api)
   for (const address of actors) yield* onActor(name, address, input, deps)
+  if (name === 'retry' && input.resume === true) yield* permissionsFor('reset', input, deps)
   if (actors.length > 0 && input.type === undefined) return
   const { type, key } = input as Pick<Permission, 'type' | 'key'>
   if (type !== undefined && type !== '') yield { ...asked, type, ...defined({ key }) }

@@ -95,7 +95,7 @@ test('a machine has its chart, and schemas of what senders give', async () => {
   assert.deepEqual(
     events.map(({ type, schema }) => [type, schema?.properties, schema?.required]),
     [
-      ['PAY', { amount: { type: 'string' }, on: {} }, ['amount']],
+      ['PAY', { amount: { type: 'string' }, on: { 'x-perdure-tag': 'date' } }, ['amount']],
       ['NOTE', undefined, undefined],
     ],
   )

@@ -1,6 +1,9 @@
 /** An operator's tasks in the view of one actor. */
+
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import type { LocalClient } from '../../../runtime/client/local-client.js'
+import { redactingApi } from '../../../runtime/views/redaction.js'
 import type { Fixture } from '../../support/console/fixture.js'
 import type { Tab } from '../../support/console/tab.js'
 import { until } from '../../support/until.js'
@@ -71,12 +74,31 @@ async function approveRefund(t: TestContext, fixture: Fixture): Promise<void> {
   await tab.shows('never came. <b>Help</b>')
   await tab.shows('Needs approval')
   await tab.check('actor-agent')
+  const { toolCallId } = (await agent.waitFor('#waiting')).context.waiting[0]!
   await tab.click('Approve')
+  await tab.fill('Reason', 'saw the photo')
   await tab.click('Approve')
   await tab.shows('I have refunded 80 for order o-1.')
   await row(tab, /Activity .*refund\s*, Done/).waitFor()
   const { usage } = (await agent.waitFor('idle')).context
   await tab.page.getByText(`Total${usage.totalTokens}`).waitFor()
+  await tab.shows(/^\S+ \(\S+\.chat\)$/)
+  const late = { type: 'TOOL_APPROVAL', toolCallId, approved: false, reason: 'too much' }
+  await fetch(`${fixture.url}/-/api/actors/refunds/a-3/send`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(late),
+  })
+  const { records } = Object(await (await fetch(`${fixture.url}/-/api/audit?type=refunds&key=a-3`)).json())
+  assert.deepEqual(
+    records.map(({ detail, reason }: Record<string, string>) => [detail, reason]),
+    [
+      ['TOOL_APPROVAL: denied, without effect', 'too much'],
+      ['TOOL_APPROVAL: approved', 'saw the photo'],
+    ],
+  )
+  const redacting = redactingApi((fixture.runtime as unknown as LocalClient).api, new Set(['reason']))
+  assert.equal((await redacting.audit({ type: 'refunds', key: 'a-3' }))[0]?.reason, '[redacted]')
 
   await agent.send({ type: 'MESSAGE', message: 'Secret' })
   await tab.click('Edit input')

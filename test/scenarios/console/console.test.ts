@@ -8,12 +8,16 @@ import { type Fixture, startFixture } from '../../support/console/fixture.js'
 import { launchBrowser } from '../../support/console/tab.js'
 import { actorTasks } from './actor.js'
 import { auditTasks } from './audit.js'
+import { builtInTasks } from './built-ins.js'
+import { connectionTasks } from './connection.js'
 import { findTasks } from './find.js'
 import { problemTasks } from './problems.js'
+import { selectionTasks } from './selection.js'
 import { servingTasks } from './serving.js'
 import { systemTasks } from './system.js'
 import { typeTasks } from './types.js'
 import { upgradeTasks } from './upgrade.js'
+import { valueTasks } from './values.js'
 
 /** Each runs on a cluster too, where it leaves out what `fixture.isCluster` makes no difference to. */
 const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>> = {
@@ -28,6 +32,11 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   system: systemTasks,
 
   audit: auditTasks,
+
+  builtIns: builtInTasks,
+  selection: selectionTasks,
+  values: valueTasks,
+  connection: connectionTasks,
 }
 
 const only = process.env.PERDURE_CONSOLE?.split(',')

@@ -74,6 +74,17 @@ export class Tab {
     return this.page.getByText(text).filter({ visible: true }).first().waitFor()
   }
 
+  /** The next such request reaches the server, but its response does not reach the page. */
+  async loseResponse(url: RegExp): Promise<void> {
+    let isLost = false
+    await this.page.route(url, async route => {
+      if (isLost) return route.fallback()
+      isLost = true
+      await route.fetch()
+      return route.abort()
+    })
+  }
+
   /** Checks what is shown: Axe finds nothing serious, and a phone need not scroll sideways. */
   async check(name: string): Promise<void> {
     const { page } = this

@@ -1,9 +1,9 @@
 /** Keeps what views show up to date: queries are repeated while the tab is visible, and after every action. */
 import { signal } from '@preact/signals'
 import { QueryCache, QueryClient, QueryObserver, type QueryObserverOptions } from '@tanstack/query-core'
-import { useEffect, useLayoutEffect, useReducer, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks'
 import type { Input } from '../../../../actors/contract/contract.js'
-import { ApiError, type Callable, call, type Output, send } from './client.js'
+import { ApiError, type Callable, call, isTemporary, type Output, send } from './client.js'
 
 const EVERY_MS = 2_000
 /** The changes of a busy actor are shown this often at most. */
@@ -63,7 +63,10 @@ export function useLoaded<Data>(
     queryKey: key,
     queryFn: async context => ({ value: await load(context.signal) }),
     enabled,
-    refetchInterval: ({ state }) => !(state.data !== undefined && isFinal?.(state.data.value)) && everyMs,
+    refetchInterval: ({ state }) =>
+      isTemporary(state.error)
+        ? EVERY_MS
+        : !(state.data !== undefined && isFinal?.(state.data.value)) && everyMs,
     staleTime: everyMs === false ? Number.POSITIVE_INFINITY : 500,
     placeholderData: keepsPrevious ? previous => previous : undefined,
   } as QueryObserverOptions<{ value: Data }>)
@@ -94,7 +97,7 @@ export function refresh(): Promise<void> {
 }
 
 export interface Action<Arguments extends unknown[]> {
-  /** Resolves to whether it succeeded. */
+  /** Resolves to whether it succeeded. While it runs, another call does nothing. */
   run(...given: Arguments): Promise<boolean>
   readonly isPending: boolean
   readonly error: Error | undefined
@@ -105,10 +108,13 @@ export function useAction<Arguments extends unknown[]>(
   perform: (...given: Arguments) => Promise<unknown>,
 ): Action<Arguments> {
   const [state, setState] = useState<{ isPending: boolean; error?: Error }>({ isPending: false })
+  const isRunning = useRef(false)
   return {
     isPending: state.isPending,
     error: state.error,
     async run(...given) {
+      if (isRunning.current) return false
+      isRunning.current = true
       setState({ isPending: true })
       try {
         await perform(...given)
@@ -118,6 +124,7 @@ export function useAction<Arguments extends unknown[]>(
         setState({ isPending: false, error: error as Error })
         return false
       } finally {
+        isRunning.current = false
         void refresh()
       }
     },

@@ -1,15 +1,33 @@
 /** What many views need to know about the runtime. */
+import { signal } from '@preact/signals'
 import type { CallerView } from '../../../../actors/contract/audit.js'
 import { type VerbName, verbOf } from '../../../../actors/contract/contract.js'
 import type { ProblemsReply } from '../../../../actors/contract/problems.js'
 import type { Description } from '../../../../actors/contract/views.js'
 import { parameters, path } from '../links.js'
-import { callerWith } from './client.js'
+import { call, callerWith } from './client.js'
 import { type Query, useLoaded, useQuery } from './queries.js'
 import { token } from './session.js'
 
+const LATE_MS = 6_000
+
+/** Whether the runtime is late with its description, as when it is frozen but keeps its connections. */
+export const isLate = signal(false)
+
+async function describe(abort: AbortSignal): Promise<Description> {
+  const timer = setTimeout(() => {
+    isLate.value = true
+  }, LATE_MS)
+  try {
+    return await call('describe', {}, abort)
+  } finally {
+    clearTimeout(timer)
+    if (!abort.aborted) isLate.value = false
+  }
+}
+
 export function useDescription(): Query<Description> {
-  return useQuery('describe', {}, { everyMs: 5_000 })
+  return useLoaded(['describe'], describe, { everyMs: 5_000 })
 }
 
 export function useProblems(): Query<ProblemsReply> {

@@ -6,13 +6,13 @@ import type { ActorView } from '../../../../actors/contract/views.js'
 import { addressOf } from '../../../../actors/model/address.js'
 import type { BatchInput, StoredCounts } from '../../../features/batches/batch-workflow.js'
 import { call, newId } from '../api/client.js'
-import { refresh, useAction, useQuery } from '../api/queries.js'
+import { refresh, useQuery } from '../api/queries.js'
 import { href } from '../links.js'
 import { Button, Progress, type Tone } from '../ui/controls.js'
-import { ActionError } from '../ui/states.js'
+import { confirm } from '../ui/dialog.js'
 import { formatCount, Text } from '../ui/text.js'
 
-const BATCH_TYPE = 'perdure:batch'
+export const BATCH_TYPE = 'perdure:batch'
 const PROGRESS_MS = 500
 /** Batches that were started elsewhere are shown too, up to this many. */
 const OTHERS_MAX = 3
@@ -75,8 +75,6 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
   const total = isOver && view?.status === 'done' ? handled : Math.max(expected ?? 0, matched)
   const lastFailure = error?.message ?? Object(view?.error).message ?? failure
   const tone: Tone = !isOver ? 'info' : view?.status === 'done' && failed === 0 ? 'success' : 'warning'
-  const stop = () => call('terminate', { address, reason: 'stopped in the console' })
-  const stopping = useAction(stop)
   const dismiss = () => {
     started.value = started.value.filter(one => one.address !== address)
   }
@@ -97,9 +95,7 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
         {isOver ? (
           <Button isSmall variant="quiet" icon="close" aria-label="Dismiss" onClick={dismiss} />
         ) : (
-          <Button isSmall verb="terminate" isPending={stopping.isPending} onClick={() => stopping.run()}>
-            Stop
-          </Button>
+          <StopBatch address={address} isSmall />
         )}
       </div>
       <Progress value={total === 0 && isOver ? 1 : handled} max={total} label="Progress" />
@@ -108,13 +104,32 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
           Last failure: <Text>{String(lastFailure)}</Text>
         </p>
       )}
-      <ActionError error={stopping.error} />
     </section>
+  )
+}
+
+export function StopBatch({ address, isSmall }: { address: string; isSmall?: boolean }) {
+  const stop = () => {
+    const id = newId()
+    confirm({
+      title: 'Stop the batch?',
+      body: <p>It goes on to no further actors, and undoes nothing.</p>,
+      action: 'Stop',
+      isDangerous: true,
+      reason: 'optional',
+      run: reason => call('terminate', { address, id, reason: reason || 'stopped in the console' }),
+      done: 'The batch is stopped.',
+    })
+  }
+  return (
+    <Button isSmall={isSmall} verb="terminate" variant="danger" onClick={stop}>
+      Stop
+    </Button>
   )
 }
 
 const ENDS = { active: '', done: 'Finished', error: 'Failed', stopped: 'Stopped' }
 
-function hasEnded(view: ActorView | undefined): boolean {
+export function hasEnded(view: ActorView | undefined): boolean {
   return view !== undefined && view.status !== 'active'
 }

@@ -1,6 +1,8 @@
 /** Places the boxes and arrows of a graph with elkjs, which runs in a worker and is loaded for the first chart. */
+
 import type { ElkExtendedEdge, ElkNode, ElkPoint } from 'elkjs/lib/elk-api.js'
 import { visible } from '../../../util/visible-text.js'
+import { ApiError } from '../api/client.js'
 import { layoutWorkerUrl } from '../urls.js'
 import type { Arrow, Box, Graph, Line } from './graph.js'
 
@@ -163,7 +165,8 @@ function request(graph: ElkNode): Promise<ElkNode> {
     const fail = () => reject(new Error('its layout failed'))
     worker.onerror = event => {
       event.preventDefault()
-      fail()
+      if (event instanceof ErrorEvent) fail()
+      else reject(new ApiError(503, { code: 'Unavailable', message: 'its layout program cannot be loaded' }))
     }
     worker.onmessage = ({ data }) => {
       if (data.error !== undefined) fail()

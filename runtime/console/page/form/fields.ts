@@ -1,12 +1,26 @@
 /** Derives the fields of a form from a JSON Schema, and reads a value from their texts. What no plain field can hold is entered as JSON. */
+
 import { type OutputUnit, type Schema, Validator } from '@cfworker/json-schema'
-import type { JsonSchema } from '../../../../actors/contract/definition.js'
+import { type JsonSchema, TAG_KEYWORD } from '../../../../actors/contract/definition.js'
+import { parseBigint, parseJson, parseNumber, parseTime } from './parse.js'
+
+/** `date` is a `Date`; `time` and `day` are strings in the formats `date-time` and `date`. */
+const PARSERS = {
+  text: String,
+  day: String,
+  time: parseTime,
+  date: (text: string) => ({ $date: parseTime(text) }),
+  number: parseNumber,
+  bigint: parseBigint,
+  choice: (text: string): unknown => JSON.parse(text),
+  json: parseJson,
+}
 
 export interface Field {
   /** Where the validator reports it: `#/address/city`. */
   readonly id: string
   readonly name: string
-  readonly kind: 'object' | 'text' | 'number' | 'choice' | 'json'
+  readonly kind: 'object' | keyof typeof PARSERS
   readonly schema: Schema
   readonly isRequired: boolean
   readonly isNullable: boolean
@@ -38,7 +52,9 @@ export function formOf(schema: JsonSchema | undefined, isJson: boolean): Field {
 
 function kindOf(schema: Schema, depth: number): Field['kind'] {
   const { type, properties, additionalProperties: others, allOf, anyOf, oneOf } = schema
-  if (type === 'string') return 'text'
+  const { [TAG_KEYWORD]: tag, format } = schema
+  if (tag === 'date' || tag === 'bigint') return tag
+  if (type === 'string') return format === 'date-time' ? 'time' : format === 'date' ? 'day' : 'text'
   if (type === 'number' || type === 'integer') return 'number'
   if (type !== 'object' || properties === undefined || (allOf ?? anyOf ?? oneOf) !== undefined) return 'json'
   const count = Object.keys(properties).length
@@ -73,13 +89,37 @@ export function textsOf(field: Field, value: unknown): Texts {
   const { id, kind, fields, choices, isRequired } = field
   if (kind === 'object') {
     const own = (name: string) => (Object.hasOwn(Object(value), name) ? Object(value)[name] : undefined)
-    return Object.assign({}, ...fields.map(one => textsOf(one, own(one.name))))
+    return Object.assign({}, ...fields.map(one => textsOf(one, own(keyOf(one)))))
   }
   if (value === undefined)
     return kind === 'choice' && isRequired && choices.length === 1 ? textsOf(field, choices[0]) : {}
   if (kind === 'json') return { [id]: JSON.stringify(value, null, 2) }
   if (value === null && kind !== 'choice') return {}
-  return { [id]: kind === 'text' ? String(value) : JSON.stringify(value) }
+  const plain = Object(value).$date ?? Object(value).$bigint ?? value
+  return { [id]: kind !== 'choice' && typeof plain === 'string' ? plain : JSON.stringify(value) }
+}
+
+/** In tagged JSON, a key that begins with `$` has a second one. */
+function keyOf({ name }: Field): string {
+  return name.startsWith('$') ? `$${name}` : name
+}
+
+/** Without the second `$` of keys. */
+export function unescaped(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(unescaped)
+  return Object.fromEntries(
+    Object.entries(value).map(([key, one]) => [key.replace(/^\$(?=\$)/, ''), unescaped(one)]),
+  )
+}
+
+/** Whether the fields give back all of the value. They would drop a property that the schema does not name. */
+export function canHold(form: Field, value: unknown): boolean {
+  const isIn = (part: unknown, whole: unknown): boolean =>
+    typeof part === 'object' && part !== null
+      ? whole !== undefined && Object.entries(part).every(([key, one]) => isIn(one, Object(whole)[key]))
+      : part === undefined || part === whole
+  return isIn(value, read(form, textsOf(form, value), undefined).value)
 }
 
 export interface Reading {
@@ -100,38 +140,24 @@ export function read(form: Field, texts: Texts, schema: JsonSchema | undefined):
     if (isEmpty(field) && (!isRequired || isNullable)) return isRequired ? null : undefined
     if (kind === 'object')
       return Object.fromEntries(
-        field.fields.map(one => [one.name, readField(one)]).filter(([, value]) => value !== undefined),
+        field.fields.map(one => [keyOf(one), readField(one)]).filter(([, value]) => value !== undefined),
       )
     if (isEmpty(field)) return void problems.set(id, 'This is required.')
     try {
-      return parse(kind, texts[id]!)
+      return PARSERS[kind](texts[id]!)
     } catch (error) {
       isMalformed = true
       return void problems.set(id, (error as Error).message)
     }
   }
   const value = readField(form)
-  for (const error of schemaErrors(schema, value)) {
+  for (const error of schemaErrors(schema, unescaped(value))) {
     const field = innermost(form, error.instanceLocation)
     // A missing field has its own message.
     if (problems.has(field.id) || (error.keyword === 'required' && field.kind === 'object')) continue
     problems.set(field.id, messageOf(error, field))
   }
   return { value, problems, isMalformed }
-}
-
-/** @throws Error with a message for the user */
-function parse(kind: Field['kind'], text: string): unknown {
-  if (kind === 'text') return text
-  if (kind === 'number') {
-    if (Number.isFinite(Number(text))) return Number(text)
-    throw new Error('Enter a number, such as 12.5.')
-  }
-  try {
-    return JSON.parse(text)
-  } catch (error) {
-    throw new Error(`This is not JSON: ${(error as Error).message}`)
-  }
 }
 
 /** These only say that a part has an error. */
@@ -180,6 +206,7 @@ export function exampleOf(given: unknown, root: JsonSchema | undefined, depth = 
   const inner = (one: unknown) => exampleOf(one, root, depth + 1)
   if (depth > DEPTH_MAX) return null
   if ('const' in schema || schema.enum !== undefined) return schema.const ?? schema.enum?.[0]
+  if (schema[TAG_KEYWORD] !== undefined) return { [`$${schema[TAG_KEYWORD]}`]: '…' }
   if (schema.type === 'array') return [inner(schema.items)]
   if (schema.type === 'string') return '…'
   if (schema.type === 'boolean') return true

@@ -6,9 +6,11 @@ import type { JsonSchema } from '../../../../actors/contract/definition.js'
 import { visible } from '../../../util/visible-text.js'
 import { useAction } from '../api/queries.js'
 import { Button } from '../ui/controls.js'
+import { isUtc } from '../ui/preferences.js'
 import { ActionError } from '../ui/states.js'
-import { Text } from '../ui/text.js'
-import { exampleOf, type Field, formOf, read, type Texts, textsOf } from './fields.js'
+import { Text, wallTime } from '../ui/text.js'
+import { canHold, exampleOf, type Field, formOf, read, type Texts, textsOf, unescaped } from './fields.js'
+import { hasZone } from './parse.js'
 
 interface SchemaFormProps {
   readonly schema: JsonSchema | undefined
@@ -29,15 +31,29 @@ interface Editor {
 }
 
 export function SchemaForm(props: SchemaFormProps) {
+  // A response has `$$ref` for `$ref`.
   // Texts are only valid for the fields of one schema.
-  return <Form key={JSON.stringify(props.schema)} {...props} />
+  return (
+    <Form
+      key={JSON.stringify(props.schema)}
+      {...props}
+      schema={unescaped(props.schema) as JsonSchema | undefined}
+    />
+  )
 }
 
 function Form({ schema, initial, submitLabel, onSubmit, onCancel, children }: SchemaFormProps) {
   const forms = useMemo(() => ({ fields: formOf(schema, false), json: formOf(schema, true) }), [])
-  const [{ form, texts }, setDraft] = useState({ form: forms.fields, texts: textsOf(forms.fields, initial) })
+  const [{ form, texts }, setDraft] = useState(() => {
+    const first = canHold(forms.fields, initial) ? forms.fields : forms.json
+    return { form: first, texts: textsOf(first, initial) }
+  })
   const [isChecked, setIsChecked] = useState(false)
-  const action = useAction(onSubmit)
+  const action = useAction(async (given: unknown) => {
+    if (hasRedacted(initial) && hasRedacted(given))
+      throw new Error('replace each [redacted] with its value, or that text would be sent in its place')
+    await onSubmit(given)
+  })
   const { value, problems, isMalformed } = read(form, texts, schema)
   const editor: Editor = {
     schema,
@@ -51,7 +67,7 @@ function Form({ schema, initial, submitLabel, onSubmit, onCancel, children }: Sc
     setIsChecked(true)
     if (problems.size > 0)
       requestAnimationFrame(() => element.querySelector<HTMLElement>('[aria-invalid]')?.focus())
-    else if (!action.isPending) void action.run(value)
+    else void action.run(value)
   }
   const other = form === forms.json ? forms.fields : forms.json
   const toggle = () =>
@@ -76,6 +92,22 @@ function Form({ schema, initial, submitLabel, onSubmit, onCancel, children }: Sc
   )
 }
 
+function hasRedacted(value: unknown = null): boolean {
+  return JSON.stringify(value).includes('[redacted]')
+}
+
+function hintOf({ kind, schema: { description } }: Field, text = ''): string | undefined {
+  const hints = [
+    typeof description === 'string' && description,
+    (kind === 'date' || kind === 'time') &&
+      `Time zone: ${isUtc.value ? 'UTC' : Intl.DateTimeFormat().resolvedOptions().timeZone}`,
+    kind === 'json' &&
+      /"\$\w+"\s*:/.test(text) &&
+      'A key with $ names a type, as in {"$date": "…"}. Write $$ for a key of your own.',
+  ]
+  return hints.filter(Boolean).join(' · ') || undefined
+}
+
 function Input({ field, editor }: { field: Field; editor: Editor }) {
   const id = useId()
   const { kind, name, schema, isRequired, isNullable, fields } = field
@@ -87,7 +119,7 @@ function Input({ field, editor }: { field: Field; editor: Editor }) {
       {(!isRequired || isNullable) && <span class="muted small"> optional</span>}
     </>
   )
-  const hint = problem ?? (typeof schema.description === 'string' ? schema.description : undefined)
+  const hint = problem ?? hintOf(field, editor.texts[field.id])
   const note = hint !== undefined && (
     <span id={`${id}-note`} class={problem === undefined ? 'muted small' : 'schema-form-problem small'}>
       <Text>{hint}</Text>
@@ -161,7 +193,10 @@ function Control({
       />
     )
   }
-  const example =
-    schema.format === 'date-time' ? new Date().toISOString().replace(/T.*/, 'T09:00:00Z') : schema.format
-  return <input {...shared} autocomplete="off" spellcheck={false} placeholder={preset ?? example} />
+  if (kind === 'day') return <input {...shared} type="date" />
+  if (kind === 'date' || kind === 'time') {
+    const shown = hasZone(shared.value) ? wallTime(Date.parse(shared.value)) : shared.value
+    return <input {...shared} type="datetime-local" step="any" value={shown.replace(/(:00)?\.000$/, '')} />
+  }
+  return <input {...shared} autocomplete="off" spellcheck={false} placeholder={preset ?? schema.format} />
 }

@@ -2,22 +2,33 @@
 import './layout.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
-import { ApiError } from '../api/client.js'
+import { ApiError, isTemporary } from '../api/client.js'
 import { isConnected, useQuery } from '../api/queries.js'
-import { useCaller, useDescription, useIsReadOnly, useProblems } from '../api/runtime.js'
+import { isLate, useCaller, useDescription, useIsReadOnly, useProblems } from '../api/runtime.js'
 import { href, navigate, path } from '../links.js'
 import { Badge, Button, type Tone } from '../ui/controls.js'
 import { Overlays } from '../ui/dialog.js'
 import { Icon, type IconName } from '../ui/icon.js'
+import { isUtc, switchTheme, switchUtc } from '../ui/preferences.js'
 import { Failed, Notice } from '../ui/states.js'
 import { Account, SignIn } from './sign-in.js'
 
-const THEME_KEY = 'perdure-theme'
-
 const SECTIONS: readonly { label: string; icon: IconName; link: string; paths: RegExp }[] = [
   { label: 'Problems', icon: 'alert', link: href.problems(), paths: /^\/problems/ },
-  { label: 'Find', icon: 'search', link: href.find(), paths: /^\/(find|actors)/ },
+  {
+    label: 'Find',
+    icon: 'search',
+    link: href.find(),
+    paths: /^\/(find|actors(?!\/perdure:(schedule|batch)\/))/,
+  },
   { label: 'Types', icon: 'chart', link: href.types(), paths: /^\/types/ },
+  {
+    label: 'Schedules',
+    icon: 'clock',
+    link: href.schedules(),
+    paths: /^\/(schedules|actors\/perdure:schedule\/)/,
+  },
+  { label: 'Batches', icon: 'layers', link: href.batches(), paths: /^\/(batches|actors\/perdure:batch\/)/ },
   { label: 'System', icon: 'pulse', link: href.system(), paths: /^\/system/ },
   { label: 'Audit', icon: 'list', link: href.audit(), paths: /^\/audit/ },
 ]
@@ -54,6 +65,14 @@ export function Layout({ children }: { children: ComponentChildren }) {
           <Button
             variant="quiet"
             isSmall
+            title="Switch between local times and exact times in UTC"
+            onClick={switchUtc}
+          >
+            {isUtc.value ? 'UTC' : 'Local'}
+          </Button>
+          <Button
+            variant="quiet"
+            isSmall
             icon="theme"
             aria-label="Switch between dark and light"
             onClick={switchTheme}
@@ -65,6 +84,9 @@ export function Layout({ children }: { children: ComponentChildren }) {
           <Notice tone="danger">
             The server cannot be reached. The page continues as soon as it is back.
           </Notice>
+        )}
+        {isConnected.value && isLate.value && (
+          <Notice tone="danger">The server is not responding. What you see may be out of date.</Notice>
         )}
         {isConnected.value && isReadOnly && (
           <Notice tone="neutral">
@@ -80,7 +102,7 @@ export function Layout({ children }: { children: ComponentChildren }) {
 }
 
 function Connection({ isSignedOut }: { isSignedOut: boolean }) {
-  const { error } = useDescription()
+  const { error, isLoaded } = useDescription()
   const isReadOnly = useIsReadOnly()
   const shown = (tone: Tone, text: string) => (
     <span class="connection" data-tone={tone}>
@@ -88,9 +110,11 @@ function Connection({ isSignedOut }: { isSignedOut: boolean }) {
     </span>
   )
   if (!isConnected.value) return shown('danger', 'Disconnected')
+  if (isLate.value) return shown('danger', 'No response')
   if (isSignedOut) return shown('neutral', 'Signed out')
   // The server responds, but its runtime or cluster does not.
-  if (error instanceof ApiError && error.status >= 500) return shown('danger', 'Unavailable')
+  if (isTemporary(error)) return shown('danger', 'Unavailable')
+  if (!isLoaded && error === undefined) return shown('neutral', 'Connecting')
   return isReadOnly ? shown('neutral', 'Read-only') : shown('success', 'Live')
 }
 
@@ -126,24 +150,4 @@ addEventListener('keydown', event => {
 function Guarded({ children }: { children: ComponentChildren }) {
   const [error, reset] = useErrorBoundary(thrown => reportError(thrown))
   return error === undefined ? children : <Failed title="This view has failed" error={error} retry={reset} />
-}
-
-/** A browser may refuse storage; the theme then lasts until the page is closed. */
-function storage(): Storage | undefined {
-  try {
-    return localStorage
-  } catch {
-    return undefined
-  }
-}
-
-const { dataset } = document.documentElement
-dataset.theme = storage()?.getItem(THEME_KEY) ?? 'system'
-
-function switchTheme(): void {
-  const [system, other] = matchMedia('(prefers-color-scheme: dark)').matches
-    ? ['dark', 'light']
-    : ['light', 'dark']
-  dataset.theme = dataset.theme === 'system' || dataset.theme === system ? other : 'system'
-  storage()?.setItem(THEME_KEY, dataset.theme)
 }

@@ -24,10 +24,14 @@ export function Button({ verb, ...rest }: ButtonProps) {
 
 function VerbButton({ verb, ...rest }: ButtonProps) {
   const refusal = useRefusal(verb!)
-  return <PlainButton {...rest} {...(refusal !== undefined && { disabled: true, title: refusal })} />
+  return (
+    <PlainButton verb={verb} {...rest} {...(refusal !== undefined && { disabled: true, title: refusal })} />
+  )
 }
 
-function PlainButton({ variant, icon, isSmall, isPending, children, onClick, ...rest }: ButtonProps) {
+function PlainButton({ verb, variant, icon, isSmall, isPending, children, onClick, ...rest }: ButtonProps) {
+  // An action may be over before the second half of a double click.
+  const isRepeat = ({ detail }: MouseEvent) => detail > 1 && (verb !== undefined || rest.type === 'submit')
   return (
     <button
       type="button"
@@ -35,7 +39,7 @@ function PlainButton({ variant, icon, isSmall, isPending, children, onClick, ...
       class={isSmall ? 'button button-small' : 'button'}
       data-variant={variant}
       aria-disabled={isPending || undefined}
-      onClick={isPending ? event => event.preventDefault() : onClick}
+      onClick={event => (isPending || isRepeat(event) ? event.preventDefault() : onClick?.(event))}
     >
       {isPending ? <span class="spinner" /> : icon && <Icon name={icon} />}
       {children}

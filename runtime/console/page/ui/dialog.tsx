@@ -58,7 +58,7 @@ export function ActionForm({ action, isDangerous, run, onDone, onClose, children
   const running = useAction(run)
   const submit = async (event: Event) => {
     event.preventDefault()
-    if (!running.isPending && (await running.run())) onDone?.()
+    if (await running.run()) onDone?.()
   }
   return (
     <form class="stack" onSubmit={submit}>

@@ -1,4 +1,5 @@
 /** Lists to choose from. */
+import type { ComponentChildren } from 'preact'
 import { BUILT_IN_PREFIX } from '../../../../actors/model/address.js'
 import { visible } from '../../../util/visible-text.js'
 import { useDescription } from '../api/runtime.js'
@@ -42,4 +43,14 @@ export function TypeSelect(props: Pick<SelectProps, 'value' | 'onChange'>) {
 export function useTypeNames(): string[] {
   const types = useDescription().data?.types ?? []
   return types.map(({ type }) => type).filter(type => !type.startsWith(BUILT_IN_PREFIX))
+}
+
+/** For a control that has its own accessible name. */
+export function Labeled({ label, children }: { label: string; children: ComponentChildren }) {
+  return (
+    <div class="field">
+      {label}
+      {children}
+    </div>
+  )
 }

@@ -1,8 +1,10 @@
 /** Text that comes from users and their code: keys, names, messages. Numbers and times. */
-import { signal } from '@preact/signals'
+
 import { decodeToken } from '../../../../actors/model/address.js'
 import { visible, visibleLines } from '../../../util/visible-text.js'
+import { now, serverTime } from '../api/clock.js'
 import { href } from '../links.js'
+import { isUtc } from './preferences.js'
 
 /** A table makes its columns as wide as their longest words, up to this length. */
 const LONG_WORD = /\S{29}/
@@ -76,25 +78,34 @@ export function formatDuration(ms: number, units: 1 | 2 = 2): string {
 const timeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'long' })
 
 export function formatTime(at: number): string {
-  return Number.isNaN(new Date(at).getTime()) ? String(at) : timeFormat.format(at)
+  if (Number.isNaN(new Date(at).getTime())) return String(at)
+  return isUtc.value ? wallTime(at).replace(/T(.{8}).*/, ' $1 UTC') : timeFormat.format(at)
 }
 
-/** The time, once a second. A component that reads it is rendered again. */
-export const now = signal(Date.now())
-setInterval(() => {
-  if (!document.hidden) now.value = Date.now()
-}, 1_000)
+/** `2026-03-01T09:00:00.000`, in the zone that the user has chosen. */
+export function wallTime(at: number): string {
+  const behindMs = isUtc.value ? 0 : new Date(at).getTimezoneOffset() * 60_000
+  return new Date(at - behindMs).toISOString().slice(0, -1)
+}
 
-/** `3m ago` or `in 3m`, with the exact time as its title. */
+/** `09:00:00` */
+export function formatClock(at: number): string {
+  return wallTime(at).slice(-12, -4)
+}
+
+export { now }
+
+/** `3m ago` or `in 3m`, with the exact time as its title. With UTC chosen, the exact time. */
 export function Ago({ at }: { at: number }) {
-  const ms = Math.max(now.value, Date.now()) - at
+  if (isUtc.value) return <Time at={at}>{formatTime(at)}</Time>
+  const ms = Math.max(now.value, serverTime()) - at
   const length = formatDuration(Math.abs(ms), 1)
   return <Time at={at}>{Math.abs(ms) < 2_000 ? 'just now' : ms > 0 ? `${length} ago` : `in ${length}`}</Time>
 }
 
 /** `in 3m 20s`, then `now`. */
 export function Countdown({ to }: { to: number }) {
-  const seconds = Math.ceil((to - Math.max(now.value, Date.now())) / 1_000)
+  const seconds = Math.ceil((to - Math.max(now.value, serverTime())) / 1_000)
   return <Time at={to}>{seconds > 0 ? `in ${formatDuration(seconds * 1_000)}` : 'now'}</Time>
 }
 

@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks'
 import type { ErrorValue, TracedErrorValue } from '../../../../actors/errors/errors.js'
 import { visible } from '../../../util/visible-text.js'
 import { Button } from './controls.js'
+import { Copy, Download } from './export.js'
 import { plural, Text } from './text.js'
 
 /** Fields of an object, and characters of a string, that are shown before a click. */
@@ -15,6 +16,7 @@ export function Json({ value, depth = 2 }: { value: unknown; depth?: number }) {
   const isFlat = isBranch(value) && !Array.isArray(value) && depth > 0
   return (
     <div class="json">
+      {isBranch(value) && <Copy what="as JSON" text={() => copiedText(value)} />}
       {isFlat ? <Fields value={value} depth={depth - 1} /> : <Node value={value} depth={depth} />}
     </div>
   )
@@ -27,11 +29,17 @@ function Node({ name, value, depth }: { name?: string; value: unknown; depth: nu
       <Text>{name}</Text>:{' '}
     </span>
   )
+  const { $blob, name: fileName } = Object(value)
   if (!isBranch(value))
     return (
       <div class="json-leaf">
         {label}
-        <Shortened text={valueText(value)} />
+        <Shortened text={valueText(value)} />{' '}
+        {$blob === undefined ? (
+          <Copy what={visible(name ?? 'the value')} text={() => copiedText(value)} />
+        ) : (
+          <Download hash={$blob} name={fileName ?? name ?? $blob} />
+        )}
       </div>
     )
   const size = Object.keys(value).length
@@ -89,9 +97,16 @@ export function valueText(value: unknown): string {
   )
 }
 
+/** Strings, dates and large integers as they are typed into a field; anything else as JSON. */
+function copiedText(value: unknown): string {
+  const { $date, $bigint } = Object(value)
+  return typeof value === 'string' ? value : String($date ?? $bigint ?? JSON.stringify(value, null, 2))
+}
+
 /** The values that JSON has no form for, and that need no tree. */
 function taggedText(value: unknown): string | undefined {
-  const { $date, $bigint, $number, $undefined } = Object(value)
+  const { $date, $bigint, $number, $undefined, $blob, name, type, size } = Object(value)
+  if ($blob !== undefined) return `${name ?? 'Blob'} (${type ? `${type}, ` : ''}${plural(size, 'byte')})`
   if ($undefined !== undefined) return 'undefined'
   return $bigint === undefined ? ($date ?? $number)?.toString() : `${$bigint}n`
 }

@@ -3,6 +3,8 @@ import './view.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { visible } from '../../../util/visible-text.js'
+import { parameters, setParameters } from '../links.js'
+import { Button } from './controls.js'
 import { Text } from './text.js'
 
 interface ViewProps {
@@ -65,6 +67,8 @@ export function Card({ title, actions, isFlush, children }: CardProps) {
 
 export interface Column<Row> {
   readonly title: string
+  /** In place of the title. */
+  readonly heading?: ComponentChildren
   cell(row: Row): ComponentChildren
   /** Aligned to the right. */
   readonly isNumber?: boolean
@@ -89,7 +93,7 @@ export function Table<Row>({ label, columns, rows, rowKey }: TableProps<Row>) {
           <tr>
             {columns.map(column => (
               <th key={column.title} scope="col" class={classOf(column)}>
-                <Text>{column.title}</Text>
+                {column.heading ?? <Text>{column.title}</Text>}
               </th>
             ))}
           </tr>
@@ -106,6 +110,26 @@ export function Table<Row>({ label, columns, rows, rowKey }: TableProps<Row>) {
           ))}
         </tbody>
       </table>
+    </div>
+  )
+}
+
+/** Turns pages by the parameter `after` of the link. @param next its value for the next page, if there is one */
+export function Pager({ next }: { next: string | undefined }) {
+  const isFirst = !parameters.value.has('after')
+  const turnTo = (after: string | undefined) => {
+    setParameters({ after }, { replace: false })
+    scrollTo(0, 0)
+  }
+  if (isFirst && next === undefined) return null
+  return (
+    <div class="pager">
+      <Button isSmall disabled={isFirst} onClick={() => turnTo(undefined)}>
+        First page
+      </Button>
+      <Button isSmall disabled={next === undefined} onClick={() => turnTo(next)}>
+        Next page
+      </Button>
     </div>
   )
 }

@@ -6,19 +6,22 @@ import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
 import type { ActorView as Actor } from '../../../../../actors/contract/views.js'
 import { parentOf, rootOf, typeOf } from '../../../../../actors/model/address.js'
 import { call } from '../../api/client.js'
+import { useCommands } from '../../api/commands.js'
 import { useChanges, useLoaded, useQuery } from '../../api/queries.js'
 import { Chart, statePaths } from '../../chart/chart.js'
 import { href, parameters, setParameters } from '../../links.js'
 import { Badge, Button, StatusBadge } from '../../ui/controls.js'
+import { Copy } from '../../ui/export.js'
 import { Empty, Loaded } from '../../ui/states.js'
 import { ActorLink, Ago, addressText, formatCount, plural, stateText, Text } from '../../ui/text.js'
 import { Json } from '../../ui/values.js'
 import { Card, View } from '../../ui/view.js'
-import { Approvals, agentIn, Conversation, isShownOfAgent, Tokens } from './agent.js'
+import { StartLike } from '../start.js'
+import { Approvals, agentIn, Conversation, isShownOfAgent, Usage } from './agent.js'
 import { EntryCard, Section, StateOf, usePast } from './entry.js'
 import { InspectLink } from './inspect-link.js'
 import { Operations } from './operations.js'
-import { indexAt, trailOf } from './rows.js'
+import { indexAt, trailOf, underOwnStates } from './rows.js'
 import { type Draft, SendDialog, takenEvents } from './send.js'
 import { Name, Status } from './status.js'
 import { TimelineCard } from './timeline.js'
@@ -59,12 +62,13 @@ function Existing({ actor }: { actor: Actor }) {
   const agent = agentIn(actor)
   const loaded = useTimeline(address, actor.seq, seq)
   const all = loaded.timeline?.rows
-  const rows = useMemo(() => (agent ? all?.filter(isShownOfAgent) : all) ?? [], [all])
+  const rows = useMemo(() => underOwnStates((agent ? all?.filter(isShownOfAgent) : all) ?? []), [all])
   const selected = seq === undefined ? -1 : indexAt(rows, seq, parameters.value.get('row') ?? undefined)
   const describe = (signal: AbortSignal) =>
     call('definition', { type: typeOf(address), ofActor: address }, signal)
   const definition = useLoaded([`definition ${version} ${address}`], describe, { everyMs: 30_000 }).data
   const [draft, setDraft] = useState<Draft>()
+  const commands = useCommands()
   const isRunning = status === 'active' && quarantine === undefined
   const events = isRunning && agent === undefined ? takenEvents(actor, definition) : []
   const actions = (
@@ -74,6 +78,7 @@ function Existing({ actor }: { actor: Actor }) {
           Send event
         </Button>
       )}
+      <StartLike address={address} />
       <InspectLink address={address} />
       <Operations actor={actor} newest={definition?.versions[0]} />
     </>
@@ -92,7 +97,7 @@ function Existing({ actor }: { actor: Actor }) {
           {seq !== undefined && (
             <EntryCard actor={actor} seq={seq} row={rows[selected]} isAgent={agent !== undefined} />
           )}
-          {seq === undefined && agent && <Tokens agent={agent} />}
+          {seq === undefined && agent && <Usage agent={agent} />}
           {seq === undefined && <StateCard actor={actor} rows={rows} depth={agent ? 0 : 1} />}
         </div>
         {definition?.kind === 'machine' && Boolean(definition.chart?.children.length) && (
@@ -100,7 +105,7 @@ function Existing({ actor }: { actor: Actor }) {
         )}
       </div>
       {draft && (
-        <SendDialog actor={actor} definition={definition} draft={draft} onClose={() => setDraft(undefined)} />
+        <SendDialog {...{ actor, definition, draft, commands }} onClose={() => setDraft(undefined)} />
       )}
     </View>
   )
@@ -164,6 +169,7 @@ function headingOf({ id, value, status, version, seq, at, pending, quarantine, s
     ),
     badges: (
       <>
+        <Copy what="the id" text={() => id} />
         <StatusBadge status={status} />
         {quarantine && <Badge tone="warning">Quarantined</Badge>}
         {pending?.some(one => one.error !== undefined && one.state !== 'parked') && (

@@ -8,7 +8,9 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
 import type { ActorView } from '../../../../../actors/contract/views.js'
 import { childAddress } from '../../../../../actors/model/address.js'
+import type { ActorEvent } from '../../../../../actors/model/command.js'
 import { call } from '../../api/client.js'
+import { useCommands } from '../../api/commands.js'
 import { useAction, useLoaded } from '../../api/queries.js'
 import { Badge, Button, type Tone } from '../../ui/controls.js'
 import { confirm } from '../../ui/dialog.js'
@@ -16,7 +18,7 @@ import { ActionError, Empty } from '../../ui/states.js'
 import { formatCount, Text } from '../../ui/text.js'
 import { Json, valueText } from '../../ui/values.js'
 import { Card, Facts } from '../../ui/view.js'
-import { type Draft, useSend } from './send.js'
+import type { Draft } from './send.js'
 import { Line, Name, Thrown } from './status.js'
 
 /** What is shown of `AgentData`. An agent that was started before format 4 has no messages in its state. */
@@ -59,6 +61,11 @@ export function isShownOfAgent({ kind, name }: TimelineRow): boolean {
 
 function listOf<Item>(value: readonly Item[] | undefined): readonly Item[] {
   return Array.isArray(value) ? value : []
+}
+
+function useSend(address: string): (event: ActorEvent) => Promise<void> {
+  const commands = useCommands()
+  return event => commands.send(address, event)
 }
 
 function decide(
@@ -152,7 +159,12 @@ export function Approvals({
   )
 }
 
-export function Tokens({ agent: { usage } }: { agent: Agent }) {
+/** The tokens of the whole conversation, and the models of its latest messages. */
+export function Usage({ agent: { usage, messages } }: { agent: Agent }) {
+  const models = listOf(messages)
+    .flatMap(({ parts }) => listOf(parts))
+    .flatMap(part => Object(part).record?.model ?? [])
+    .map(model => (typeof model === 'string' ? model : `${model.modelId} (${model.provider})`))
   const count = (tokens: unknown) => (typeof tokens === 'number' ? formatCount(tokens) : undefined)
   const facts = {
     Total: count(usage.totalTokens),
@@ -162,7 +174,8 @@ export function Tokens({ agent: { usage } }: { agent: Agent }) {
     Reasoning: count(usage.outputTokenDetails?.reasoningTokens || undefined),
   }
   return (
-    <Card title="Tokens">
+    <Card title="Model and tokens">
+      {models.length > 0 && <Name>{[...new Set(models)].join(', ')}</Name>}
       <Facts facts={facts} />
     </Card>
   )
@@ -307,18 +320,19 @@ function ToolCall({ part }: { part: ToolUIPart | DynamicToolUIPart }) {
 
 function Composer({ actor }: { actor: ActorView }) {
   const [text, setText] = useState('')
+  const commands = useCommands()
   const action = useAction(useSend(actor.id))
   const takes = (type: string) => actor.tags.includes(type)
   const submit = async (event: Event) => {
     event.preventDefault()
-    if (!action.isPending && (await action.run({ type: 'MESSAGE', message: text }))) setText('')
+    if (await action.run({ type: 'MESSAGE', message: text })) setText('')
   }
   const stop = () =>
     confirm({
       title: 'Stop the answer?',
       body: <p>The running model call and tool calls are stopped. What the agent has said so far is kept.</p>,
       action: 'Stop',
-      run: () => call('send', { address: actor.id, event: { type: 'STOP' } }),
+      run: () => commands.call('send', { address: actor.id, event: { type: 'STOP' } }),
     })
   return (
     <form class="row composer" onSubmit={submit}>

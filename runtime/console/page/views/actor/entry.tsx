@@ -1,4 +1,5 @@
 /** The selected entry: its row with every attempt, what it changed, and the state after it. */
+
 import diff, { type Difference } from 'microdiff'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -7,6 +8,7 @@ import type { TimelineAttempt, TimelineRow } from '../../../../../actors/contrac
 import type { ActorView } from '../../../../../actors/contract/views.js'
 import { parentOf } from '../../../../../actors/model/address.js'
 import { call } from '../../api/client.js'
+import { serverTime } from '../../api/clock.js'
 import { type Query, useLoaded } from '../../api/queries.js'
 import { statePaths } from '../../chart/chart.js'
 import { setParameters } from '../../links.js'
@@ -226,7 +228,7 @@ function Attempts({ attempts, seq }: { attempts: readonly TimelineAttempt[]; seq
           </summary>
           <div class="stack">
             <p class="small muted">
-              {formatTime(startedAt ?? endedAt ?? Date.now())}
+              {formatTime(startedAt ?? endedAt ?? serverTime())}
               {startedAt !== undefined &&
                 endedAt !== undefined &&
                 `, took ${formatDuration(endedAt - startedAt)}`}

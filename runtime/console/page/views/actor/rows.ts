@@ -132,6 +132,27 @@ export function indexAt(rows: readonly TimelineRow[], entry: number, key: string
   )
 }
 
+/** Moves the steps of parallel states under the state with which they began. A step that began later keeps its place and its `invokedIn`. */
+export function underOwnStates(rows: readonly TimelineRow[]): TimelineRow[] {
+  const groups: TimelineRow[][] = []
+  const byState = new Map<string, TimelineRow[]>()
+  for (const row of rows) {
+    const own = row.invokedIn === undefined ? undefined : byState.get(`${row.seq} ${row.invokedIn}`)
+    if (own !== undefined) own.push({ ...row, invokedIn: undefined })
+    else {
+      const group = [row]
+      groups.push(group)
+      // Only innermost states have rows, so the first of them stands for its ancestors.
+      const keys = row.kind === 'state' ? row.name.split('.') : []
+      for (const index of keys.keys()) {
+        const state = `${row.seq} ${keys.slice(0, index + 1).join('.')}`
+        if (!byState.has(state)) byState.set(state, group)
+      }
+    }
+  }
+  return groups.flat()
+}
+
 const TRAIL_ROWS_MAX = 200
 
 /** The active states after each change up to an entry, oldest first. */

@@ -1,9 +1,8 @@
 /** Which events an actor takes now, and the form that sends one. */
-import { useId, useRef, useState } from 'preact/hooks'
+import { useId, useState } from 'preact/hooks'
 import type { ChartState, DefinitionView } from '../../../../../actors/contract/definition.js'
 import type { ActorView } from '../../../../../actors/contract/views.js'
-import type { ActorEvent } from '../../../../../actors/model/command.js'
-import { call, newId } from '../../api/client.js'
+import type { Commands } from '../../api/commands.js'
 import { statePaths } from '../../chart/chart.js'
 import { SchemaForm } from '../../form/schema-form.js'
 import { Dialog, toast } from '../../ui/dialog.js'
@@ -24,53 +23,29 @@ export function takenEvents(actor: ActorView, definition: DefinitionView | undef
   return [...new Set(takenIn(chart))].filter(type => !/^$|^xstate\.|\*$/.test(type))
 }
 
-/** Sends an event. After a lost response, the same event is sent under the same id. @throws if the actor did not handle it */
-export function useSend(address: string): (event: ActorEvent) => Promise<void> {
-  const unanswered = useRef(new Map<string, string>()).current
-  return async event => {
-    const text = JSON.stringify(event)
-    const id = unanswered.get(text) ?? newId()
-    unanswered.set(text, id)
-    const { handled } = await call('send', { address, id, event }).catch(error => {
-      if (error.status !== 0 && error.status < 500) unanswered.delete(text)
-      throw error
-    })
-    unanswered.delete(text)
-    if (!handled)
-      throw new Error(
-        `the actor did not take ${event.type}: it is in another state now, or a guard has refused it`,
-      )
-  }
-}
-
 /** An event to fill in. Without a type, the form asks for one. */
 export interface Draft {
   readonly type?: string
   readonly fields?: object
 }
 
-function hasRedacted(fields: unknown = {}): boolean {
-  return JSON.stringify(fields).includes('"[redacted]"')
-}
-
 interface SendProps {
   readonly actor: ActorView
   readonly definition: DefinitionView | undefined
   readonly draft: Draft
+  /** Outlives the dialog, which may be opened again after a lost response. */
+  readonly commands: Commands
   onClose(): void
 }
 
-export function SendDialog({ actor, definition, draft, onClose }: SendProps) {
+export function SendDialog({ actor, definition, draft, commands, onClose }: SendProps) {
   const [type, setType] = useState(draft.type ?? '')
-  const send = useSend(actor.id)
   const list = useId()
   const events = definition?.events ?? []
   const submit = async (fields: unknown) => {
     if (fields !== undefined && (typeof fields !== 'object' || fields === null || Array.isArray(fields)))
       throw new Error('the fields of an event must be a JSON object, such as { "amount": 5 }')
-    if (hasRedacted(draft.fields) && hasRedacted(fields))
-      throw new Error('replace each [redacted] with its value, or that text would be sent in its place')
-    await send({ ...fields, type })
+    await commands.send(actor.id, { ...fields, type })
     toast(`${type} was sent.`)
     onClose()
   }

@@ -1,10 +1,11 @@
 /** What the actor waits for, or why it has ended. Each line has the button that moves it on. */
+
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
 import type { ActorView, PendingView, TimerView } from '../../../../../actors/contract/views.js'
 import { childIdOf, parentOf, typeOf } from '../../../../../actors/model/address.js'
-import { call } from '../../api/client.js'
+import { useCommands } from '../../api/commands.js'
 import { useAction } from '../../api/queries.js'
 import { href } from '../../links.js'
 import { Button, type Tone } from '../../ui/controls.js'
@@ -142,8 +143,9 @@ const STEP_TEXTS: Readonly<Record<PendingView['state'], string>> = {
 
 function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
   const { id, src, task, state, attempt, attempts, since, dueAt, error, stack } = step
+  const commands = useCommands()
   const retry = useAction(async () => {
-    const { begun } = await call('retry', { address: actor.id })
+    const { begun } = await commands.call('retry', { address: actor.id })
     toast(begun === 0 ? 'The attempt has begun already.' : `${plural(begun, 'attempt')} started.`)
   })
   const isWaiting = state === 'waiting'

@@ -5,10 +5,11 @@ import type { RefObject } from 'preact'
 import { useId, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks'
 import type { TimelineAttempt, TimelineRow } from '../../../../../actors/contract/timeline.js'
 import { visible } from '../../../../util/visible-text.js'
+import { serverTime } from '../../api/clock.js'
 import { Button } from '../../ui/controls.js'
 import { Icon } from '../../ui/icon.js'
 import { Empty, Failed, Loading, Notice } from '../../ui/states.js'
-import { Countdown, formatCount, formatDuration, formatTime, now, Text } from '../../ui/text.js'
+import { Countdown, formatClock, formatCount, formatDuration, formatTime, now, Text } from '../../ui/text.js'
 import { Card } from '../../ui/view.js'
 import { entryOf, KINDS, nameOf, OUTCOMES, outcomeOf, type Scale, scaleOf, summaryOf } from './rows.js'
 import { isOpen, type LoadedTimeline } from './use-timeline.js'
@@ -147,7 +148,7 @@ function Rows(props: { after: number; isLinear: boolean; isLive: boolean } & Sel
     .flatMap(row => [row, ...(row.attempts?.slice(-BARS_MAX) ?? [])])
     .flatMap(({ startedAt, endedAt }) => [startedAt ?? [], endedAt ?? []].flat())
   const latest = Math.max(0, ...times)
-  const end = isLive && shown.some(isOpen) ? Math.max(latest, now.value, Date.now()) : latest
+  const end = isLive && shown.some(isOpen) ? Math.max(latest, now.value, serverTime()) : latest
   const scale = scaleOf([...times, end], isLinear)
   const select = (row: TimelineRow, seq = entryOf(row, after + 1)) => onSelect(seq, row)
   const onKeyDown = (event: KeyboardEvent) => {
@@ -198,8 +199,6 @@ function Rows(props: { after: number; isLinear: boolean; isLive: boolean } & Sel
   )
 }
 
-const clockFormat = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' })
-
 function Axis({ scale }: { scale: Scale }) {
   const [first = 0] = scale.ticks
   return (
@@ -208,7 +207,7 @@ function Axis({ scale }: { scale: Scale }) {
       <span class="timeline-track">
         {scale.ticks.map(at => (
           <span key={at} style={{ left: `${scale.percentOf(at)}%` }} title={formatTime(at)}>
-            {at === first ? clockFormat.format(at) : `+${formatDuration(at - first)}`}
+            {at === first ? formatClock(at) : `+${formatDuration(at - first)}`}
           </span>
         ))}
       </span>
@@ -221,15 +220,16 @@ function Row({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number 
   const count = attempts?.at(-1)?.attempt ?? 0
   const { label } = outcomeOf(row)
   const dot = kind === 'state' ? row.name.lastIndexOf('.') : -1
+  const within = dot === -1 ? row.invokedIn : row.name.slice(0, dot)
   return (
     <>
       <span class="timeline-name" title={`${KINDS[kind].label} ${visible(nameOf(row))}: ${label}`}>
         <Icon name={KINDS[kind].icon} />
         <span class="visually-hidden">{KINDS[kind].label} </span>
         <Text>{nameOf(row).slice(dot + 1)}</Text>
-        {dot !== -1 && (
+        {within !== undefined && (
           <span class="timeline-note">
-            in <Text>{row.name.slice(0, dot)}</Text>
+            in <Text>{within}</Text>
           </span>
         )}
         {count > 1 && <span class="timeline-note">×{formatCount(count)}</span>}

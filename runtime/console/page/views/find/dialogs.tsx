@@ -1,61 +1,16 @@
-/** The dialogs that start an actor, and a batch on the actors that were found. */
-import type { ComponentChildren } from 'preact'
+/** The dialog that starts a batch on the actors that were found. */
 import { useState } from 'preact/hooks'
-import { addressOf } from '../../../../../actors/model/address.js'
 import type { BatchOperation } from '../../../../../actors/model/command.js'
-import { call } from '../../api/client.js'
 import { useQuery } from '../../api/queries.js'
 import { batchStarter } from '../../batches/batches.js'
 import { SchemaForm } from '../../form/schema-form.js'
-import { href, navigate } from '../../links.js'
 import { Button } from '../../ui/controls.js'
 import { ActionForm, Dialog, TextField } from '../../ui/dialog.js'
-import { Select, useTypeNames } from '../../ui/select.js'
+import { Labeled, Select, useTypeNames } from '../../ui/select.js'
 import { Loaded, Notice } from '../../ui/states.js'
 import { formatCount, plural } from '../../ui/text.js'
 import { UpgradeOfBatch } from '../upgrade-preview.js'
 import type { Filter } from './search.js'
-
-export function StartDialog({ type: given, onClose }: { type: string | undefined; onClose(): void }) {
-  const types = useTypeNames()
-  const [chosen, setType] = useState(given)
-  const type = chosen ?? types[0] ?? ''
-  const [key, setKey] = useState('')
-  const definition = useQuery('definition', { type }, { everyMs: false, enabled: type !== '' })
-  const start = async (input: unknown) => {
-    const address = addressOf(type, key)
-    const { created } = await call('start', { address, input })
-    if (!created) throw new Error(`An actor with the key '${key}' exists already. Choose another key.`)
-    navigate(href.actor(address))
-  }
-  return (
-    <Dialog title="Start an actor" onClose={onClose}>
-      <Labeled label="Type">
-        <Select label="Type" options={types} value={type} onChange={setType} />
-      </Labeled>
-      <Loaded query={definition}>
-        {({ input }) => (
-          <SchemaForm schema={input} submitLabel="Start" onSubmit={start} onCancel={onClose}>
-            <label class="field">
-              Key
-              <input required value={key} onInput={event => setKey(event.currentTarget.value)} />
-            </label>
-          </SchemaForm>
-        )}
-      </Loaded>
-    </Dialog>
-  )
-}
-
-/** For a control that has its own accessible name. */
-function Labeled({ label, children }: { label: string; children: ComponentChildren }) {
-  return (
-    <div class="field">
-      {label}
-      {children}
-    </div>
-  )
-}
 
 const OPERATIONS = {
   retry: { label: 'Retry', effect: 'The next attempt of each failed activity starts now.' },
@@ -177,7 +132,7 @@ interface FormProps {
   onClose(): void
 }
 
-function ReasonForm({
+export function ReasonForm({
   operation,
   count,
   run,
@@ -203,7 +158,7 @@ function ReasonForm({
   )
 }
 
-function EventForm({ type, count, run, onClose }: FormProps & { type: string }) {
+export function EventForm({ type, count, run, onClose }: FormProps & { type: string }) {
   const [chosen, setChosen] = useState<string>()
   return (
     <Loaded query={useQuery('definition', { type }, { everyMs: false })}>

@@ -11,11 +11,14 @@ import { Button, STATUSES } from '../../ui/controls.js'
 import { Select, TypeSelect, useTypeNames } from '../../ui/select.js'
 import { Empty, Loaded, Notice } from '../../ui/states.js'
 import { formatCount, plural, Text } from '../../ui/text.js'
-import { Card, View } from '../../ui/view.js'
-import { BatchDialog, StartDialog } from './dialogs.js'
+import { Card, Pager, View } from '../../ui/view.js'
+import { StartDialog } from '../start.js'
+import { AttributeHint } from './attribute-hint.js'
+import { BatchDialog } from './dialogs.js'
 import { Results } from './results.js'
 import { AGES, type Filter, searchOf } from './search.js'
 import { SearchBox } from './search-box.js'
+import { SelectionBar, useSelection } from './selection.js'
 
 const PAGE_ROWS = 50
 /** Counting by a filter reads a row for each actor, so it stops here. */
@@ -142,14 +145,11 @@ function Found({ filter, problem, onBatch }: FoundProps) {
     { keepsPrevious: true },
   ).data
   const found = query.data ?? []
-  const hasMore = found.length > PAGE_ROWS
+  const selection = useSelection(found, JSON.stringify(page))
+  const last = found.length > PAGE_ROWS ? found[PAGE_ROWS - 1] : undefined
   const first = found.find(({ id }) => !isBuiltIn(id))
   const next = ({ id, startedAt, enteredAt }: ListedView) =>
     order === 'key' ? id : `${id},${order === 'longest' ? enteredAt : startedAt}`
-  const turnTo = (position: string | undefined) => {
-    setParameters({ after: position }, { replace: false })
-    scrollTo(0, 0)
-  }
   const title =
     count === undefined
       ? 'Actors'
@@ -175,23 +175,20 @@ function Found({ filter, problem, onBatch }: FoundProps) {
           <Text>{problem}</Text>
         </Notice>
       )}
+      {filter.where && query.data?.length === 0 && <AttributeHint type={filter.type} />}
       <Card title={title} actions={actions} isFlush>
         <Loaded query={query}>
           {actors =>
-            actors.length === 0 ? <NothingFound /> : <Results actors={actors.slice(0, PAGE_ROWS)} />
+            actors.length === 0 ? (
+              <NothingFound />
+            ) : (
+              <Results actors={actors.slice(0, PAGE_ROWS)} selection={selection} />
+            )
           }
         </Loaded>
-        {(hasMore || after !== undefined) && (
-          <div class="pager">
-            <Button isSmall disabled={after === undefined} onClick={() => turnTo(undefined)}>
-              First page
-            </Button>
-            <Button isSmall disabled={!hasMore} onClick={() => turnTo(next(found[PAGE_ROWS - 1]!))}>
-              Next page
-            </Button>
-          </div>
-        )}
+        <Pager next={last && next(last)} />
       </Card>
+      {selection.actors.length > 0 && <SelectionBar selection={selection} />}
     </>
   )
 }

@@ -1,24 +1,39 @@
 /** The table of found actors, with the error of each that is retrying or has failed. */
+
+import type { ComponentChildren } from 'preact'
 import type { ListedView } from '../../../../../actors/contract/views.js'
-import { typeOf } from '../../../../../actors/model/address.js'
+import { isBuiltIn, typeOf } from '../../../../../actors/model/address.js'
 import { useQuery } from '../../api/queries.js'
 import { Badge, StatusBadge } from '../../ui/controls.js'
 import { ActorLink, Ago, formatDuration, now, stateText, Text } from '../../ui/text.js'
 import { valueText } from '../../ui/values.js'
 import { type Column, Table } from '../../ui/view.js'
+import type { Selection } from './selection.js'
 
 /** Each error takes a request. */
 const ERRORS_MAX = 12
 const ATTRIBUTE_COLUMNS_MAX = 4
 
-export function Results({ actors }: { actors: readonly ListedView[] }) {
+export function Results({ actors, selection }: { actors: readonly ListedView[]; selection?: Selection }) {
   const isOneType = new Set(actors.map(({ id }) => typeOf(id))).size === 1
   const failing = actors.filter(one => one.retrying || one.status === 'error').slice(0, ERRORS_MAX)
   const names = [...new Set(actors.flatMap(({ attributes = {} }) => Object.keys(attributes)))]
   const hasColumns = isOneType && names.length <= ATTRIBUTE_COLUMNS_MAX
   const hasVersions = new Set(actors.map(({ version }) => version)).size > 1
   const columns: (Column<ListedView> | false)[] = [
-    { title: 'Actor', cell: ({ id }) => <ActorLink address={id} /> },
+    {
+      title: 'Actor',
+      heading: (
+        <Selectable label="Select all on this page" {...{ actors, selection }}>
+          Actor
+        </Selectable>
+      ),
+      cell: actor => (
+        <Selectable label={`Select ${actor.id}`} actors={[actor]} selection={selection}>
+          <ActorLink address={actor.id} />
+        </Selectable>
+      ),
+    },
     { title: 'Status', cell: actor => <Status actor={actor} /> },
     {
       title: 'State',
@@ -56,6 +71,34 @@ export function Results({ actors }: { actors: readonly ListedView[] }) {
         rows={actors}
         rowKey={({ id }) => id}
       />
+    </div>
+  )
+}
+
+interface SelectableProps {
+  readonly label: string
+  readonly actors: readonly ListedView[]
+  readonly selection: Selection | undefined
+  readonly children: ComponentChildren
+}
+
+/** Schedules and batches have buttons of their own, so they cannot be selected. */
+function Selectable({ label, actors, selection, children }: SelectableProps) {
+  const own = actors.filter(({ id }) => !isBuiltIn(id))
+  const count = own.filter(({ id }) => selection?.actors.some(one => one.id === id)).length
+  return (
+    <div class="find-selectable">
+      {selection && (
+        <input
+          type="checkbox"
+          aria-label={label}
+          disabled={own.length === 0}
+          checked={count > 0 && count === own.length}
+          indeterminate={count > 0 && count < own.length}
+          onChange={event => selection.set(own, event.currentTarget.checked)}
+        />
+      )}
+      {children}
     </div>
   )
 }

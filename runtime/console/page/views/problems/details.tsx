@@ -1,7 +1,9 @@
 /** One group of problems, opened: an example with its stack, and the members, a page at a time. */
+
 import { useState } from 'preact/hooks'
 import type { ProblemMember, ProblemView } from '../../../../../actors/contract/problems.js'
 import { call } from '../../api/client.js'
+import { useCommands } from '../../api/commands.js'
 import { useAction, useQuery } from '../../api/queries.js'
 import { Button } from '../../ui/controls.js'
 import { confirm, toast } from '../../ui/dialog.js'
@@ -47,9 +49,10 @@ function Members({ problem: { id, kind, count, example } }: { problem: ProblemVi
     { id, after: positions.at(-1), limit: PAGE_ROWS + 1 },
     { keepsPrevious: true },
   )
+  const commands = useCommands()
   const retrying = useAction(async ({ address, letter }: ProblemMember) => {
     try {
-      if (letter === undefined) await call('retry', { address })
+      if (letter === undefined) await commands.call('retry', { address })
       else await call('retryDeadLetter', { id: letter })
       toast(`Retried ${addressText(address)}.`)
     } catch (error) {

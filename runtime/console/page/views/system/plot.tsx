@@ -3,7 +3,9 @@ import 'uplot/dist/uPlot.min.css'
 import { useEffect, useRef } from 'preact/hooks'
 import type UPlot from 'uplot'
 import { useLoaded } from '../../api/queries.js'
+import { isUtc } from '../../ui/preferences.js'
 import { Failed } from '../../ui/states.js'
+import { formatClock } from '../../ui/text.js'
 
 export interface Series {
   readonly label: string
@@ -51,7 +53,7 @@ export function Plot(props: PlotProps) {
       scheme.removeEventListener('change', redraw)
       own.destroy()
     }
-  }, [library.data])
+  }, [library.data, isUtc.value])
   useEffect(() => plot.current?.setData(data))
   if (library.error !== undefined) return <Failed error={library.error} retry={() => location.reload()} />
   return <div ref={frame} class="plot" role="img" aria-label={label} />
@@ -69,8 +71,6 @@ function optionsOf({ series, format }: PlotProps, element: HTMLElement): UPlot.O
     ticks: { show: false },
     grid: { stroke: colorOf('--border'), width: 1 },
   }
-  const clock = new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' })
-  const exact = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' })
   const orEmpty = (text: (value: number) => string) => (_: UPlot, value: number | null) =>
     value === null ? '' : text(value)
   return {
@@ -95,12 +95,12 @@ function optionsOf({ series, format }: PlotProps, element: HTMLElement): UPlot.O
         space: 70,
         grid: { show: false },
         incrs: [60, 120, 300],
-        values: (_, ticks) => ticks.map(tick => clock.format(tick * 1_000)),
+        values: (_, ticks) => ticks.map(tick => formatClock(tick * 1_000).slice(0, 5)),
       },
       { ...axis, size: 60, space: 36, values: (_, ticks) => ticks.map(format) },
     ],
     series: [
-      { label: ' ', value: orEmpty(seconds => exact.format(seconds * 1_000)) },
+      { label: ' ', value: orEmpty(seconds => formatClock(seconds * 1_000)) },
       ...series.map(({ label, color, area }) => ({
         label,
         stroke: colorOf(color),

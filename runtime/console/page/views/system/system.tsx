@@ -1,5 +1,7 @@
 /** The view System: load over time, the findings of `doctor`, and the tables of tables.tsx. */
+
 import { STORED_NAME } from '../../../../../actors/model/stored-names.js'
+import { serverTime } from '../../api/clock.js'
 import './system.css'
 import { useState } from 'preact/hooks'
 import type { Finding, LoadView, SystemView as System } from '../../../../../actors/contract/system.js'
@@ -16,7 +18,7 @@ import { Cluster, Groups, Queues, Schedules } from './tables.js'
 export function SystemView() {
   const query = useQuery('system', {}, { everyMs: 3_000 })
   const doctor = useDoctor()
-  const critical = doctor.query.data?.filter(one => one.verdict === 'bad') ?? []
+  const critical = doctor.query.data?.findings.filter(one => one.verdict === 'bad') ?? []
   return (
     <View title="System" description="Load, queues, schedules and health checks.">
       {critical.length > 0 && (
@@ -117,16 +119,21 @@ const VERDICTS = {
 function useDoctor() {
   const [askedAt, setAskedAt] = useState(Date.now)
   const options = { everyMs: false, keepsPrevious: true } as const
-  const query = useLoaded(['doctor', askedAt], signal => call('doctor', {}, signal), options)
-  return { query, askedAt, ask: () => setAskedAt(Date.now()) }
+  const check = async (signal: AbortSignal) => ({
+    findings: await call('doctor', {}, signal),
+    at: serverTime(),
+  })
+  return { query: useLoaded(['doctor', askedAt], check, options), ask: () => setAskedAt(Date.now()) }
 }
 
-function Doctor({ query, askedAt, ask }: ReturnType<typeof useDoctor>) {
+function Doctor({ query, ask }: ReturnType<typeof useDoctor>) {
   const again = (
     <>
-      <span class="muted small">
-        Checked <Ago at={askedAt} />
-      </span>
+      {query.data && (
+        <span class="muted small">
+          Checked <Ago at={query.data.at} />
+        </span>
+      )}
       <Button isSmall icon="retry" isPending={query.isPrevious && query.error === undefined} onClick={ask}>
         Check again
       </Button>
@@ -135,7 +142,7 @@ function Doctor({ query, askedAt, ask }: ReturnType<typeof useDoctor>) {
   return (
     <Card title="Doctor" isFlush actions={again}>
       <Loaded query={query}>
-        {findings => {
+        {({ findings }) => {
           const having = (verdict: Finding['verdict']) => findings.filter(one => one.verdict === verdict)
           return (
             <div class="findings">

@@ -1,4 +1,5 @@
 /** The tables of the view System: queues, schedules, consumer groups, and a cluster's members and shards. */
+
 import type { ComponentChildren } from 'preact'
 import type {
   GroupView,
@@ -10,7 +11,18 @@ import type {
 import { visible } from '../../../../util/visible-text.js'
 import { href } from '../../links.js'
 import { Badge } from '../../ui/controls.js'
-import { ActorLink, Ago, Countdown, formatCount, formatDuration, now, plural, Text } from '../../ui/text.js'
+import { isUtc } from '../../ui/preferences.js'
+import {
+  ActorLink,
+  Ago,
+  Countdown,
+  formatCount,
+  formatDuration,
+  formatTime,
+  now,
+  plural,
+  Text,
+} from '../../ui/text.js'
 import { Card, type Column, Table } from '../../ui/view.js'
 import { versionText } from '../types/types.js'
 
@@ -146,7 +158,11 @@ const SCHEDULE_COLUMNS: readonly Column<ScheduleView>[] = [
 /** A tick that is this late waits for a runtime. */
 const OVERDUE_MS = 60_000
 
-function NextTick({ ticks: [next], paused, timeZone }: ScheduleView) {
+export function NextTick({
+  ticks: [next],
+  paused,
+  timeZone,
+}: Pick<ScheduleView, 'ticks' | 'paused' | 'timeZone'>) {
   if (paused !== undefined)
     return (
       <>
@@ -163,8 +179,9 @@ function NextTick({ ticks: [next], paused, timeZone }: ScheduleView) {
   )
 }
 
-/** In the schedule's time zone, if the browser knows it. */
+/** In the schedule's time zone, if the browser knows it and the user has not chosen UTC. */
 function tickText(at: number, timeZone: string): string {
+  if (isUtc.value) return formatTime(at)
   try {
     return new Date(at).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'medium', timeZone })
   } catch {

@@ -1,0 +1,43 @@
+/** Sends commands so that one takes effect once, however often it is repeated after a lost response. */
+
+import { useState } from 'preact/hooks'
+import type { Input } from '../../../../actors/contract/contract.js'
+import type { ActorEvent } from '../../../../actors/model/command.js'
+import { toast } from '../ui/dialog.js'
+import { call, isTemporary, newId, type Output } from './client.js'
+
+export class Commands {
+  /** The ids of the commands whose outcome is not known, by their content. */
+  readonly #ids = new Map<string, string>()
+
+  async call<Name extends 'start' | 'send' | 'cancel' | 'retry'>(
+    name: Name,
+    input: Input<Name>,
+  ): Promise<Output<Name>> {
+    const content = JSON.stringify([name, input])
+    const id = this.#ids.get(content) ?? newId()
+    this.#ids.set(content, id)
+    const reply = await call(name, { ...input, [name === 'retry' ? 'commandId' : 'id']: id }).catch(error => {
+      // Being signed out says nothing about an earlier attempt.
+      if (!isTemporary(error) && error.status !== 401 && error.status !== 403) this.#ids.delete(content)
+      throw error
+    })
+    this.#ids.delete(content)
+    if (Object(reply).duplicate)
+      toast('Your earlier request had arrived, so this one changed nothing.', 'info')
+    return reply
+  }
+
+  /** @throws if the actor did not handle it */
+  async send(address: string, event: ActorEvent): Promise<void> {
+    const { handled } = await this.call('send', { address, event })
+    if (!handled)
+      throw new Error(
+        `the actor did not take ${event.type}: it is in another state now, or a guard has refused it`,
+      )
+  }
+}
+
+export function useCommands(): Commands {
+  return useState(() => new Commands())[0]
+}

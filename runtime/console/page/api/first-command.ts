@@ -1,0 +1,23 @@
+/** Reads what an actor was started with. */
+import type { Command } from '../../../../actors/model/command.js'
+import { call } from './client.js'
+import { type Query, useLoaded } from './queries.js'
+
+/** Its data is undefined for a fork, and if the beginning of the history is no longer kept. */
+export function useStartOf(
+  address: string,
+): Query<{ readonly input: unknown; readonly caller: Command['caller'] } | undefined> {
+  const load = async (signal: AbortSignal) => {
+    const [first] = await call('history', { address, limit: 1 }, signal)
+    if (first === undefined) return undefined
+    const { command } = first
+    const start =
+      command.kind === 'start'
+        ? command
+        : command.kind === 'message' && first.seq === 1
+          ? command.start
+          : undefined
+    return start && { input: start.input, caller: command.caller }
+  }
+  return useLoaded([`start of ${address}`], load, { everyMs: false })
+}

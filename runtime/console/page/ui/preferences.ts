@@ -1,0 +1,32 @@
+/** What the user has chosen for this browser: the theme, and the zone of times. */
+import { signal } from '@preact/signals'
+
+const THEME_KEY = 'perdure-theme'
+const UTC_KEY = 'perdure-utc'
+
+/** A browser may refuse storage; a choice then lasts until the page is closed. */
+function storage(): Storage | undefined {
+  try {
+    return localStorage
+  } catch {
+    return undefined
+  }
+}
+
+const { dataset } = document.documentElement
+dataset.theme = storage()?.getItem(THEME_KEY) ?? 'system'
+
+export function switchTheme(): void {
+  const [system, other] = matchMedia('(prefers-color-scheme: dark)').matches
+    ? ['dark', 'light']
+    : ['light', 'dark']
+  dataset.theme = dataset.theme === 'system' || dataset.theme === system ? other : 'system'
+  storage()?.setItem(THEME_KEY, dataset.theme)
+}
+
+export const isUtc = signal(storage()?.getItem(UTC_KEY) === 'true')
+
+export function switchUtc(): void {
+  isUtc.value = !isUtc.value
+  storage()?.setItem(UTC_KEY, String(isUtc.value))
+}

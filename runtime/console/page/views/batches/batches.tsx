@@ -1,0 +1,209 @@
+/** The views of all batches and of one: what it does to which actors, and how far it is. */
+import type { ActorView, ListedView } from '../../../../../actors/contract/views.js'
+import { idOf } from '../../../../../actors/model/address.js'
+import type { BatchInput, StoredCounts } from '../../../../features/batches/batch-workflow.js'
+import { call } from '../../api/client.js'
+import { useStartOf } from '../../api/first-command.js'
+import { useQuery } from '../../api/queries.js'
+import { BATCH_TYPE, hasEnded, StopBatch } from '../../batches/batches.js'
+import { href, parameters } from '../../links.js'
+import { Badge, Button, StatusBadge } from '../../ui/controls.js'
+import { confirm } from '../../ui/dialog.js'
+import { Figures } from '../../ui/figures.js'
+import { Empty, Loaded, Notice } from '../../ui/states.js'
+import { ActorLink, Ago, formatCount, Text } from '../../ui/text.js'
+import { Json } from '../../ui/values.js'
+import { Card, type Column, Facts, Pager, Table, View } from '../../ui/view.js'
+import { callerText } from '../actor/rows.js'
+import { BuiltIn, HistoryLinks, Interruption } from '../built-in.js'
+
+/** Each row takes two requests. */
+const PAGE_ROWS = 20
+const COUNTS = [
+  ['matched', 'Found'],
+  ['applied', 'Applied'],
+  ['skipped', 'Skipped'],
+  ['failed', 'Failed'],
+] as const
+
+const COLUMNS: readonly Column<ListedView>[] = [
+  {
+    title: 'Batch',
+    cell: ({ id, key }) => (
+      <>
+        <ActorLink address={id}>{key}</ActorLink>
+        <div class="muted small">
+          <Purpose address={id} />
+        </div>
+      </>
+    ),
+  },
+  {
+    title: 'Status',
+    cell: ({ status, quarantined }) => <BatchBadge status={status} isPaused={quarantined === true} />,
+  },
+  ...COUNTS.map(([name, title]) => ({
+    title,
+    isNumber: true,
+    isMinor: name !== 'failed',
+    cell: ({ id }: ListedView) => <Count address={id} name={name} />,
+  })),
+  {
+    title: 'Started',
+    isNumber: true,
+    isMinor: true,
+    cell: ({ startedAt }) => startedAt !== undefined && <Ago at={startedAt} />,
+  },
+]
+
+export function BatchesView() {
+  const after = parameters.value.get('after') ?? undefined
+  const query = useQuery('list', { type: BATCH_TYPE, order: 'newest', after, limit: PAGE_ROWS + 1 })
+  const last = query.data?.[PAGE_ROWS] && query.data[PAGE_ROWS - 1]
+  return (
+    <View title="Batches" description="Operations on all actors that match a search, newest first.">
+      <Card isFlush>
+        <Loaded query={query}>
+          {batches =>
+            batches.length === 0 ? (
+              <Empty
+                title="No batches"
+                icon="layers"
+                action={<a href={href.find()}>Find actors, and run a batch on them</a>}
+              />
+            ) : (
+              <Table
+                label="Batches"
+                columns={COLUMNS}
+                rows={batches.slice(0, PAGE_ROWS)}
+                rowKey={({ id }) => id}
+              />
+            )
+          }
+        </Loaded>
+        <Pager next={last && `${last.id},${last.startedAt}`} />
+      </Card>
+    </View>
+  )
+}
+
+function Count({ address, name }: { address: string; name: (typeof COUNTS)[number][0] }) {
+  const { data } = useQuery('get', { address }, { isFinal: hasEnded })
+  if (data === undefined) return null
+  const count = countsOf(data)[name] ?? 0
+  return name === 'failed' && count > 0 ? (
+    <Badge tone="danger">{formatCount(count)}</Badge>
+  ) : (
+    formatCount(count)
+  )
+}
+
+function countsOf({ context }: ActorView): Partial<StoredCounts> {
+  return Object(context)
+}
+
+function BatchBadge({ status, isPaused }: { status: ActorView['status']; isPaused: boolean }) {
+  return isPaused && status === 'active' ? (
+    <Badge tone="warning">Paused</Badge>
+  ) : (
+    <StatusBadge status={status} />
+  )
+}
+
+/** `Send SHIP to actors of order` */
+function Purpose({ address }: { address: string }) {
+  const { query, order: operation } = Object(useStartOf(address).data?.input) as Partial<BatchInput>
+  if (typeof operation !== 'object') return null
+  const verb = 'send' in operation ? `send ${operation.send.type} to` : Object.keys(operation).join()
+  return <Text>{`${verb.charAt(0).toUpperCase()}${verb.slice(1)} actors of ${query?.type}`}</Text>
+}
+
+export function BatchView({ address }: { address: string }) {
+  return (
+    <BuiltIn kind="batch" address={address}>
+      {actor => <Batch actor={actor} />}
+    </BuiltIn>
+  )
+}
+
+function Batch({ actor }: { actor: ActorView }) {
+  const { id: address, status, quarantine, at } = actor
+  const counts = countsOf(actor)
+  const start = useStartOf(address).data
+  const { query, order: operation } = Object(start?.input) as Partial<BatchInput>
+  const { send, cancel, terminate } = Object(operation)
+  const reason = cancel ?? terminate ?? start?.caller?.reason
+  const actions = status === 'active' && (
+    <>
+      {quarantine === undefined ? (
+        <Button verb="quarantine" icon="pause" onClick={() => pause(address)}>
+          Pause
+        </Button>
+      ) : (
+        <Button verb="release" variant="primary" onClick={() => resume(address)}>
+          Resume
+        </Button>
+      )}
+      <StopBatch address={address} />
+    </>
+  )
+  return (
+    <View
+      title={idOf(address).key}
+      above={<a href={href.batches()}>Batches</a>}
+      badges={<BatchBadge status={status} isPaused={quarantine !== undefined} />}
+      description={<HistoryLinks address={address} />}
+      actions={actions}
+    >
+      {quarantine && status === 'active' && (
+        <Notice tone="warning">
+          Paused: <Text>{quarantine.reason}</Text>
+        </Notice>
+      )}
+      <Interruption actor={{ ...actor, quarantine: undefined }} />
+      <Figures
+        figures={COUNTS.map(([name, label]) => ({
+          label,
+          value: formatCount(counts[name] ?? 0),
+          tone: name === 'failed' && counts.failed ? 'danger' : undefined,
+        }))}
+      />
+      {counts.failure !== undefined && (
+        <Notice tone="warning">
+          Last failure: <Text>{counts.failure}</Text>
+        </Notice>
+      )}
+      {start && (
+        <Card title={<Purpose address={address} />}>
+          <Facts
+            facts={{
+              Started: start.caller && <Text>{callerText(start.caller)}</Text>,
+              Reason: reason && <Text>{reason}</Text>,
+              [status === 'active' ? 'Changed' : 'Ended']: <Ago at={at} />,
+            }}
+          />
+          <Json value={{ query, ...(send && { event: send }) }} depth={3} />
+        </Card>
+      )}
+    </View>
+  )
+}
+
+function pause(address: string): void {
+  confirm({
+    title: 'Pause the batch?',
+    body: <p>It may finish the actors that it has found already, and then waits until you resume it.</p>,
+    action: 'Pause',
+    reason: 'required',
+    run: reason => call('quarantine', { address, reason }),
+  })
+}
+
+function resume(address: string): void {
+  confirm({
+    title: 'Resume the batch?',
+    body: <p>It continues where it was paused.</p>,
+    action: 'Resume',
+    run: () => call('release', { address }),
+  })
+}

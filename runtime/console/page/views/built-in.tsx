@@ -1,0 +1,51 @@
+/** What the views of a schedule and of a batch share. Both are actors of built-in types. */
+import type { ComponentChildren } from 'preact'
+import type { ActorView } from '../../../../actors/contract/views.js'
+import { useChanges, useQuery } from '../api/queries.js'
+import { href } from '../links.js'
+import { Empty, Loaded } from '../ui/states.js'
+import { View } from '../ui/view.js'
+import { Status } from './actor/status.js'
+
+interface BuiltInProps {
+  readonly address: string
+  readonly kind: 'schedule' | 'batch'
+  children(actor: ActorView): ComponentChildren
+}
+
+export function BuiltIn({ address, kind, children }: BuiltInProps) {
+  useChanges(address)
+  return (
+    <Loaded query={useQuery('get', { address })}>
+      {actor =>
+        actor === undefined ? (
+          <View title="Not found">
+            <Empty title={`There is no such ${kind}`}>
+              It was never started, or it was erased or removed by retention.
+            </Empty>
+          </View>
+        ) : (
+          children(actor)
+        )
+      }
+    </Loaded>
+  )
+}
+
+export function HistoryLinks({ address }: { address: string }) {
+  return (
+    <span class="row">
+      <a href={href.actor(address, { history: true })}>History</a>·
+      <a href={href.audit({ actor: address })}>Audit log</a>
+    </span>
+  )
+}
+
+/** Why it has ended early or cannot go on, with the buttons that help. */
+export function Interruption({ actor }: { actor: ActorView }) {
+  const { status, quarantine } = actor
+  const pending = actor.pending?.filter(({ error, state }) => error !== undefined || state === 'parked') ?? []
+  if (status === 'done' || (status === 'active' && quarantine === undefined && pending.length === 0))
+    return null
+  return <Status actor={{ ...actor, pending, timers: [] }} rows={[]} events={[]} onSend={() => {}} />
+}

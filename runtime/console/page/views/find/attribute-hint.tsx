@@ -1,0 +1,39 @@
+/** Says so if a search finds nothing because no actor has one of its attributes, and offers the name that was probably meant. */
+import { nearMiss } from '../../../../../actors/util/similar-names.js'
+import { call } from '../../api/client.js'
+import { useLoaded } from '../../api/queries.js'
+import { href, parameters } from '../../links.js'
+import { useTypeNames } from '../../ui/select.js'
+import { Notice } from '../../ui/states.js'
+import { Text } from '../../ui/text.js'
+import { wordsOf } from './search.js'
+
+const NAMES_MAX = 100
+
+export function AttributeHint({ type }: { type: string | undefined }) {
+  const all = useTypeNames()
+  const types = type === undefined ? all : [type]
+  const load = (signal: AbortSignal) =>
+    Promise.all(types.map(one => call('suggest', { type: one, limit: NAMES_MAX }, signal)))
+  const found = useLoaded(['attributes', types], load, { everyMs: 10_000, enabled: types.length > 0 }).data
+  if (found === undefined || found.some(({ attributes }) => attributes.length >= NAMES_MAX)) return null
+  const names = [...new Set(found.flatMap(({ attributes }) => attributes))]
+  const text = parameters.value.get('q') ?? ''
+  const unknown = wordsOf(text).find(({ attribute }) => attribute !== undefined && !names.includes(attribute))
+  if (unknown?.attribute === undefined) return null
+  const { attribute, start } = unknown
+  const meant = nearMiss(attribute, names)
+  const q = `${text.slice(0, start)}${meant}${text.slice(start + attribute.length)}`
+  return (
+    <Notice tone="warning">
+      <Text>{`No ${type ?? 'actor'} has the attribute '${attribute}'.`}</Text>{' '}
+      {meant === undefined ? (
+        names.length > 0 && <Text>{`There are: ${names.join(', ')}.`}</Text>
+      ) : (
+        <a class="button button-small" href={href.find({ ...Object.fromEntries(parameters.value), q })}>
+          <Text>{`Did you mean ${meant}?`}</Text>
+        </a>
+      )}
+    </Notice>
+  )
+}

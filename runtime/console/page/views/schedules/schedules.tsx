@@ -1,0 +1,149 @@
+/** The views of all schedules and of one: its plan, its next tick, and the actors that it has started. */
+import type { ActorView } from '../../../../../actors/contract/views.js'
+import { addressOf, idOf } from '../../../../../actors/model/address.js'
+import type { RunsContext, ScheduleContext } from '../../../../features/schedules/types.js'
+import { useQuery } from '../../api/queries.js'
+import { href } from '../../links.js'
+import { Badge, StatusBadge } from '../../ui/controls.js'
+import { Figures } from '../../ui/figures.js'
+import { Empty, Loaded, Notice } from '../../ui/states.js'
+import { ActorLink, formatCount, plural, Text } from '../../ui/text.js'
+import { Json } from '../../ui/values.js'
+import { Card, Facts, View } from '../../ui/view.js'
+import { BuiltIn, HistoryLinks, Interruption } from '../built-in.js'
+import { Results } from '../find/results.js'
+import { quoted } from '../find/search.js'
+import { NextTick, Schedules } from '../system/tables.js'
+import { ScheduleOperations } from './operations.js'
+
+const RUNS_SHOWN = 10
+const OVERLAPS = { skip: 'Skips the tick', queue: 'The tick waits', allow: 'Starts another' }
+const MISSED = { last: 'Starts the last', all: 'Starts all', skip: 'Skips them' }
+/** By the state of the schedule's clock. */
+const HALTS: Readonly<Record<string, string>> = {
+  paused: 'Paused',
+  removed: 'Removed',
+  over: 'No more ticks',
+  stuck: 'Invalid pattern',
+}
+
+export function SchedulesView() {
+  return (
+    <View title="Schedules" description="Each starts an actor at the ticks of a cron pattern.">
+      <Loaded query={useQuery('system', {}, { everyMs: 3_000 })}>
+        {({ schedules, position }) => <Schedules schedules={schedules} isComplete={position !== undefined} />}
+      </Loaded>
+    </View>
+  )
+}
+
+export function ScheduleView({ address }: { address: string }) {
+  return (
+    <BuiltIn kind="schedule" address={address}>
+      {actor => <Schedule actor={actor} />}
+    </BuiltIn>
+  )
+}
+
+function Schedule({ actor }: { actor: ActorView }) {
+  const { id: address, status } = actor
+  const context = actor.context as ScheduleContext & Partial<RunsContext>
+  const { plan, paused, started, skipped, failed, failure, backfilled, watching } = context
+  const { clock } = Object(actor.value)
+  const halt = status === 'active' ? HALTS[clock] : undefined
+  const isOperable = status === 'active' && clock !== 'removed'
+  const { key } = idOf(address)
+  return (
+    <View
+      title={key}
+      above={<a href={href.schedules()}>Schedules</a>}
+      badges={halt === undefined ? <StatusBadge status={status} /> : <Badge tone="warning">{halt}</Badge>}
+      description={<HistoryLinks address={address} />}
+      actions={
+        isOperable && <ScheduleOperations address={address} plan={plan} isPaused={paused !== undefined} />
+      }
+    >
+      <Interruption actor={actor} />
+      {failure !== undefined && (
+        <Notice tone="warning">
+          Last failure: <Text>{failure}</Text>
+        </Notice>
+      )}
+      {backfilled && (
+        <Notice tone={backfilled.error === undefined ? 'neutral' : 'warning'}>
+          Last backfill: <Text>{backfilled.error ?? plural(backfilled.ticks ?? 0, 'tick')}</Text>
+        </Notice>
+      )}
+      {isOperable && watching?.key !== undefined && (
+        <p>
+          Ticks wait for the end of <ActorLink address={addressOf(watching.type, watching.key)} />
+        </p>
+      )}
+      <Figures
+        figures={[
+          { label: 'Started', value: formatCount(started) },
+          { label: 'Skipped', value: formatCount(skipped) },
+          { label: 'Failed to start', value: formatCount(failed), tone: failed > 0 ? 'danger' : undefined },
+        ]}
+      />
+      {/* An application may redact a field that is also called `plan`. */}
+      {plan.pattern?.cron !== undefined && (
+        <>
+          <Plan {...context} {...(!isOperable && { next: undefined, paused: undefined })} />
+          <Runs type={plan.type} id={key} />
+        </>
+      )}
+    </View>
+  )
+}
+
+function Plan({ plan: { pattern, type, input, overlap, missed }, next, paused }: ScheduleContext) {
+  const facts = {
+    'Next tick': (
+      <NextTick ticks={next === undefined ? [] : [next]} paused={paused} timeZone={pattern.timeZone} />
+    ),
+    Pattern: (
+      <code>
+        <Text>{pattern.cron}</Text>
+      </code>
+    ),
+    'Time zone': <Text>{pattern.timeZone}</Text>,
+    Starts: (
+      <a href={href.type(type)}>
+        <Text>{type}</Text>
+      </a>
+    ),
+    'While the last actor is active': OVERLAPS[overlap],
+    'Ticks missed in downtime': MISSED[missed],
+  }
+  return (
+    <Card title="Plan">
+      <Facts facts={facts} />
+      {Object.keys(input).length > 0 && <Json value={{ input }} />}
+    </Card>
+  )
+}
+
+function Runs({ type, id }: { type: string; id: string }) {
+  // A key is the id and a time. The first digits of the year tell `daily` from `daily-eu`.
+  const prefix = `${id}-20`
+  return (
+    <Card
+      title="Latest actors"
+      isFlush
+      actions={<a href={href.find({ type, q: quoted(prefix) })}>Show all</a>}
+    >
+      <Loaded query={useQuery('list', { type, prefix, order: 'newest', limit: RUNS_SHOWN })}>
+        {actors =>
+          actors.length === 0 ? (
+            <Empty title="No actors" icon="clock">
+              Those that it starts appear here.
+            </Empty>
+          ) : (
+            <Results actors={actors} />
+          )
+        }
+      </Loaded>
+    </Card>
+  )
+}

@@ -1,0 +1,83 @@
+/** The dialogs that start an actor: of any type, or with the input of another. */
+import { useState } from 'preact/hooks'
+import { addressOf, isBuiltIn, parentOf, typeOf } from '../../../../actors/model/address.js'
+import { useCommands } from '../api/commands.js'
+import { useStartOf } from '../api/first-command.js'
+import { useQuery } from '../api/queries.js'
+import { SchemaForm } from '../form/schema-form.js'
+import { href, navigate } from '../links.js'
+import { Button } from '../ui/controls.js'
+import { Dialog } from '../ui/dialog.js'
+import { Labeled, Select, useTypeNames } from '../ui/select.js'
+import { Loaded } from '../ui/states.js'
+import { addressText } from '../ui/text.js'
+
+export function StartDialog({ type: given, onClose }: { type: string | undefined; onClose(): void }) {
+  const types = useTypeNames()
+  const [chosen, setType] = useState(given)
+  const type = chosen ?? types[0] ?? ''
+  return (
+    <Dialog title="Start an actor" onClose={onClose}>
+      <Labeled label="Type">
+        <Select label="Type" options={types} value={type} onChange={setType} />
+      </Labeled>
+      <StartForm type={type} onClose={onClose} />
+    </Dialog>
+  )
+}
+
+export function StartLike({ address }: { address: string }) {
+  const [isOpen, setOpen] = useState(false)
+  if (isBuiltIn(address) || parentOf(address) !== undefined) return null
+  return (
+    <>
+      <Button verb="start" icon="plus" onClick={() => setOpen(true)}>
+        Start one like this
+      </Button>
+      {isOpen && <StartLikeDialog address={address} onClose={() => setOpen(false)} />}
+    </>
+  )
+}
+
+function StartLikeDialog({ address, onClose }: { address: string; onClose(): void }) {
+  return (
+    <Dialog title={`Start one like ${addressText(address)}`} onClose={onClose}>
+      <Loaded query={useStartOf(address)}>
+        {start => (
+          <>
+            <p class="muted">
+              {start === undefined
+                ? 'Its history has no input, so the form is empty.'
+                : 'This is its input as it was stored, after any conversions by its schema.'}
+            </p>
+            <StartForm type={typeOf(address)} initial={start?.input} onClose={onClose} />
+          </>
+        )}
+      </Loaded>
+    </Dialog>
+  )
+}
+
+function StartForm({ type, initial, onClose }: { type: string; initial?: unknown; onClose(): void }) {
+  const commands = useCommands()
+  const [key, setKey] = useState('')
+  const definition = useQuery('definition', { type }, { everyMs: false, enabled: type !== '' })
+  const start = async (input: unknown) => {
+    const address = addressOf(type, key)
+    const { created } = await commands.call('start', { address, input })
+    if (!created) throw new Error(`An actor with the key '${key}' exists already. Choose another key.`)
+    navigate(href.actor(address))
+  }
+  return (
+    <Loaded query={definition}>
+      {({ input }) => (
+        <SchemaForm schema={input} initial={initial} submitLabel="Start" onSubmit={start} onCancel={onClose}>
+          <label class="field">
+            Key
+            <input required value={key} onInput={event => setKey(event.currentTarget.value)} />
+          </label>
+        </SchemaForm>
+      )}
+    </Loaded>
+  )
+}
