@@ -48,7 +48,7 @@ function StartLikeDialog({ address, onClose }: { address: string; onClose(): voi
             <p class="muted">
               {start === undefined
                 ? 'Its history has no input, so the form is empty.'
-                : 'This is its input as it was stored, after any conversions by its schema.'}
+                : 'This is its stored input. If the schema converts a value, such as euros to cents, enter the original.'}
             </p>
             <StartForm type={typeOf(address)} initial={start?.input} onClose={onClose} />
           </>
